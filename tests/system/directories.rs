@@ -16,7 +16,7 @@ use ottla_wire::messages::{
 };
 
 use crate::harness::client::Client;
-use crate::harness::held::SuspendedThread;
+use crate::harness::suspended_thread::SuspendedThread;
 use crate::harness::node::Setup;
 use crate::harness::wait::until;
 

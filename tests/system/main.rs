@@ -11,7 +11,7 @@
 //! - `decoding`: small input that expands when it is decompressed or parsed
 //! - `logins`: successful and failed SASL authentication; `secured`: TLS and SASL listeners,
 //!   including between nodes
-//! - `beside`: the embedded SQL server and schema registry; `workers`: Kafka Connect
+//! - `embedded_services`: the embedded SQL server and schema registry; `workers`: Kafka Connect
 //! - `console`: the web console over HTTP, `ottla status` and `ottla tail`
 //! - `security_page`: the commands in `docs/security.md`; `manual`: the other pages, and the files
 //!   in `packaging/`

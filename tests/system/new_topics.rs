@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::unique_host;
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 
 /// Number of attempts, because a single attempt may not hit the race.
 const ATTEMPTS: usize = 3;

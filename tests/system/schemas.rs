@@ -16,7 +16,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::harness::node::{Node, Setup, unique_host};
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 

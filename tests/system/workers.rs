@@ -5,8 +5,8 @@ use std::net::SocketAddrV4;
 use tokio::runtime::Runtime;
 
 use crate::harness::node::Setup;
-use crate::harness::own_network::{NetworkMode, PrivateNetwork};
-use crate::harness::part::Service;
+use crate::harness::private_network::{NetworkMode, PrivateNetwork};
+use crate::harness::service::Service;
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
 

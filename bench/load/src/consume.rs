@@ -3,7 +3,7 @@
 //! Every consumer reads all partitions from the latest offset and uses a fetch session, as real
 //! consumers do.
 
-use crate::lanes::{LoadConnection, Poller, open};
+use crate::connections::{LoadConnection, Poller, open};
 use crate::peer::{Peer, encoded};
 use crate::template::now_ns;
 use anyhow::{Context, Result, ensure};

@@ -1,6 +1,6 @@
 //! Creates single-member groups, and sends their heartbeats at a fixed rate.
 
-use crate::lanes::open;
+use crate::connections::open;
 use crate::membership::{CoordinatorType, Member, Protocol, find_coordinator, for_each, join};
 use crate::pace::{Frames, Pace, open_loop};
 use crate::peer::encoded;

@@ -8,7 +8,7 @@
 //! # Layout
 //! - `peer`: a blocking connection with one request in flight
 //! - `template`: a produce request that is patched instead of re-encoded
-//! - `lanes`: polling of many connections
+//! - `connections`: polling of many connections
 //! - `pace`: requests at a fixed rate
 //! - `produce`: producing at maximum throughput or at a fixed rate
 //! - `consume`: tailing consumers and end-to-end latency

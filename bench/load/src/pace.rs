@@ -4,7 +4,7 @@
 //! `start + n / rate`, and `n` is its correlation ID, so the response alone is enough to compute
 //! the latency.
 
-use crate::lanes::{LoadConnection, Poller};
+use crate::connections::{LoadConnection, Poller};
 use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::now_ns;
 use anyhow::{Result, bail};

@@ -1,6 +1,6 @@
 //! Produces as fast as responses arrive (closed loop) or at a fixed rate (open loop).
 
-use crate::lanes::{LoadConnection, Poller, open};
+use crate::connections::{LoadConnection, Poller, open};
 use crate::pace::{Frames, Pace, RunStats, SCRATCH_BYTES, histogram, open_loop};
 use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::{RecordOptions, Template, now_ns};

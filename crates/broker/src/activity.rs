@@ -2,7 +2,7 @@
 //! that this broker has seen.
 //!
 //! # Layout
-//! - `asked`: describes a change, based on the request
+//! - `requested`: describes a change, based on the request
 //! - `changes`: determines the outcome of a change, based on the response
 //! - `events`: a bounded queue of events of one kind
 
@@ -14,7 +14,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub(crate) use asked::RequestedChanges;
+pub(crate) use requested::RequestedChanges;
 pub(crate) use changes::Changes;
 use events::{Events, truncate};
 use ottla_security::acl::ResourceType;

@@ -14,7 +14,7 @@ use ottla_coordinator_runtime::{
 };
 use ottla_group_coordinator::{DeletedTopic, TopicChanges};
 use ottla_ids::NodeId;
-use ottla_metadata::config::{BrokerValues, idle_values};
+use ottla_metadata::config::{BrokerValues, ignored_values};
 use ottla_metadata::version::TRANSACTION_VERSION;
 use ottla_metadata::{
     Changes, ConfigResource, MetadataDelta, MetadataImage, ResourceType, TopicChangeKind,
@@ -196,7 +196,7 @@ impl Broker {
     /// Handlers see the change once this returns.
     pub fn publish(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
         let changes = delta.changes();
-        for warning in idle_values::warnings(delta) {
+        for warning in ignored_values::warnings(delta) {
             tracing::warn!("{warning}");
         }
         if changes.configs.iter().any(|resource| resource.kind == ResourceType::Broker) {

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{EarlyExit, finish};
 
-use crate::{platform, verbs};
+use crate::{platform, subcommands};
 
 /// The first argument of a completion query from the shell.
 pub(crate) const QUERY: &str = "__complete";
@@ -73,7 +73,7 @@ fn lines(names: &[impl Display]) -> String {
 /// Prints the subcommands and options that may follow these words.
 fn print_options(words: &[String]) -> ExitCode {
     let Some((name, rest)) = words.split_first() else {
-        let names: Vec<&str> = verbs::names().chain(["help", "--help", "--version"]).collect();
+        let names: Vec<&str> = subcommands::names().chain(["help", "--help", "--version"]).collect();
         return finish(Err(EarlyExit::with_output(lines(&names))));
     };
     if name == "help" {
@@ -83,7 +83,7 @@ fn print_options(words: &[String]) -> ExitCode {
     if let Some((_, names)) = options.find(|(subcommand, _)| subcommand == name) {
         return finish(Err(EarlyExit::with_output(lines(names))));
     }
-    match verbs::find(name) {
+    match subcommands::find(name) {
         // In completion mode, the option parser prints its names for any command line, but parsers
         // with subcommands do so only for `--help`.
         Some(subcommand) => (subcommand.run)(&[rest, &["--help".to_owned()]].concat()),

@@ -6,7 +6,7 @@
 //! arguments, and a row in `verbs.rs`.
 //!
 //! # Layout
-//! - `verbs`: the subcommand table and `ottla --help`
+//! - `subcommands`: the subcommand table and `ottla --help`
 //! - `start`, `stop`, `storage`: managing a local node
 //! - `dev`: a local cluster
 //! - `configuration`: loading a node's settings
@@ -58,5 +58,5 @@ fn main() -> ExitCode {
     let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
     let program = words.next().unwrap_or_default();
     let arguments: Vec<String> = words.collect();
-    platform::run_main(|| verbs::run(&program, &arguments))
+    platform::run_main(|| subcommands::run(&program, &arguments))
 }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use ottla_tool_options::options::{EarlyExit, finish};
 
-use crate::verbs;
+use crate::subcommands;
 
 /// Class names and their subcommands. Packages are omitted, because the classes have moved between
 /// them.
@@ -58,7 +58,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
              Classes (the package is optional) and their subcommands:\n";
         return finish(Err(EarlyExit::with_output(format!("{usage}{classes}"))));
     }
-    match subcommand_for(class).and_then(verbs::find) {
+    match subcommand_for(class).and_then(subcommands::find) {
         Some(subcommand) => (subcommand.run)(rest),
         None => finish(Err(EarlyExit::error(format_args!(
             "error: no tool for the class {class}\n  hint: `ottla --help` lists the subcommands"
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn every_class_has_a_subcommand_in_any_package() {
         for (class, name) in CLASSES {
-            assert!(verbs::find(name).is_some(), "{class}");
+            assert!(subcommands::find(name).is_some(), "{class}");
         }
         assert_eq!(subcommand_for("kafka.tools.GetOffsetShell"), Some("get-offsets"));
         assert_eq!(subcommand_for("org.apache.kafka.tools.GetOffsetShell"), Some("get-offsets"));

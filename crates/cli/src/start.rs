@@ -29,8 +29,8 @@ use ottla_node::{Environment, Node};
 use ottla_tool_options::options::{EarlyExit, finish, most_similar};
 
 use self::output::Output;
-use self::own_client::local_address;
-use self::parts::{EmbeddedServices, ServicesRuntime};
+use self::local_client::local_address;
+use self::services::{EmbeddedServices, ServicesRuntime};
 use self::signals::{BACKGROUND, Signals};
 use crate::configuration::{self, ConfigurationError};
 

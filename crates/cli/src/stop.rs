@@ -21,7 +21,7 @@ use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{configuration, start, verbs};
+use crate::{configuration, start, subcommands};
 
 /// How long to wait for the nodes to exit. A controlled shutdown gives up after five minutes, and
 /// then the logs are flushed.
@@ -176,7 +176,7 @@ fn running_nodes() -> Result<Vec<RunningNode>, EarlyExit> {
 fn node_arguments(words: &mut impl Iterator<Item = String>) -> Option<Vec<String>> {
     let program = words.next()?;
     let program = Path::new(&program).file_name()?.to_str()?;
-    if verbs::for_script(program).is_some_and(|subcommand| subcommand.name == "start") {
+    if subcommands::for_script(program).is_some_and(|subcommand| subcommand.name == "start") {
         return Some(words.collect());
     }
     if program.trim_end_matches(".exe") != "ottla" {

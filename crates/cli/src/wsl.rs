@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{EarlyExit, finish};
 
-use crate::verbs::PlatformHelp;
+use crate::subcommands::PlatformHelp;
 
 pub(crate) const HELP: PlatformHelp = PlatformHelp {
     without_subcommand: "explain how to start a node in WSL 2",

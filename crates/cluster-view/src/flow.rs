@@ -3,7 +3,7 @@
 //!
 //! # Layout
 //! - `sources`: queries the brokers, Connect workers and SQL server
-//! - `way`: the status of one record for each reader
+//! - `record_status`: the status of one record for each reader
 //! - `backlog`: records that a sink or query has not processed yet
 //! - `derived`: downstream records derived from a given record
 
@@ -14,7 +14,7 @@ mod way;
 
 pub use self::backlog::{backlog, unread_count};
 pub use self::derived::{DerivedRecord, DerivedRecords, Evidence};
-pub use self::way::RecordStatus;
+pub use self::record_status::RecordStatus;
 use crate::groups::{Group, Position};
 use crate::services::connect::{Connector, FAILED, Failure};
 use crate::services::sql::{Catalog, Query};

@@ -19,7 +19,7 @@
 //! - [`logins`]: verifying users' passwords and tokens against the cluster
 //! - [`flow`]: writers and readers of a topic, and the path of a record
 //! - [`services`]: Kafka Connect, the schema registry and SQL
-//! - [`figures`]: formatting of numbers, sizes and times
+//! - [`format`]: formatting of numbers, sizes and times
 //! - [`text`]: safe display of user-supplied text
 
 pub mod activity;

@@ -7,7 +7,7 @@ mod pending;
 use ottla_client::cluster::Topics;
 use ottla_client::{Cluster, Error, ErrorCode, ErrorKind};
 
-pub use self::brake::LoginThrottle;
+pub use self::throttle::LoginThrottle;
 pub use self::pending::{PendingLogin, PendingLogins};
 use crate::Properties;
 

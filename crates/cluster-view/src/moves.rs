@@ -8,7 +8,7 @@
 //! - `placement`: brokers, their disks and their replicas
 //! - `progress`: bytes copied so far
 //! - `plan`: reassignments that drain a broker or spread partitions
-//! - `obstacle`: planning errors
+//! - `error`: planning errors
 //! - `drain`: the drain state machine
 //! - [`throttle`]: replication throttles
 
@@ -25,7 +25,7 @@ use ottla_client::admin::{AlterConfigOp, ConfigResourceKind};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 pub use self::drain::{Drain, Step};
-pub use self::obstacle::{ReassignmentError, format_names};
+pub use self::error::{ReassignmentError, format_names};
 pub use self::placement::{Broker, BrokerState, Load, Partition, Placement};
 pub use self::plan::{Move, Plan};
 pub use self::progress::Progress;

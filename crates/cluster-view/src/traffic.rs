@@ -13,7 +13,7 @@ use ottla_client::wire::messages::{DescribeClusterRequest, ListOffsetsRequest};
 use ottla_client::{Admin, TopicPartition};
 use tokio::time::timeout;
 
-use crate::rights::AuthorizedOperations;
+use crate::authorized_operations::AuthorizedOperations;
 use crate::timeouts::{WAIT_TIMEOUT, by_leader};
 
 pub const MINUTE_MS: i64 = 60_000;

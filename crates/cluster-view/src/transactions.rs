@@ -2,8 +2,8 @@
 //!
 //! # Layout
 //! This file has the transaction coordinators' view.
-//! - `parts`: the partition leaders' view
-//! - `quiet`: compares both views to find stuck and hanging transactions
+//! - `partition`: the partition leaders' view
+//! - `idle`: compares both views to find stuck and hanging transactions
 
 mod parts;
 mod quiet;
@@ -16,9 +16,9 @@ use ottla_client::wire::messages::describe_transactions_response::TransactionSta
 use ottla_client::wire::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use ottla_client::{Admin, ApiError, Error, ErrorCode, Target, TopicPartition};
 
-pub use self::parts::{PartitionTransaction, open_in_partitions};
-pub(crate) use self::quiet::ALL_IDS;
-pub use self::quiet::{IdleTransactions, IdleTransaction, find_idle};
+pub use self::partition::{PartitionTransaction, open_in_partitions};
+pub(crate) use self::idle::ALL_IDS;
+pub use self::idle::{IdleTransactions, IdleTransaction, find_idle};
 use crate::timeouts::with_timeout;
 
 /// State of a transaction that its producer may still add to.

@@ -7,7 +7,7 @@
 //! # Layout
 //! - `worker`: startup and shutdown
 //! - `worker_keys`, `settings`, `client_settings`: the worker configuration
-//! - `own_clients`: credential checks for clients that connectors create themselves
+//! - `connector_clients`: credential checks for clients that connectors create themselves
 //! - `plugins`, `validation`: plugin lookup and configuration validation
 //! - `programs`: connectors that run as external programs
 //! - `herder`: turns user requests into configurations and running tasks

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use ottla_connect_api::record::ConnectRecord;
 
-use crate::forms::{named, optional, required};
+use crate::representations::{named, optional, required};
 
 /// Debezium version whose event format is reproduced.
 const DEBEZIUM: &str = "3.7.1.Final";

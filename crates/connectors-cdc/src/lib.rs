@@ -8,7 +8,7 @@
 //! - `filters`, `masks`, `naming` (pure): captured tables and columns, column masking, topic and
 //!   schema names
 //! - `events`, `envelope` (pure): change events and their common parts
-//! - `forms` (pure): schemas and values for numbers, times, binary data and geometries
+//! - `representations` (pure): schemas and values for numbers, times, binary data and geometries
 //! - `signals`: requests to a running source
 //! - `incremental` (pure): the incremental snapshots that signals request
 //! - `attempts`: retry backoff between a reader's connection attempts

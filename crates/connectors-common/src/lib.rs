@@ -4,7 +4,7 @@
 //! - [`keys`]: helpers that define and read settings
 //! - [`outbound`]: sockets, TLS and retries for the connectors' clients
 //! - [`topics`]: creates the topics that a connector needs
-//! - [`marks`]: placeholders for large values that a database did not send
+//! - [`placeholders`]: placeholders for large values that a database did not send
 //! - [`time`], [`instants`], [`zone`]: SQL dates and times, ISO 8601 timestamps and time zones
 //! - [`hex`]: hexadecimal strings
 

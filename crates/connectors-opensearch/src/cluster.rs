@@ -9,7 +9,7 @@ use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ottla_http_client::{HttpClient, HttpError, Method, Request, Response, authorization};
 use ottla_tls::ClientTls;
 
-use crate::answer::BULK_PATH;
+use crate::response::BULK_PATH;
 use crate::config::SinkConfig;
 
 /// How many times the request timeout may double. Otherwise, a request that is slower than the

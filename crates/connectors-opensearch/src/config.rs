@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
-use ottla_connectors_common::marks::{self, Placeholders};
+use ottla_connectors_common::placeholders::{self, Placeholders};
 use ottla_http_client::Request;
 
 use crate::keys::Vendor;
@@ -117,7 +117,7 @@ impl SinkConfig {
                 _ => Routing::None,
             },
             version_header: header.map(str::to_owned),
-            placeholders: Placeholders::new(&marks::placeholder(
+            placeholders: Placeholders::new(&placeholders::placeholder(
                 &settings.string("unavailable.value.placeholder"),
             )?),
             request_records_max: bound("batch.size").unwrap_or(usize::MAX),

@@ -12,7 +12,7 @@ use ottla_connect_api::json::Json;
 use ottla_connectors_common::outbound::AttemptError;
 use ottla_http_client::{Method, Response, StatusCode, escaped};
 
-use crate::answer::error_in;
+use crate::response::error_in;
 use crate::cluster::Cluster;
 use crate::config::SinkConfig;
 use crate::document::{DocumentBuilder, TIMESTAMP};

@@ -6,7 +6,7 @@
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid,
 };
-use ottla_connectors_common::marks::PLACEHOLDER;
+use ottla_connectors_common::placeholders::PLACEHOLDER;
 use ottla_connectors_common::outbound::TlsKeys;
 
 /// The vendor whose settings and behavior the sink follows.

@@ -5,7 +5,7 @@
 //! - `keys`, `config`: each vendor's settings and the shared configuration; no I/O
 //! - `targets`: maps topics to indices or data streams; no I/O
 //! - `document`, `mapping`, `operation`: build documents, mappings and bulk operations; no I/O
-//! - `answer`: parses bulk responses; no I/O
+//! - `response`: parses bulk responses; no I/O
 //! - `progress`: tracks completed records and conflicts caused by redelivery; no I/O
 //! - `cluster`: sends requests, with failover between servers
 //! - `indices`: creates missing indices, data streams and mappings

@@ -6,7 +6,7 @@ use ottla_connect_api::{BoxFuture, ConnectError, RecordPosition, SinkPartition, 
 use ottla_connectors_common::outbound::{Backoff, AttemptError};
 use ottla_http_client::{Method, StatusCode};
 
-use crate::answer::{BULK_PATH, OperationOutcome, error_in, outcomes};
+use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes};
 use crate::cluster::Cluster;
 use crate::config::{FailureHandling, SinkConfig};
 use crate::document::DocumentBuilder;

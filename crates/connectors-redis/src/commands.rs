@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
 use redis::{Cmd, cmd};
 
 use crate::config::{SinkConfig, TIME_TO_LIVE, Target};

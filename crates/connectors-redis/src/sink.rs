@@ -9,7 +9,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
 use ottla_connectors_common::outbound::{Address, Backoff};
 
 use crate::batch::{RejectedRecords, Write};

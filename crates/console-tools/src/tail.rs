@@ -13,14 +13,14 @@ use std::time::Duration;
 use ottla_client::cluster::Topics;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::{Admin, ApiError, ConsumerRecord, Error, ErrorCode};
-use ottla_cluster_view::figures::format_timestamp;
+use ottla_cluster_view::format::format_timestamp;
 use ottla_cluster_view::records::export::json_line;
 use ottla_cluster_view::records::{Content, Cursor, LiveReader, Record, Search, Selector, Source, StartPosition};
 use ottla_cluster_view::text::visible;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, output};
 
-use self::declared::Args;
+use self::cli::Args;
 
 /// The poll timeout, after which pending warnings are printed.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);

@@ -12,12 +12,12 @@ use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseB
 
 use crate::access::without_requester_before_v3;
 use crate::brokers::sessions::{SessionUpdate, Sessions};
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 use crate::index::PartitionIndex;
 use crate::mutation_quota::{MutationQuota, Mutations};
 use crate::partitions::leaders::ScanDue;
 use crate::partitions::raise_epochs::RAISE_EPOCHS_VERSION;
-use crate::partitions::take_over::FAILOVER_VERSION;
+use crate::partitions::failover::FAILOVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
 
 /// Maximum number of records that one request may produce.

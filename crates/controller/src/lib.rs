@@ -38,5 +38,5 @@ mod model;
 pub use controller::{Controller, SoftStateUpdate};
 pub use mutation_quota::MutationQuota;
 pub use partitions::raise_epochs::RAISE_EPOCHS_VERSION;
-pub use partitions::take_over::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
+pub use partitions::failover::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
 pub use request::{Request, RequestBody, Response, Settings};

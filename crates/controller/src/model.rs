@@ -7,7 +7,7 @@ use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 use crate::fixture::TestController;
 
 fn step(fixture: &mut TestController, rng: &mut SeededRng) {

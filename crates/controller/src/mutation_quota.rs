@@ -8,7 +8,7 @@ use ottla_security::quota::MutationQuotas;
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// The quota of the client that sent a request. The default is unlimited.
 #[derive(Clone, Default)]

@@ -21,7 +21,7 @@
 //! - [`groups`], [`transactions`], [`shares`]: the three coordinator types
 //! - [`log_config`]: settings for reading and writing the logs
 //! - `failures`: reports failed loads and writes to the job monitor
-//! - [`gathered`]: batched requests to other brokers
+//! - [`batcher`]: batched requests to other brokers
 //! - [`metrics`]: counters and histograms
 mod batches;
 mod commits;
@@ -44,7 +44,7 @@ mod tests;
 
 use ottla_java::order::HashCode;
 
-pub use gathered::{BatchedRequest, RequestBatcher};
+pub use batcher::{BatchedRequest, RequestBatcher};
 pub use groups::{GroupCoordinators, GroupsSnapshot, OffsetSnapshot, consumer_lag};
 pub use log_config::{CoordinatorLogConfig, Linger};
 pub use ottla_share_coordinator::SHARE_STATE_TOPIC;

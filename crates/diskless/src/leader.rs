@@ -25,7 +25,7 @@ use crate::error::{Error, Result};
 use crate::format::FormatError;
 use crate::journal::Journal;
 use crate::keys::{manifest_key, manifest_prefix};
-use crate::seams::{JournaledOffsets, LeaderLog};
+use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::snapshot::{
     Claim, CompactionVersion, Manifest, LatestManifest, PieceWriter, SnapshotPlan, PlanOptions, FencingToken, RemoteSegments,
 };

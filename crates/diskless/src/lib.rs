@@ -15,7 +15,7 @@
 //!
 //! # Layout
 //! - `storage`: shared state, and requests with timeouts
-//! - `seams`: traits that the node implements
+//! - `traits`: traits that the node implements
 //! - `hedging`: duplicate attempts for slow requests
 //! - `keys`: object keys
 //! - `format`: framing of manifests and indexes
@@ -48,7 +48,7 @@ pub use keys::JournalId;
 pub use leader::{LEADER_EPOCH_GAP, Leader, Leadership, SnapshotOutcome};
 pub use ottla_tiered::{LockedLog, PartitionId};
 pub use rebuild::StoredLog;
-pub use seams::{ClusterView, JournaledOffsets, LeaderLog};
+pub use traits::{ClusterView, JournaledOffsets, LeaderLog};
 pub use snapshot::StoredLeader;
 pub use storage::{LogStore, LogStoreDependencies};
 pub use sweep::{SWEEP_GRACE, SweepStats};

@@ -19,7 +19,7 @@ use crate::journal::JournalListing;
 use crate::keys::{
     CLOCK_KEY, JOURNALS_PREFIX, JournalId, SNAPSHOTS_PREFIX, SnapshotName, manifest_key, partition_path,
 };
-use crate::seams::ClusterView;
+use crate::traits::ClusterView;
 use crate::snapshot::{Manifest, LatestManifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 

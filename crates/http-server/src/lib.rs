@@ -17,7 +17,7 @@
 //! - `body`, `query`: request bodies and query parameters
 //! - `gate`: checks applied to every request
 //! - `guard`: cross-site request protection
-//! - `cross_origin`: CORS
+//! - `cors`: CORS
 //! - `response_headers`: headers added to every response
 //! - `login`: Basic authentication
 //! - `caller`: caller identity and the audit log
@@ -51,7 +51,7 @@ pub use body::{
 };
 pub use caller::{RequestInfo, Peer};
 pub use config::{ConfigError, HttpConfig, KEYS, tls_settings};
-pub use cross_origin::CorsPolicy;
+pub use cors::CorsPolicy;
 pub use gate::Gate;
 pub use guard::{CrossSite, OriginPolicy, is_loopback};
 pub use https::Https;

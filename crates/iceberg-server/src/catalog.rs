@@ -3,7 +3,7 @@
 //!
 //! # Layout
 //! - `bucket`: the built-in catalog, which keeps its state in object storage
-//! - `foreign`: a client for an external REST catalog
+//! - `external`: a client for an external REST catalog
 
 mod bucket;
 mod foreign;
@@ -13,7 +13,7 @@ use ottla_iceberg::{Commit, Mode, TableMetadata};
 use ottla_world::{Clock as _, OsRandom, Random as _, SystemClock};
 
 pub(crate) use self::bucket::BucketCatalog;
-pub(crate) use self::foreign::ExternalCatalog;
+pub(crate) use self::external::ExternalCatalog;
 use crate::error::Error;
 
 /// The namespace that contains the topics' tables.

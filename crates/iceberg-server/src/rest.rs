@@ -3,7 +3,7 @@
 //!
 //! # Layout
 //! - `routes`: the endpoints
-//! - `refusal`: error responses
+//! - `error`: error responses
 //! - `users`: authentication and topic authorization, both delegated to the cluster
 
 mod refusal;
@@ -21,7 +21,7 @@ use ottla_http_server::{
 };
 use serde_json::{Value, json};
 
-use self::refusal::RestError;
+use self::error::RestError;
 use self::users::Users;
 use crate::catalog::BucketCatalog;
 use crate::config::{CatalogConfig, invalid};

@@ -8,7 +8,7 @@
 //! - `writer`: turns records into data files and commits, exactly once
 //! - `progress`: the offsets stored in a table
 //! - `columns`: maps registry schemas to columns, and values to rows
-//! - [`upkeep`]: file and manifest compaction, snapshot expiration and orphan file cleanup
+//! - [`maintenance`]: file and manifest compaction, snapshot expiration and orphan file cleanup
 //! - [`metadata`]: table metadata, and commits in the REST catalog's format
 //! - `manifest`: manifests and manifest lists
 //! - `snapshot`: builds a table's next snapshot

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use ottla_metadata::config::UpdateMode;
-use ottla_metadata::config::broker::{self, BrokerKey, absent};
+use ottla_metadata::config::broker::{self, BrokerKey, unsupported};
 use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS, OTTLA_GROUP_KEYS};
 use ottla_metadata::config::requirements::POLICY_CLASS_SETTINGS;
 use ottla_metadata::config::topic::TOPIC_KEYS;
@@ -101,7 +101,7 @@ fn expected_page() -> String {
         page += part;
     }
     let is_guard = |name: &str| POLICY_CLASS_SETTINGS.iter().any(|(guard, _)| *guard == name);
-    let mut names: Vec<&str> = absent::all().filter(|name| !is_guard(name)).collect();
+    let mut names: Vec<&str> = unsupported::all().filter(|name| !is_guard(name)).collect();
     names.sort_unstable();
     for name in names {
         let _ = writeln!(page, "- `{name}`");

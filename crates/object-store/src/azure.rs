@@ -6,7 +6,7 @@
 //!
 //! # Layout
 //! - `container`: the container URL
-//! - `login`: endpoint and credential selection
+//! - `credentials`: endpoint and credential selection
 //! - `listing`: List Blobs responses
 
 mod container;
@@ -23,7 +23,7 @@ use object_store::path::Path;
 
 pub(crate) use self::container::Container;
 use self::listing::Blobs;
-use self::login::Access;
+use self::credentials::Access;
 use crate::StoreSettings;
 use crate::bucket::endpoint::percent_encoded;
 use crate::bucket::http::{self, Connections};

@@ -10,7 +10,7 @@
 //! - `settings`: the storage location and the environment variables that supplement it
 //! - `bucket`: operations on a cloud bucket
 //! - `s3`, `azure`, `gcs`: the cloud providers
-//! - `folder`: a local directory
+//! - `local_directory`: a local directory
 //! - `memory`: in-memory objects for simulations
 
 mod azure;

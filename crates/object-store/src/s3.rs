@@ -1,7 +1,7 @@
 //! The backend for S3 and S3-compatible servers.
 //!
 //! # Layout
-//! - `login`: credential selection
+//! - `credentials`: credential selection
 //! - `profile`: credentials from the shared credentials file
 
 mod login;
@@ -42,7 +42,7 @@ impl S3 {
             .with_disable_bulk_delete(true)
             .with_retry(retry_config())
             .with_http_connector(connections.clone());
-        let builder = encrypted(login::add(builder, settings)?, settings.encryption.as_ref());
+        let builder = encrypted(credentials::add(builder, settings)?, settings.encryption.as_ref());
         let client = builder.and_then(AmazonS3Builder::build).map_err(|error| error.to_string())?;
         let uploads = UnfinishedUploads::new(connections, address, "s3:ListBucketMultipartUploads");
         Ok(Self { client, uploads, name: name.to_owned(), region })

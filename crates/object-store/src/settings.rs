@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::ObjectStore;
 use crate::azure::{self, Azure};
 use crate::bucket::Bucket;
-use crate::folder::LocalDirectory;
+use crate::local_directory::LocalDirectory;
 use crate::gcs::Gcs;
 use crate::s3::S3;
 

@@ -7,9 +7,9 @@
 //! # Layout
 //! - `producer`: the public API
 //! - `accumulator`, `batch`: per-partition batching and send order (no I/O)
-//! - `partitioner`, `availability`, `sequences`, `judge`: partition choice, sequence numbers and
+//! - `partitioner`, `availability`, `sequences`, `batch_action`: partition choice, sequence numbers and
 //!   error handling (no I/O)
-//! - `sender`, `link`, `metrics`: the sender task, the per-broker tasks and their metrics
+//! - `sender`, `broker_channel`, `metrics`: the sender task, the per-broker tasks and their metrics
 //! - `transactions`, `transactional`: the transaction state machine and its requests; the public
 //!   transaction methods
 //! - `config`, `record`, `delivery`: settings, records and delivery futures

@@ -23,8 +23,8 @@ use super::availability::Availability;
 use super::batch::{Millis, SealedBatch};
 use super::config::ProducerConfig;
 use super::delivery::BatchResult;
-use super::judge::{BatchContext, BatchAction, is_unwritten, next_action};
-use super::link::{self, RequestError, ProduceResult, ProduceJob, TransactionContext};
+use super::batch_action::{BatchContext, BatchAction, is_unwritten, next_action};
+use super::broker_channel::{self, RequestError, ProduceResult, ProduceJob, TransactionContext};
 use super::metrics;
 use super::sequences::ProducerIdentity;
 use super::transactions::{CompletedRequest, TransactionManager, exchange};
@@ -264,7 +264,7 @@ impl Sender {
                 let (jobs, queue) = mpsc::channel(self.shared.config.in_flight_max);
                 let cluster = self.shared.cluster.clone();
                 let acks = self.shared.config.acks;
-                tokio::spawn(link::run(cluster, node, acks, queue, self.event_sender.clone()));
+                tokio::spawn(broker_channel::run(cluster, node, acks, queue, self.event_sender.clone()));
                 jobs
             });
             match jobs.try_send(job) {

@@ -5,7 +5,7 @@
 //! - `converter`: shared code for registry access, framing and schema caching
 //! - `avro`, `json_schema`, `protobuf`: the mapping for each format
 //! - `avro_encoder`: the Avro mapping without a registry, for files
-//! - `known`: a cache for types that occur repeatedly in a schema
+//! - `struct_cache`: a cache for types that occur repeatedly in a schema
 //! - `options`: settings that affect the mapping
 
 mod avro;

@@ -23,7 +23,7 @@ use ottla_serializers::protobuf;
 use prost_reflect::prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
-use self::describe::SchemaStyle;
+use self::from_connect::SchemaStyle;
 use self::read::{read_message, read_value};
 use self::write::{message_of, set_field};
 use crate::converter::Format;
@@ -102,7 +102,7 @@ fn entry_of(field: &FieldDescriptor) -> Option<[FieldDescriptor; 2]> {
 
 impl Protobuf {
     fn canonical(&self, schema: &Schema, style: SchemaStyle) -> Result<String, ConnectError> {
-        let parsed = ProtobufSchema::parse(&describe::text(self, schema, style)?, &[]);
+        let parsed = ProtobufSchema::parse(&from_connect::text(self, schema, style)?, &[]);
         parsed.map(|parsed| parsed.canonical_text()).map_err(|error| {
             ConnectError::data(format!("cannot derive a Protobuf schema for this data: {error}"))
         })

@@ -1,9 +1,9 @@
 //! The REST API.
 //!
 //! # Layout
-//! - `call`: request parameters and bodies
+//! - `request_context`: request parameters and bodies
 //! - `reply`: JSON responses and content negotiation
-//! - `front`: origin checks and authentication
+//! - `access`: origin checks and authentication
 //! - `forward`: forwards writes to the leader
 //! - `schemas`, `subjects`, `tags`, `settings`, `associations`, `server_metadata`: the endpoints
 //! - `entity`: the JSON representation of schemas
@@ -38,7 +38,7 @@ use crate::config::RegistryConfig;
 use crate::election::Identity;
 use crate::error::{RestError, StartError};
 use crate::service::Service;
-use front::AccessControl;
+use access::AccessControl;
 
 type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -164,7 +164,7 @@ fn routes(app: Arc<App>, access: AccessControl) -> Router {
     let in_context = api.clone();
     api.fallback(move |request: Request| within_context(in_context, request))
         .layer(from_fn(reply::finish))
-        .layer(from_fn_with_state(access, front::check))
+        .layer(from_fn_with_state(access, access::check))
 }
 
 /// Returns the routes that are served from this instance's local state.

@@ -5,13 +5,13 @@
 //! provide the clients.
 //!
 //! # Layout
-//! - [`trial`]: the machine with its log, clock and responses
-//! - [`dice`]: seeded random choices
+//! - [`harness`]: the machine with its log, clock and responses
+//! - [`rng`]: seeded random choices
 //! - [`seeds`]: selecting seeds, and printing them on failure
 pub mod dice;
 pub mod seeds;
 pub mod trial;
 
-pub use dice::SimRng;
+pub use rng::SimRng;
 pub use seeds::{SeedGuard, seed, seeds};
-pub use trial::{Crash, RecordOf, Subject, MachineHarness};
+pub use harness::{Crash, RecordOf, Subject, MachineHarness};

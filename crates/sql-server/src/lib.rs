@@ -9,11 +9,11 @@
 //! - [`keys`]: the table of settings
 //! - `commands`: the command topic
 //! - `history`: deciding which commands are accepted
-//! - `earlier`: statements from earlier releases, which have no plans
+//! - `legacy`: statements from earlier releases, which have no plans
 //! - `overrides`: the settings that requests may override
 //! - `server`: the state built from the command topic
 //! - `persistent`: persistent queries
-//! - `neighbours`: heartbeats and lag reports between servers
+//! - `peers`: heartbeats and lag reports between servers
 //! - `limits`: size and timestamp limits of output topics
 //! - `processing_log`: reporting the records that queries skip
 //! - `start`: one-time initialization of the server's state

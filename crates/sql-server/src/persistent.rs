@@ -17,7 +17,7 @@ use ottla_streams::{Error, ErrorKind, KafkaStreams, State};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::earlier::QueryTraces;
+use crate::legacy::QueryTraces;
 pub(crate) use partitioning::PartitioningCheck;
 
 /// Number of recent errors kept per query.

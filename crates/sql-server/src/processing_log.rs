@@ -9,7 +9,7 @@ use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Admin, Producer, ProducerRecord};
 use ottla_sql::engine::processing_log_topic;
 use ottla_sql::json::Json;
-use ottla_sql::problems::{ProcessingError, ErrorReporter, UNKNOWN};
+use ottla_sql::processing_errors::{ProcessingError, ErrorReporter, UNKNOWN};
 use tokio::sync::mpsc;
 
 use crate::config::SqlConfig;

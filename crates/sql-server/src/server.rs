@@ -21,13 +21,13 @@ use tokio::task::JoinHandle;
 
 use crate::commands::{Command, CommandLog};
 use crate::config::{SqlConfig, strip_streams_prefix};
-use crate::earlier::WaitReason;
+use crate::legacy::WaitReason;
 use crate::error::StartError;
 use crate::extensions;
 use crate::history::History;
 use crate::keys;
 use crate::limits;
-use crate::neighbours::{self, Peers};
+use crate::peers::{self, Peers};
 use crate::overrides;
 use crate::persistent::{PartitioningCheck, Queries, QueryHandle};
 use crate::processing_log;
@@ -224,7 +224,7 @@ impl Server {
             peers: Peers::default(),
         });
         *started_server = Some(Arc::clone(&server));
-        neighbours::start(&server);
+        peers::start(&server);
         let (Some(log), Some(mut consumer)) = (&server.log, consumer) else {
             statements::run_file(&server).await?;
             return Ok(server);

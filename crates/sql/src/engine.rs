@@ -13,7 +13,7 @@
 //! - `select`: queries that return rows to a client
 //! - `pull`: pull queries on tables
 //! - `values`: `INSERT INTO … VALUES`
-//! - `named_topics`: read-only and hidden topics
+//! - `topic_filter`: read-only and hidden topics
 //! - `planning`: planning a statement once and replaying the plan
 //! - `statement_plan`: the stored plan
 
@@ -45,11 +45,11 @@ use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
 pub use crate::plan::PlanVersion;
 use crate::plan::QueryShape;
-use crate::problems::ErrorReporter;
+use crate::processing_errors::ErrorReporter;
 use crate::schemas::Schemas;
 use crate::time::{UTC, server_zone, parse_server_zone};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
-pub use named_topics::{TopicFilter, processing_log_topic};
+pub use topic_filter::{TopicFilter, processing_log_topic};
 pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;

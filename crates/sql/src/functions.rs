@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - [`signature`]: parameter lists and types
-//! - `choice`: overload resolution
+//! - `overloads`: overload resolution
 //! - `arguments`: typed access to call arguments
 //! - [`aggregate`]: the interface for aggregate functions
 //! - `aggregates`, `moments`, `distinct`, `ranked`: the built-in aggregate functions
@@ -41,8 +41,8 @@ use crate::error::{Error, Result};
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
 pub(crate) use arguments::{double_arg, array_arg, integer_arg, string_arg};
-pub(crate) use choice::choose_overload;
-use choice::resolve;
+pub(crate) use overloads::choose_overload;
+use overloads::resolve;
 pub use descriptions::description;
 use signature::{ParamType, Signature};
 

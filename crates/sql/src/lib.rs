@@ -11,7 +11,7 @@
 //! - [`catalog`]: streams, tables and custom types
 //! - [`plan`]: validated, typed query plans
 //! - `topology`: translates plans to Kafka Streams topologies
-//! - [`problems`]: reporting the records that a query skips
+//! - [`processing_errors`]: reporting the records that a query skips
 //! - [`limits`]: detecting records that a topic would reject
 //! - [`engine`]: executes statements
 pub mod catalog;

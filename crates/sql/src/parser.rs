@@ -23,7 +23,7 @@ pub use print::quoted;
 pub use script::{check_size, parse_script, parse_script_verbatim, statement_heads, statement_ranges};
 pub use statement::{STATEMENTS, property};
 use syntax::Parsed;
-use words::Parser;
+use cursor::Parser;
 
 /// Maximum number of bytes that variable substitution may insert. Without a limit, each `DEFINE`
 /// could double a variable's size.

@@ -35,7 +35,7 @@ use crate::expression::{Settings, TypedExpr};
 use crate::limits::QueryLimits;
 use crate::parser::syntax::SourceKind;
 use crate::plan::{Columns, Relation, TableFunctionCall, Step, evaluate_or_null};
-use crate::problems::{LocationColumns, ErrorReporter, with_error_reporting};
+use crate::processing_errors::{LocationColumns, ErrorReporter, with_error_reporting};
 use crate::row::RowValue;
 use crate::schemas::Schemas;
 use crate::stored::RowSerde;
@@ -45,7 +45,7 @@ use flow::Flow;
 pub use materialized::Materialization;
 pub(crate) use sink::Sink;
 use table_store::TableUse;
-use used::UsedColumns;
+use used_columns::UsedColumns;
 
 /// A stream or a table of rows.
 enum StreamOrTable {

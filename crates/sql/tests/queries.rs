@@ -12,7 +12,7 @@ use ottla_registry::state::content::Content;
 use ottla_sql::engine::{PersistentQuery, TopicSize};
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::limits::TopicLimits;
-use ottla_sql::problems::ProcessingError;
+use ottla_sql::processing_errors::ProcessingError;
 use ottla_sql::schemas::{MemorySchemas, SchemaRestrictions, RegisteredSchema, Schemas};
 use ottla_sql::{Engine, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;

@@ -8,7 +8,7 @@
 //! - `encoding`: decodes bytes to text
 //! - `json`: JSON in any Unicode encoding
 //! - [`properties`]: Java's `.properties` format
-//! - `mistake`: parse errors with their position
+//! - `error`: parse errors with their position
 
 mod encoding;
 mod json;
@@ -17,4 +17,4 @@ pub mod properties;
 
 pub use encoding::decode;
 pub use json::{JsonPieces, json_as_utf8};
-pub use mistake::Mistake;
+pub use error::Mistake;

@@ -15,7 +15,7 @@ use ottla_wire::Uuid;
 use crate::error::{Error, Result};
 use crate::metadata::{SegmentChange, SegmentEntry, LAST_EPOCH, PartitionId, SegmentState, Writer};
 use crate::objects::SegmentKeys;
-use crate::seams::Activity;
+use crate::traits::Activity;
 use crate::storage::RemoteStorage;
 
 /// Maximum duration of a copy, from its first event to its last request.

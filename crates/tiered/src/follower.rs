@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::lineage::Lineage;
 use crate::metadata::{PartitionId, RemoteSegment};
 use crate::objects::SegmentKeys;
-use crate::seams::LockedLog;
+use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
 /// The offsets of a leader that returned `OFFSET_MOVED_TO_TIERED_STORAGE`.

@@ -11,12 +11,12 @@
 //! - `lineage`: determines which remote segments belong to a log
 //! - `objects`: object keys, manifests and chunks
 //! - `storage`: shared dependencies and timeouts
-//! - `seams`: traits that the node implements
+//! - `traits`: traits that the node implements
 //! - `leader`: copying and expiration
 //! - `follower`: the highest remote offset, and bootstrapping from remote storage
 //! - `deletion`: deletes segments
 //! - `reader`: fetches and timestamp lookups
-//! - `found`: discovers segments by listing the bucket, for a restore
+//! - `discovery`: discovers segments by listing the bucket, for a restore
 //! - `unlisted`: reconciles the bucket with `__remote_log_metadata`
 mod deletion;
 mod error;
@@ -36,11 +36,11 @@ mod unlisted;
 pub use deletion::Deleter;
 pub use error::{Error, MetadataError, Result};
 pub use follower::LeaderStart;
-pub use found::{FoundSegment, FoundSegments};
+pub use discovery::{FoundSegment, FoundSegments};
 pub use leader::{CopyOutcome, Leader, TieringStatus};
 pub use metadata::{
     Catalog, SegmentChange, SegmentEvent, METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState, Writer,
 };
 pub use reader::{INDEX_CACHE_BYTES_MAX, RemoteRecords};
-pub use seams::{Activity, LockedLog, MetadataLog, Observer};
+pub use traits::{Activity, LockedLog, MetadataLog, Observer};
 pub use storage::{TieredStorageParts, RemoteStorage};

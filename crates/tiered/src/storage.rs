@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::error::{Error, MetadataError, Result};
 use crate::metadata::{Catalog, SegmentChange, SegmentEvent, PartitionId, Writer};
 use crate::reader::IndexCache;
-use crate::seams::{LockedLog, MetadataLog, Observer};
+use crate::traits::{LockedLog, MetadataLog, Observer};
 
 /// Timeout for one object storage request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5 * 60);

@@ -19,7 +19,7 @@ use ottla_object_store::{StoreError, list_all};
 use ottla_wire::Uuid;
 
 use crate::error::{Error, Result};
-use crate::found::FoundSegments;
+use crate::discovery::FoundSegments;
 use crate::lineage::Lineage;
 use crate::metadata::{SegmentChange, SegmentEntry, PartitionId, RemoteSegment, SegmentState, Writer};
 use crate::objects::SegmentKeys;

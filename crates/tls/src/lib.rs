@@ -7,7 +7,7 @@
 //! # Layout
 //! - `server`, `client`: the two sides, including store reloading
 //! - [`session`]: in-place record encryption after a server handshake
-//! - `opening`: the handshake for such a session
+//! - `handshake`: the handshake for such a session
 //! - `settings`: protocols, cipher suites and peer verification settings
 //! - `stores`: loads key stores and trust stores, and detects changes
 //! - `identity`: local keys and certificates

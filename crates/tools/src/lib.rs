@@ -16,7 +16,7 @@
 //! - [`client_metrics`]: metrics that clients push
 //! - [`streams_application_reset`]: resetting Kafka Streams applications
 //! - [`dump_log`]: the files in a log directory
-//! - `topic_filter`, `moment`, `local_time`, `json`, `table`: helpers for topic selection,
+//! - `topic_filter`, `datetime`, `local_time`, `json`, `table`: helpers for topic selection,
 //!   timestamps, JSON files and tables
 pub mod acls;
 mod brokers;

@@ -118,7 +118,7 @@ fn unreachable_message(brokers: &str, error: &Error) -> String {
 /// Returns one screen of `--watch` output, with a timestamp.
 fn frame(admin: &Admin, text: &str) -> String {
     let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
-    format!("{clear}{}\n{}\n", crate::moment::format_datetime(admin.cluster().now_ms()), text.trim_end())
+    format!("{clear}{}\n{}\n", crate::datetime::format_datetime(admin.cluster().now_ms()), text.trim_end())
 }
 
 impl Target {

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use ottla_cluster_view::services::sql::statements::{STATEMENTS_MAX, statement_heads};
 use ottla_cluster_view::text::visible;
 
-use crate::visit::{PageRequest, RequestContext};
+use crate::request_context::{PageRequest, RequestContext};
 
 /// The log target for audit entries.
 const TARGET: &str = "ottla_audit";

@@ -8,7 +8,7 @@ use ottla_cluster_view::services::{Service, ServiceKind, Services};
 use ottla_http_server::{Address, Https, StartError, TrustedProxies, is_loopback, tls_settings};
 
 use crate::provider::{Issuer, Provider};
-use crate::sites::PublicUrl;
+use crate::origin_policy::PublicUrl;
 
 const CONSOLE_PREFIX: &str = "ottla.console.";
 /// Prefix of the TLS settings of an `https://` listener.

@@ -6,11 +6,11 @@
 //! # Layout
 //! - `config`: settings
 //! - `server`: the listener and request dispatch
-//! - `sites`: protection against cross-site requests
+//! - `origin_policy`: protection against cross-site requests
 //! - `sessions`: browser sessions and their credentials
 //! - `provider`: the OpenID Connect client
-//! - `visit`: the request and session context passed to pages
-//! - `refusal`: user-facing errors
+//! - `request_context`: the request and session context passed to pages
+//! - `error`: user-facing errors
 //! - `audit`: audit logging of logins and changes
 //! - `streams`: streaming responses
 //! - `pages`: one file per page

@@ -23,8 +23,8 @@ use maud::html;
 
 use crate::audit;
 use crate::parts::layout;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Responds with the requested page or an error page.
 pub(crate) async fn handle(context: &mut RequestContext) -> Response {

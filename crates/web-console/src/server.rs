@@ -24,11 +24,11 @@ use tokio::sync::Semaphore;
 use crate::pages::login::openid::{self, PendingAuthorization};
 use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::sessions::{self, StartedLogins, RECHECK_INTERVAL, Session, Sessions};
-use crate::sites::OriginPolicy;
+use crate::origin_policy::OriginPolicy;
 use crate::streams::Owner;
-use crate::visit::{PageRequest, RequestContext};
+use crate::request_context::{PageRequest, RequestContext};
 use crate::{ConsoleConfig, assets, audit, pages};
 
 /// Maximum form size after and before login.

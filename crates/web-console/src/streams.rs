@@ -19,9 +19,9 @@ use maud::{Markup, Render as _};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::sessions::{RECHECK_INTERVAL, Session};
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of chunks buffered for the browser.
 const CHUNKS_MAX: usize = 2;

@@ -9,7 +9,7 @@ use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::room::ZEROS;
+use crate::padding::ZEROS;
 
 /// Mode of [`Disk::open`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@
 //! - [`disk`]: the [`disk::Disk`] and [`disk::File`] traits, and atomic file replacement
 //! - [`lines`]: Kafka's checkpoint file format
 //! - [`descriptors`]: the limit on open files
-//! - [`room`]: zero padding at the end of fast-growing files
+//! - [`padding`]: zero padding at the end of fast-growing files
 //! - [`real`]: implementations backed by the operating system
 //! - [`platform`]: the choice between Linux-specific and portable system calls
 //! - [`memory`]: an in-memory disk with seeded faults and crashes, and a manual clock

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::{Admin, ClientConfig, Consumer, ConsumerConfig, ProducerRecord, TopicPartition};
-use ottla_cluster_view::figures::format_timestamp;
+use ottla_cluster_view::format::format_timestamp;
 use ottla_http_client::escaped;
 use rustix::process::Signal;
 use serde_json::Value;

@@ -9,7 +9,7 @@ use super::browser::{Browser, Page, address, with_console};
 use super::messages::write;
 use crate::harness::client::{Client, now_ms};
 use crate::harness::node::Setup;
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::harness::wait::until_true;
 use crate::workers::worker;
 

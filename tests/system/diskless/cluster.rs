@@ -9,12 +9,12 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use super::stage::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
+use super::fixture::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
 use super::writer::Writer;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::{until, until_true};
-use crate::tiered::stage::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, files, offset_at};
+use crate::tiered::fixture::{self as tiered, EARLIEST_LOCAL, QUICK, TIERED, files, offset_at};
 
 const COMPACTED: &str = "prices";
 const PAID: &str = "payments";

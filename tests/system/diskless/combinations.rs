@@ -9,11 +9,11 @@ use tempfile::TempDir;
 
 use super::deployment::Deployment;
 use super::scenario::{Fault, Scenario, Shape, Step};
-use super::stage::{PRODUCE_VERSION, STRAY};
+use super::fixture::{PRODUCE_VERSION, STRAY};
 use crate::harness::client::{batch, produce_request};
 use crate::harness::random::Random;
 use crate::harness::wait::{until, until_true};
-use crate::tiered::stage::{TOPIC, files};
+use crate::tiered::fixture::{TOPIC, files};
 
 const DEFAULT_STEPS: usize = 12;
 

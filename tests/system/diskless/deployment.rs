@@ -16,7 +16,7 @@ use crate::harness::cluster::format;
 use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
-use crate::tiered::stage::QUICK;
+use crate::tiered::fixture::QUICK;
 
 /// The nodes of a cluster. Broker IDs start at 1. A single broker is its own controller, and several have a separate one.
 pub struct Deployment {

@@ -1,7 +1,7 @@
 //! Diskless topics, whose records are acknowledged once they are in object storage.
 //!
 //! # Layout
-//! - `stage`: shared node and topic setup
+//! - `fixture`: shared node and topic setup
 //! - `writer`: a producer that keeps writing through all faults
 //! - `single`: one node, with a directory or MinIO as its bucket
 //! - `cluster`: failover among three nodes

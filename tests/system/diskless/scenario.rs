@@ -12,7 +12,7 @@ use super::deployment::Deployment;
 use super::writer::Writer;
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::{until, until_true};
-use crate::tiered::stage::{EARLIEST, TOPIC, files, offset_at};
+use crate::tiered::fixture::{EARLIEST, TOPIC, files, offset_at};
 
 /// The settings that stay the same during a scenario.
 #[derive(Clone, Copy, Debug)]

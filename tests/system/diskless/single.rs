@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use super::stage::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
+use super::fixture::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
 use super::writer::Writer;
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
-use crate::tiered::stage::{files, node_with};
+use crate::tiered::fixture::{files, node_with};
 
 /// Returns a node whose metadata directory is separate from its log directory.
 fn node_with_two_disks(lines: &str) -> Setup {

@@ -11,10 +11,10 @@ use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use tokio::runtime::Runtime;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::stage::STRAY;
+use super::fixture::STRAY;
 use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
-use crate::tiered::stage::value;
+use crate::tiered::fixture::value;
 
 /// The interval between records, and the number of records in flight together.
 const SEND_INTERVAL: Duration = Duration::from_millis(5);

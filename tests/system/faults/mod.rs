@@ -22,7 +22,7 @@ use self::load::{COPY, Load, TOPIC};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::disk::PrivateDisk;
 use crate::harness::node::Setup;
-use crate::harness::own_network::{NetworkMode, PrivateNetwork};
+use crate::harness::private_network::{NetworkMode, PrivateNetwork};
 use crate::harness::probe::Probe;
 use crate::harness::random::Random;
 use crate::harness::wait::until;

@@ -16,7 +16,7 @@ use self::node::{Depot, STORE_URL, pack, setup, unpack};
 use super::golden;
 use crate::harness::node::Setup;
 use crate::restore::identity::confirmed_id;
-use crate::restore::stage::{store_directory, assert_contains_all, run, url};
+use crate::restore::fixture::{store_directory, assert_contains_all, run, url};
 
 const ARCHIVE: &str = "depot.tar.gz";
 const INVENTORY: &str = "depot-inventory.txt";

@@ -1,7 +1,7 @@
 //! Schemas of the shop: all formats, references, deletions and modes.
 
 use crate::harness::differences::Differences;
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 
 /// The requests, in order.
 const REQUESTS: [(&str, &str, &str); 17] = [

@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 
 use crate::harness::differences::Differences;
 use crate::harness::node::{Node, Setup};
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::harness::records::{self, Settings, number, text};
 use crate::harness::tools::Tools;
 use crate::harness::wait::{WAIT_TIMEOUT, until};

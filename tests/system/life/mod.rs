@@ -31,7 +31,7 @@ use std::time::{Duration, Instant};
 
 use company::Company;
 
-use crate::harness::own_network::{NetworkMode, PrivateNetwork};
+use crate::harness::private_network::{NetworkMode, PrivateNetwork};
 use crate::harness::random::Random;
 
 /// The last event. A failed run prints it after the output of all processes.

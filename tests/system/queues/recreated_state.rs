@@ -4,7 +4,7 @@ use std::net::SocketAddrV4;
 
 use crate::harness::client::Client;
 use crate::harness::node::{Setup, unique_host};
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::harness::tools::Tools;
 use crate::workers::worker;
 

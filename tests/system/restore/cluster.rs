@@ -4,7 +4,7 @@ use std::fs;
 
 use tokio::runtime::Runtime;
 
-use super::stage::{
+use super::fixture::{
     DISKLESS, FREQUENT_SNAPSHOTS, append, commit, committed, assert_contains_all, run, wait_until_uploaded, store, tool, url, values,
 };
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
@@ -12,7 +12,7 @@ use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
 use crate::harness::node::Setup;
 use crate::harness::wait::until_true;
-use crate::tiered::stage::{QUICK, TIERED, TOPIC, wait_until_offloaded, read, write};
+use crate::tiered::fixture::{QUICK, TIERED, TOPIC, wait_until_offloaded, read, write};
 
 #[test]
 fn three_nodes_come_back_as_one_that_grows_again() {

@@ -1,6 +1,6 @@
 //! Schemas, connectors, a Streams application and SQL queries keep working after a restore.
 
-use super::stage::{SNAPSHOTS, store_directory, node, restore, wait_until_uploaded, store};
+use super::fixture::{SNAPSHOTS, store_directory, node, restore, wait_until_uploaded, store};
 use crate::kept::shop::Shop;
 use crate::kept::{check_resumes, inventory};
 

@@ -6,7 +6,7 @@ use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::{GroupMetadata, ProducerRecord, TopicPartition};
 use tokio::runtime::Runtime;
 
-use super::stage::{
+use super::fixture::{
     DISKLESS, SNAPSHOTS, append, begin, commit, committed, store_directory, assert_contains_all, node, restore, wait_until_uploaded,
     store, tool, topic_id, values,
 };
@@ -15,7 +15,7 @@ use crate::harness::node::Setup;
 use crate::harness::records::{self, at};
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
-use crate::tiered::stage::{
+use crate::tiered::fixture::{
     EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write,
 };
 

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::harness::node::{Node, Setup};
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::harness::wait::WAIT_TIMEOUT;
 
 /// A timestamp on a full hour.

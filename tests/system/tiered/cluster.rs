@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::stage::{
+use super::fixture::{
     EARLIEST, LATEST_TIERED, QUICK, TIERED, TOPIC, files, log_directory, wait_until_offloaded, offset_at, read,
     segments, write,
 };

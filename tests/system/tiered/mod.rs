@@ -1,7 +1,7 @@
 //! Topics whose old segments are in object storage.
 //!
 //! # Layout
-//! - `stage`: shared nodes, topics and records
+//! - `fixture`: shared nodes, topics and records
 //! - `single`: one node with a directory; `bucket`: with MinIO, if it is installed; `cluster`:
 //!   three nodes
 //! - `reading`: transactions, share groups and slow reads

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use tooling::{Clients, cache_directory};
 
-use super::stage::{QUICK, TOPIC, VALUE_BYTES, files, log_directory, value};
+use super::fixture::{QUICK, TOPIC, VALUE_BYTES, files, log_directory, value};
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;

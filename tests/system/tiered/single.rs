@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use ottla_wire::ErrorCode;
 use regex::Regex;
 
-use super::stage::{
+use super::fixture::{
     EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, files, log_directory, node_with,
     node_with_directory_store, wait_until_offloaded, offset_at, read, segments, write,
 };

@@ -6,9 +6,9 @@
 //! named, and in `cargo xtask soak`.
 //!
 //! # Layout
-//! - `lane`: a single suite, and selection by name
-//! - `lanes`: the lists of suites
-//! - `work`: runs suites
+//! - `suite`: a single suite, and selection by name
+//! - `suites`: the lists of suites
+//! - `runner`: runs suites
 
 pub mod lane;
 pub mod lanes;
@@ -21,7 +21,7 @@ use anyhow::{Context as _, Result, bail};
 use tooling::{Report, cargo_with_lints, target_directory};
 
 use crate::programs;
-use work::Programs;
+use runner::Programs;
 
 /// Options of `cargo xtask clients`.
 #[derive(Debug, clap::Args)]
@@ -46,9 +46,9 @@ pub struct Options {
 /// Runs the selected suites and returns an error if any of them fails.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let suites = if options.suites.is_empty() && !options.list {
-        lanes::short()
+        suites::short()
     } else {
-        lane::select([lanes::short(), lanes::long(root)?].concat(), &options.suites)?
+        suite::select([suites::short(), suites::long(root)?].concat(), &options.suites)?
     };
     if options.list {
         for suite in &suites {
@@ -63,7 +63,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let started_at = Instant::now();
     let programs = build_programs(root, options.binary.as_deref())?;
     let mut report = Report::default();
-    work::run_in_parallel(root, &programs, suites, usize::from(options.jobs), &mut report)?;
+    runner::run_in_parallel(root, &programs, suites, usize::from(options.jobs), &mut report)?;
     report.finish(true, started_at.elapsed())
 }
 

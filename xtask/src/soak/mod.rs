@@ -21,7 +21,7 @@ use tooling::{ReportEntry, Report, cache_directory, log_directory};
 
 use self::history::History;
 use self::schedule::Schedule;
-use crate::clients::{self, lane, lanes, work};
+use crate::clients::{self, suite, suites, runner};
 
 const HISTORY_FILE: &str = "soak-history.json";
 
@@ -42,7 +42,7 @@ pub struct Options {
 
 /// Runs suites until the time limit, and returns an error if any of them failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let suites = lane::select(lanes::soak(root)?, &options.suites)?;
+    let suites = suite::select(suites::soak(root)?, &options.suites)?;
     let history_file = cache_directory()?.join(HISTORY_FILE);
     let history = History::load(&history_file).unwrap_or_else(|error| {
         eprintln!(
@@ -88,7 +88,7 @@ fn run_suites(root: &Path, mut schedule: Schedule, history_file: &Path) -> Resul
         println!("== starting {} with seed {seed}", suite.name);
         let log = log_directory(root).join(format!("soak-{}-{seed}.log", suite.name));
         // An error must not end the soak, or the earlier failures would be missing from the summary.
-        let entry = work::run(root, &programs, &suite, &log).unwrap_or_else(|error| {
+        let entry = runner::run(root, &programs, &suite, &log).unwrap_or_else(|error| {
             eprintln!("error: {error:#}");
             ReportEntry { name: suite.name.clone(), failed: 1, ..ReportEntry::default() }
         });

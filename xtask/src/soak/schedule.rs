@@ -1,7 +1,7 @@
 //! Chooses the next test suite. This module does not read clocks or files.
 
 use super::history::History;
-use crate::clients::lane::TestSuite;
+use crate::clients::suite::TestSuite;
 
 /// The suites and the time limit of a soak test.
 pub struct Schedule {

@@ -10,7 +10,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ApiKey, ErrorCode};
 
-use super::asked::{RequestedChanges, CHANGES_MAX, format_acl, config_subject, join_truncated, quota_entity};
+use super::requested::{RequestedChanges, CHANGES_MAX, format_acl, config_subject, join_truncated, quota_entity};
 use super::events::truncate;
 use crate::authorization::{configured_resource, required_cluster_operation};
 

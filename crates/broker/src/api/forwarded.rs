@@ -14,7 +14,7 @@ use ottla_wire::messages::{
 };
 
 use super::access::{delegation_token_requests, quota_addresses};
-use super::configs::{log_levels, own_values};
+use super::configs::{log_levels, local_validation};
 use super::forwarded_errors::error_response;
 use crate::broker::Broker;
 use crate::request::RequestContext;
@@ -85,7 +85,7 @@ async fn incremental_alter_configs(
         }
     }
     let logger_results = log_levels::alter(broker, context, &mut request);
-    let locally_rejected = own_values::take_invalid(broker, context, &mut request);
+    let locally_rejected = local_validation::take_invalid(broker, context, &mut request);
     let mut response = Box::<IncrementalAlterConfigsResponse>::default();
     if !request.resources.is_empty() {
         let rest = RequestBody::IncrementalAlterConfigs(request);

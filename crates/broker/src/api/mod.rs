@@ -6,7 +6,7 @@
 //! - [`forwarded`]: requests forwarded to the controller
 //! - `forwarded_errors`: error responses for an unreachable controller or an unauthorized client
 //! - `node_errors`: error responses to other nodes
-//! - `served`: the APIs supported by each kind of listener
+//! - `supported`: the APIs supported by each kind of listener
 //! - [`response_limits`]: limits on responses that are far larger than their request
 pub(crate) mod access;
 pub(crate) mod cluster;
@@ -30,4 +30,4 @@ mod lookup_tests;
 pub(crate) use forwarded::merge_at_indexes;
 pub(crate) use forwarded_errors::{is_expired_on_arrival, error_response};
 pub use node_errors::node_error;
-pub(crate) use served::{FORWARDED_APIS, BROKER_APIS, CONTROLLER_APIS, is_api_enabled};
+pub(crate) use supported::{FORWARDED_APIS, BROKER_APIS, CONTROLLER_APIS, is_api_enabled};

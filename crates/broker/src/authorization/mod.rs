@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - [`permissions`]: the authorizer, kept in sync with the metadata
-//! - `remembered`: a cache of recently allowed actions
+//! - `cache`: a cache of recently allowed actions
 //! - `audit`: the audit log
 //! - `checks`: authorization checks for request handlers
 //! - [`gate`]: authorizes requests to the controller

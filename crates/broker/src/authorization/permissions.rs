@@ -15,7 +15,7 @@ use ottla_wire::ApiKey;
 use ottla_wire::messages::AccessControlEntryRecord;
 
 use super::audit::{self, AuditLog};
-use super::remembered;
+use super::cache;
 use crate::activity::Activity;
 
 /// The client that sent a request.
@@ -179,14 +179,14 @@ impl Permissions {
 impl Rules {
     fn allows(&self, client: Client<'_>, action: Action<'_>, audit: &AuditLog) -> bool {
         let is_audited = audit::logs_allowed_actions();
-        if !is_audited && remembered::is_allowed(self.number, client, action) {
+        if !is_audited && cache::is_allowed(self.number, client, action) {
             return true;
         }
         let Action { operation, resource, name, .. } = action;
         let decision = self.authorizer.authorize(client.caller(), operation, resource, name);
         audit.log(client, action, &decision);
         if decision.is_allowed && !is_audited {
-            remembered::insert(self.number, client, action);
+            cache::insert(self.number, client, action);
         }
         decision.is_allowed
     }

@@ -16,7 +16,7 @@ use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::keeper::SharePartitionTask;
+use super::task::SharePartitionTask;
 use super::leader::{LeaderParts, SavedBackoffs, SessionEnd, ShareLeader};
 use super::sessions::{Member, OpenedSession, SessionRequest, Sessions};
 use super::terms::{Term, Terms};

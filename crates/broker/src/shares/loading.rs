@@ -19,7 +19,7 @@ use ottla_wire::ErrorCode;
 use ottla_world::Clock;
 use tokio::time::Instant;
 
-use super::keeper::SharePartitionTask;
+use super::task::SharePartitionTask;
 use super::leader::{InitialState, ShareLeader};
 use super::state_store::ReadState;
 

@@ -6,7 +6,7 @@
 //! - `leader`: one share partition and its in-flight records
 //! - `acquire`: reads and acquires records for a member
 //! - `keys`: reads record keys for groups with key ordering
-//! - `keeper`: a share partition's background task
+//! - `task`: a share partition's background task
 //! - `loading`: loads a share partition from its persisted state
 //! - `state_store`: a share partition's requests to its share coordinator
 //! - `terms`: when this broker became the leader of each partition

@@ -10,11 +10,11 @@ use ottla_tool_options::connect;
 use ottla_tool_options::options::{Parser, EarlyExit, finish};
 use ottla_web_console::{ConsoleConfig, ConsoleServer};
 
-use super::beside::HostNode;
-use super::http_part::{self, Values};
+use super::embedded::HostNode;
+use super::http_service::{self, Values};
 use super::output::Output;
 use super::signals::Signals;
-use super::{log_levels, own_client};
+use super::{log_levels, local_client};
 
 /// The node setting that enables the embedded console.
 pub(crate) const LISTENER: &str = "ottla.console.listener";
@@ -49,7 +49,7 @@ const PROVIDER: &str = "ottla.console.openid.url";
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     match settings(arguments) {
-        Ok(values) => http_part::with_output(|output| serve(values, output)),
+        Ok(values) => http_service::with_output(|output| serve(values, output)),
         Err(stop) => finish(Err(stop)),
     }
 }
@@ -110,22 +110,22 @@ pub(super) async fn start_embedded(
             }
         }
         if !config.requires_login() {
-            own_client::warn_if_unauthenticated(node, "console", LISTENER, config.listener());
+            local_client::warn_if_unauthenticated(node, "console", LISTENER, config.listener());
         }
         anyhow::Ok(ConsoleServer::start(config).await?)
     };
     let started = started.await.context("the node runs without its console");
-    started.inspect_err(super::beside::warn).ok()
+    started.inspect_err(super::embedded::warn).ok()
 }
 
 fn node_settings(node: HostNode<'_>) -> Result<Values> {
     let has_provider = node.config.text(PROVIDER).is_some_and(|url| !url.trim().is_empty());
-    let mut values = own_client::for_users(node.config, node.listening, has_provider)
-        .context(own_client::NO_USERS)?;
+    let mut values = local_client::for_users(node.config, node.listening, has_provider)
+        .context(local_client::NO_USERS)?;
     for key in OPTIONS.map(|(_, key, _)| key).into_iter().chain(OTHER_KEYS) {
         values.extend(node.config.text(key).map(|value| (key.to_owned(), value.to_owned())));
     }
-    let mut tls = own_client::tls(node.config, "console");
+    let mut tls = local_client::tls(node.config, "console");
     // Browsers do not have Kafka client certificates, so only the console's own setting can require
     // a certificate.
     if !node.config.values().contains_key("listener.name.console.ssl.client.auth") {
@@ -139,9 +139,9 @@ fn node_settings(node: HostNode<'_>) -> Result<Values> {
 
 /// Describes a service that runs in this process.
 fn embedded_service(node: HostNode<'_>, kind: ServiceKind, url: &str) -> Result<Service> {
-    let mut trusted: Values = own_client::common_tls(node.config, kind.name()).collect();
+    let mut trusted: Values = local_client::common_tls(node.config, kind.name()).collect();
     // Skip host name verification, because the certificate need not list this local address.
-    trusted.insert(own_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
+    trusted.insert(local_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
     let tls = url.starts_with("https://").then(|| ClientTls::load(&tls_settings(trusted)));
     Service::new(kind, url, tls.transpose()?).map_err(anyhow::Error::msg)
 }

@@ -10,7 +10,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
-use super::log_bounds::{BoundedFields, RateLimitedFormat};
+use super::log_limits::{BoundedFields, RateLimitedFormat};
 use super::output::Output;
 
 /// The log targets of the server's components. Their submodules are also valid targets.

@@ -8,9 +8,9 @@ use ottla_http_server::HttpConfig;
 use ottla_registry_server::{RegistryConfig, RegistryServer};
 use ottla_tool_options::options::{EarlyExit, finish};
 
-use super::beside::HostNode;
-use super::http_part::{self, HttpService, ClientService, Values};
-use super::own_client;
+use super::embedded::HostNode;
+use super::http_service::{self, HttpService, ClientService, Values};
+use super::local_client;
 
 /// The node setting that enables the embedded registry.
 pub(crate) const LISTENER: &str = "ottla.registry.listener";
@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         [file] if !file.starts_with('-') => Some(file.as_str()),
         _ => return finish(Err(EarlyExit::with_usage(USAGE, "expected at most one configuration file"))),
     };
-    http_part::run::<RegistryServer>(file, Values::new())
+    http_service::run::<RegistryServer>(file, Values::new())
 }
 
 /// Returns the client settings for the embedded registry, prefixed with `prefix`. The result is
@@ -50,10 +50,10 @@ pub(super) fn for_clients(
     let mut values = Values::new();
     if let Some(url) = registry.and_then(|registry| registry.urls().into_iter().next()) {
         if url.starts_with("https://") {
-            values.extend(own_client::common_tls(node.config, "registry"));
+            values.extend(local_client::common_tls(node.config, "registry"));
             // Skip host name verification, because the certificate need not list this local
             // address.
-            values.insert(own_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
+            values.insert(local_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
         }
         values.insert("url".to_owned(), url);
     }

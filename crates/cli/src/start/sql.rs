@@ -11,8 +11,8 @@ use ottla_registry_server::RegistryServer;
 use ottla_sql_server::{SqlConfig, SqlServer};
 use ottla_tool_options::options::{EarlyExit, finish};
 
-use super::beside::{self, HostNode};
-use super::http_part::{self, HttpService, ClientService, Values};
+use super::embedded::{self, HostNode};
+use super::http_service::{self, HttpService, ClientService, Values};
 use super::registry;
 
 /// The node setting that enables the embedded SQL server.
@@ -58,7 +58,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         }
     }
     let others = queries.map(|queries| ("ksql.queries.file".to_owned(), queries));
-    http_part::run::<SqlServer>(file.as_deref(), others.into_iter().collect())
+    http_service::run::<SqlServer>(file.as_deref(), others.into_iter().collect())
 }
 
 impl ClientService for SqlServer {
@@ -130,7 +130,7 @@ pub(super) async fn start_embedded(
             values.insert(key, "true".to_owned());
         }
     }
-    beside::start(node, values).await
+    embedded::start(node, values).await
 }
 
 /// Resumes existing queries when the node starts, without waiting for a request. If SQL is

@@ -13,9 +13,9 @@ use ottla_node::{KnownTopics, Node};
 use ottla_object_store::StoreSettings;
 use ottla_registry_server::RegistryServer;
 
-use super::beside::{self, HostNode};
-use super::http_part::{ClientService, Values};
-use super::{own_client, registry};
+use super::embedded::{self, HostNode};
+use super::http_service::{ClientService, Values};
+use super::{local_client, registry};
 
 pub(super) const LISTENER: &str = "ottla.iceberg.listener";
 pub(super) const FILE: &str = "ottla.iceberg.config";
@@ -57,7 +57,7 @@ impl Tables {
             let store = store
                 .context("no object storage is configured\n  hint: set ottla.remote.storage.url")?;
             let others = registry::for_clients(host, registry, "schema.registry.");
-            let values = beside::settings::<Self>(host, listener.unwrap_or_default(), others)?;
+            let values = embedded::settings::<Self>(host, listener.unwrap_or_default(), others)?;
             let (config, warnings) = TablesConfig::from_properties(&values, store.clone())?;
             warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
             let topics = node.topics();
@@ -65,13 +65,13 @@ impl Tables {
             let desired = move || desired_tables(&topics.image());
             let writers = TableServer::start(config, node.node_id.0, node.jobs(), guard, desired)?;
             let catalog = match listener {
-                Some(_) => catalog(host, &values, store).await.inspect_err(beside::warn).ok(),
+                Some(_) => catalog(host, &values, store).await.inspect_err(embedded::warn).ok(),
                 None => None,
             };
             anyhow::Ok(Self { writers: Some(writers), catalog })
         };
         let started = started.await.context("the node runs without Iceberg tables");
-        started.inspect_err(beside::warn).unwrap_or_default()
+        started.inspect_err(embedded::warn).unwrap_or_default()
     }
 
     pub(super) async fn stop(self) {
@@ -90,13 +90,13 @@ async fn catalog(
     store: StoreSettings,
 ) -> Result<CatalogServer> {
     let started = async {
-        let users = own_client::for_users(node.config, node.listening, false)
-            .context(own_client::NO_USERS)?;
+        let users = local_client::for_users(node.config, node.listening, false)
+            .context(local_client::NO_USERS)?;
         let config = CatalogConfig::from_properties(values, store, users)?;
         let catalog = CatalogServer::start(config).await?;
         let address = node.config.text(LISTENER).and_then(|text| Address::parse(text.trim()));
         if let Some(address) = address.filter(|_| !catalog.requires_authentication()) {
-            own_client::warn_if_unauthenticated(node, "Iceberg catalog", LISTENER, &address);
+            local_client::warn_if_unauthenticated(node, "Iceberg catalog", LISTENER, &address);
         }
         anyhow::Ok(catalog)
     };

@@ -5,9 +5,9 @@
 //! voters.
 //!
 //! # Layout
-//! - `verb`: dispatches to the subcommands
+//! - `subcommand`: dispatches to the subcommands
 //! - `directories`: a node's log directories
-//! - `declared`: the subcommands and their arguments
+//! - `arguments`: the subcommands and their arguments
 //! - `format`: formatting directories
 //! - `voters`: the initial quorum
 //! - `scram`: the initial users
@@ -24,4 +24,4 @@ mod verb;
 mod voters;
 
 pub(crate) use directories::random_id;
-pub(crate) use verb::run;
+pub(crate) use subcommand::run;

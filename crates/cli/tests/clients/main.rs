@@ -8,7 +8,7 @@
 //! - `transactions`: producer transactions
 //! - `secured`: TLS and authentication in the client library
 //! - `streams`: Kafka Streams applications
-//! - `explained`: rebalance reasons and offset expiry in `consumer-groups`
+//! - `group_diagnostics`: rebalance reasons and offset expiry in `consumer-groups`
 //! - `console`: `ottla console-producer` and `ottla console-consumer`, checked against
 //!   `tests/golden/cli/console`
 //! - `connect`: Kafka Connect workers

@@ -12,12 +12,12 @@
 //! - `producing`, `consuming`: producer and consumer workloads and their checks
 //! - `share_group`, `sharing`: handlers for share consumer requests; the workload and its checks
 //! - `transaction`, `transacting`: the transaction coordinator; the workload and its checks
-//! - `membership`, `own_assignor`: custom group protocols; custom assignors
-//! - `one_by_one`: the consumer's `recv` method and record stream
+//! - `membership`, `custom_assignor`: custom group protocols; custom assignors
+//! - `record_stream`: the consumer's `recv` method and record stream
 //! - `read_replica`: fetching from a follower
-//! - `cut_off_leader`: a leader that does not know it has been replaced
+//! - `isolated_leader`: a leader that does not know it has been replaced
 //! - `topic_policy`: per-topic offset reset policies
-//! - `reaching`: brokers, topics and host names that appear late, disappear or move
+//! - `connectivity`: brokers, topics and host names that appear late, disappear or move
 
 mod broker;
 mod cluster;

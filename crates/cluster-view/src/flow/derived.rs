@@ -13,7 +13,7 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, ConsumerRecord, Error, ErrorCode};
 
 use super::Flow;
-use crate::figures::{count, pluralize};
+use crate::format::{count, pluralize};
 use crate::records::{Cursor, Search, Source, StartPosition};
 use crate::timeouts::with_timeout;
 

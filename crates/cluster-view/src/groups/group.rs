@@ -5,7 +5,7 @@ use std::ops::Range;
 use ottla_client::wire::group_explanation::Rebalance;
 use ottla_client::{ApiError, TopicPartition};
 
-use crate::rights::AuthorizedOperations;
+use crate::authorized_operations::AuthorizedOperations;
 
 /// Minimum difference between the read and write rates, as a fraction of the write rate, to count
 /// as a trend. The two rates are sampled at different times.

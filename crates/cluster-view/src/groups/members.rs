@@ -15,7 +15,7 @@ use ottla_client_core::members::assignment;
 
 use super::coordinator::Batch;
 use super::group::{Group, GroupKind, History, Member, Position};
-use crate::rights::AuthorizedOperations;
+use crate::authorized_operations::AuthorizedOperations;
 
 /// The first version of DescribeGroups with authorized operations.
 const AUTHORIZED_OPERATIONS_MIN_VERSION: i16 = 3;

@@ -10,7 +10,7 @@ use ottla_client::wire::additions::JobFailure;
 use ottla_client::{Error, ErrorCode, ErrorKind, PerItem, TopicPartition};
 
 use crate::activity::Event;
-use crate::figures::{count, pluralize};
+use crate::format::{count, pluralize};
 use crate::groups::Group;
 use crate::services::connect::Connector;
 use crate::services::sql::Query;

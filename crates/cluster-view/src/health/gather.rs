@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::facts::{Deletion, Facts, Gap, NodeFacts};
 use super::{Sources, servers};
-use crate::figures::pluralize;
+use crate::format::pluralize;
 use crate::groups::{self, Group};
 use crate::timeouts::{controller_client, with_timeout};
 use crate::topics::online_partitions;

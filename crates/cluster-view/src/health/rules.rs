@@ -11,7 +11,7 @@ use std::fmt::Display;
 
 use super::facts::Facts;
 use super::finding::Finding;
-use crate::figures::join_truncated;
+use crate::format::join_truncated;
 
 /// The name of the rule about background jobs.
 pub(super) const JOB_RULE: &str = "job-failing";

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-use super::brake::{Source, sources};
+use super::throttle::{Source, sources};
 
 const WAIT_MAX: Duration = Duration::from_secs(15);
 const WAITERS_MAX: usize = 1000;

@@ -3,7 +3,7 @@
 use ottla_java::json::Json;
 
 use super::record::{Content, Payload, Record};
-use crate::figures::format_timestamp;
+use crate::format::format_timestamp;
 use crate::text::visible;
 
 /// The header row for [`csv_line`].

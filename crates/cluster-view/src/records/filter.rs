@@ -6,7 +6,7 @@
 use super::condition::Condition;
 use super::path::{self, Path};
 use super::record::{Content, Record};
-use crate::figures::{count, pluralize};
+use crate::format::{count, pluralize};
 
 /// Maximum length of a filter.
 const BYTES_MAX: usize = 4000;

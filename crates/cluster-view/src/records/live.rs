@@ -6,7 +6,7 @@ use ottla_client::cluster::Topics;
 use ottla_client::{ConsumerRecord, Error, ErrorCode};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::place::Cursor;
+use super::position::Cursor;
 use super::reader::{RecordReader, Source};
 
 /// Maximum bytes per partition in a fetch, and how long the broker waits for data.

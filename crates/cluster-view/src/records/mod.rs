@@ -7,8 +7,8 @@
 //! # Layout
 //! - `search`, `live`: searching existing records and tailing new records
 //! - `reader`: the underlying consumer
-//! - `lane`: one partition of a search
-//! - `place`: start positions and cursors
+//! - `partition_scan`: one partition of a search
+//! - `position`: start positions and cursors
 //! - `timeline`: record counts over time
 //! - `selector`, `record`: decoding, masking, filtering and counting, and the resulting record
 //! - `export`: CSV and JSON output
@@ -43,8 +43,8 @@ pub use encode::{EncodeError, Encoder, has_schema_id};
 pub use filter::Filter;
 pub use live::{LiveReader, Sample};
 pub use masks::{MaskedFields, Masks};
-pub(crate) use place::epoch_ms;
-pub use place::{Cursor, StartPosition};
+pub(crate) use position::epoch_ms;
+pub use position::{Cursor, StartPosition};
 pub(crate) use reader::RecordReader;
 pub use reader::Source;
 pub use record::{Content, Header, Payload, Record};

@@ -10,8 +10,8 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::{ConsumerRecord, Error};
 use tokio::time::Instant;
 
-use super::lane::PartitionScan;
-use super::place::{Cursor, StartPosition};
+use super::partition_scan::PartitionScan;
+use super::position::{Cursor, StartPosition};
 use super::reader::{RecordReader, Source};
 use super::record::Record;
 use super::selector::Selector;

@@ -8,7 +8,7 @@ use super::filter::Filter;
 use super::masks::MaskedFields;
 use super::record::{Content, Header, Record};
 use super::schemas::SchemaCache;
-use crate::figures::pluralize;
+use crate::format::pluralize;
 
 /// Record counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -7,5 +7,5 @@ mod service;
 pub mod sql;
 mod trust;
 
-use answers::{elements, optional, text};
+use responses::{elements, optional, text};
 pub use service::{Service, ServiceError, ServiceKind, Services};

@@ -1,7 +1,7 @@
 //! Manages subjects and their versions through the schema registry's REST API.
 //!
 //! # Layout
-//! - [`difference`]: line diff between two versions
+//! - [`diff`]: line diff between two versions
 //! - [`naming`]: mapping between subjects and topics
 
 pub mod difference;

@@ -18,7 +18,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::assignor::{Assignor, AssignmentDelta};
-use super::contact::CoordinatorProbe;
+use super::probe::CoordinatorProbe;
 use super::forward::authority;
 use super::protocol::{MemberAssignment, MemberMetadata, PROTOCOL_TYPE, PROTOCOLS};
 use super::{ConfigWriter, Leader, signature};

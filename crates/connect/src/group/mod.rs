@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - `member`: this worker's group membership
-//! - `contact`: detects loss of contact with the coordinator
+//! - `probe`: detects loss of contact with the coordinator
 //! - `assignor`: the leader's assignment algorithm; no I/O
 //! - `protocol`: the wire format of the group protocol; no I/O
 //! - `logs`: the config, status and offsets topics

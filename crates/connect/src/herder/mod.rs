@@ -6,7 +6,7 @@
 //! - `offsets`: read, alter and reset offsets
 //! - `fencing`: zombie fencing for exactly-once sources
 //! - `states`: connector states and task configurations
-//! - `answers`: REST responses about connectors and tasks
+//! - `responses`: REST responses about connectors and tasks
 
 mod answers;
 mod connectors;

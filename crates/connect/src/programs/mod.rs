@@ -3,7 +3,7 @@
 //! program's own task: the worker sees either a response or an exit.
 //!
 //! # Layout
-//! - `answer`: runs a program for a single request
+//! - `invoke`: runs a program for a single request
 //! - `channel`: the line-based channel to a running program
 //! - `connector`: adapters for the source and sink traits
 
@@ -19,7 +19,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::process::{DESCRIBE, Description, calls_of};
 
 use crate::plugins::Plugins;
-use answer::run_program;
+use invoke::run_program;
 pub use channel::wait_for_exits;
 use connector::{Program, ProgramSink, ProgramSource};
 

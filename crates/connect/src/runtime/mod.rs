@@ -2,9 +2,9 @@
 //!
 //! # Layout
 //! - `source`, `sink`: the task loops
-//! - `acknowledged`, `transactions`: at-least-once and exactly-once commits of source offsets
+//! - `submitted_records`, `transactions`: at-least-once and exactly-once commits of source offsets
 //! - `stages`: the transforms and converters between connector and topic
-//! - `errors`, `dead_letters`, `places`: handling of failed records
+//! - `errors`, `dead_letters`, `positions`: handling of failed records
 //! - `topics`: topic creation for sources
 //! - `plan`: decides which tasks to stop, start and pause
 
@@ -32,7 +32,7 @@ use tokio::task::{AbortHandle, JoinError, JoinHandle};
 use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::plan::{TaskSpec, plan};
-use crate::own_clients;
+use crate::connector_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::WorkerConfig;
 use crate::store::{OffsetStore, RunState, Status, StatusStore, TaskId};
@@ -261,7 +261,7 @@ async fn run(
     let connector = plugin.connector();
     // Check again: variables may have changed, and a task configuration can be submitted separately
     // from the connector's.
-    own_clients::check(&context.plugins, &context.config, connector, &spec.task_config)?;
+    connector_clients::check(&context.plugins, &context.config, connector, &spec.task_config)?;
     let unread = unread::check(connector, &spec.config)?;
     if !unread.is_empty() {
         let keys = unread.join(", ");

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::dead_letters::DeadLetterQueue;
 use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, Stage};
-use super::places::{with_positions, with_stage};
+use super::positions::{with_positions, with_stage};
 use super::stages::Stages;
 use super::{Context, TaskTarget, TaskSpec};
 use crate::client_settings;

@@ -11,7 +11,7 @@ use ottla_connect_api::{ConnectError, SourceConnector, SourceRecord, SourceTask,
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::acknowledged::{SubmittedRecords, SendResult};
+use super::submitted_records::{SubmittedRecords, SendResult};
 use super::errors::{ErrorPolicy, FailedRecord, RecordFailure};
 use super::stages::Stages;
 use super::topics::TopicCreation;

@@ -5,7 +5,7 @@
 //! - `overrides`: client setting overrides
 //! - `files`: restrictions on local file access
 //! - `versions`: plugin version ranges
-//! - `answer`: JSON for definitions and results
+//! - `response`: JSON for definitions and results
 
 mod answer;
 mod files;
@@ -22,11 +22,11 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::transform::{self, Found, PREDICATES, PredicatePlugin};
 use ottla_connect_api::{SourceConnector, convert, unread};
 
-use crate::own_clients;
+use crate::connector_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::{ExactlyOnce, WorkerConfig};
 
-pub use answer::definitions;
+pub use response::definitions;
 pub use files::{PATHS, is_disallowed_for_task, keeps_file, disallowed_file};
 
 /// The validation results for all of a connector's settings.
@@ -138,7 +138,7 @@ pub fn validate(
         validation.add_converter(plugins, config, side);
     }
     let unread = unread::refused(plugin.connector(), config);
-    let logins = own_clients::disallowed_settings(plugins, worker, plugin.connector(), config);
+    let logins = connector_clients::disallowed_settings(plugins, worker, plugin.connector(), config);
     for (key, message) in unread.into_iter().chain(logins) {
         validation.add_unknown(key, config.get(key).cloned(), message);
     }

@@ -3,7 +3,7 @@
 //! # Layout
 //! - this file: parses the settings, which have the same names as in the Java clients
 //! - `encryption`: wraps a stream in TLS
-//! - `login`, `renewal`: SASL authentication, and re-authentication before a session expires
+//! - `login`, `reauthentication`: SASL authentication, and re-authentication before a session expires
 //! - `tokens`, `issuer`, `refresh`: OAUTHBEARER token sources, the token endpoint client and
 //!   refresh timing
 //! - `tokens_disabled`: replaces `tokens` in a build without the Cargo feature `oauth`
@@ -29,7 +29,7 @@ mod values;
 pub(crate) use encryption::encrypt;
 pub use error::{AuthenticationError, SecurityError};
 pub(crate) use login::authenticate;
-pub(crate) use renewal::Reauthenticator;
+pub(crate) use reauthentication::Reauthenticator;
 pub use tokens::Tokens;
 
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
-use ottla_connectors_cdc::forms::decimal_schema;
+use ottla_connectors_cdc::representations::decimal_schema;
 use ottla_connectors_common::time::{self, DAY_US, SECOND_US};
 use ottla_connectors_mysql::binlog::{Date, DateTime};
 use ottla_connectors_mysql::client::{self, Column, ColumnType, MySqlError};

@@ -3,7 +3,7 @@
 
 use ottla_connect_api::data::{Schema, Value, long_decimal};
 use ottla_connectors_common::time;
-use ottla_connectors_postgres::source::{shapes, vectors};
+use ottla_connectors_postgres::source::{geometry, vectors};
 
 /// Column types for Debezium's semantic types.
 const TYPES: [(&str, &str); 18] = [
@@ -65,7 +65,7 @@ pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
             return Some(long_decimal::text(bytes, *scale));
         }
         Value::Struct(shape) if name.starts_with("data.geometry.") => {
-            return shapes::text(shape, column);
+            return geometry::text(shape, column);
         }
         Value::String(text) if name == "time.ZonedTimestamp" && !NUMBERS.contains(&column) => {
             return Some(time::zoned_text(text));

@@ -7,7 +7,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
 };
-use ottla_connectors_common::marks::{self, Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{self, Placeholders, PLACEHOLDER};
 use ottla_connectors_common::zone::Zone;
 
 use super::zones::DatabaseZone;
@@ -259,7 +259,7 @@ impl SinkConfig {
                     _ => "io.debezium.time.MicroTimestamp",
                 },
             ),
-            placeholders: Placeholders::new(&marks::placeholder(
+            placeholders: Placeholders::new(&placeholders::placeholder(
                 &settings.string("unavailable.value.placeholder"),
             )?),
             tolerates_errors: properties

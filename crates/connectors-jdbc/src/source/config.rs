@@ -8,7 +8,7 @@ use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_common::zone::Zone;
 
 use super::mode::Mode;
-use super::place::Position;
+use super::position::Position;
 use super::tables::{TableFilter, table_types};
 use crate::database::{self, Database, TIME_ZONE, Vendor};
 

@@ -9,7 +9,7 @@
 //! - `reader`: runs the queries
 //! - `rows` (pure): builds a table's query and converts its rows to records
 //! - `mode` (pure): the columns and the condition that detect new rows
-//! - `place` (pure): offsets
+//! - `position` (pure): offsets
 //! - `dialect`: database-specific behavior
 
 mod config;

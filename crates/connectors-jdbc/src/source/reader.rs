@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::config::{StartPosition, SourceConfig};
 use super::dialect::{Clock, Origin, SourceDialect};
-use super::place::Position;
+use super::position::Position;
 use super::rows::{QUERY, Rows, name_of};
 use crate::{DatabaseError as _, Quotes};
 

@@ -12,7 +12,7 @@ use ottla_connectors_common::zone::Zone;
 use super::config::SourceConfig;
 use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeKind};
 use super::mode::{Mode, ModeColumns};
-use super::place::Position;
+use super::position::Position;
 use crate::Quotes;
 use crate::times::{convert_ms, shift_time_of_day};
 

@@ -9,7 +9,7 @@ use ottla_connectors_common::outbound::{Address, client_tls};
 use ottla_tls::ClientTls;
 
 use super::dns::Resolver;
-use super::login::authenticate;
+use super::auth::authenticate;
 use super::srv;
 use super::uri::{DEFAULT_PORT, URI};
 use super::{Connection, MongoError, Uri};

@@ -6,7 +6,7 @@
 //! - `dns`: DNS queries
 //! - `deployment`: TLS and primary discovery
 //! - `connection`: the wire protocol
-//! - `login`: SCRAM authentication
+//! - `auth`: SCRAM authentication
 //! - `cursor`: batched results
 //! - `error`: classifies server errors; no I/O
 

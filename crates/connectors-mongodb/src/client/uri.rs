@@ -8,7 +8,7 @@ use ottla_connect_api::config::{HIDDEN, Secret, invalid};
 use ottla_connectors_common::outbound::Address;
 use percent_encoding::percent_decode_str;
 
-use super::login::Mechanism;
+use super::auth::Mechanism;
 use crate::bson::{Bson, Document};
 
 pub const URI: &str = "connection.uri";

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, Properties, Settings};
 use ottla_connectors_common::keys::{non_empty_text, is_set_to};
-use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
 
 use super::keys::{DELETIONS, HANDLERS, MAPPERS, MODELS, topic_keys};
 use super::processors::{Chain, IdStrategy, Side};

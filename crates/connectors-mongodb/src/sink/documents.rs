@@ -3,7 +3,7 @@
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::hash_map_order;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical};
-use ottla_connectors_common::marks::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
 
 use crate::bson::{Bson, Decimal128, Document};
 

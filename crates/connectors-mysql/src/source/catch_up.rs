@@ -8,7 +8,7 @@ use ottla_connect_api::ConnectError;
 
 use super::position::Position;
 use super::reader::Reader;
-use super::recorded;
+use super::history_record;
 use super::stream::StreamState;
 use crate::binlog::Body;
 
@@ -47,7 +47,7 @@ impl Reader {
         let is_ahead = |position: &Position| position.is_snapshotting && !offset.has_passed(position);
         self.history
             .read(|record| {
-                positions.extend(recorded::record_position(record, &partition).filter(is_ahead));
+                positions.extend(history_record::record_position(record, &partition).filter(is_ahead));
                 positions.dedup();
             })
             .await?;

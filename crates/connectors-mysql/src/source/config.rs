@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connectors_cdc::config::CdcConfig;
 use ottla_connectors_cdc::filters::NamePatterns;
-use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
+use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 
 use super::catalog::{Catalog, SchemaChange};
 use super::definition::{TableName, is_same};

@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value};
 use ottla_connectors_cdc::envelope::{Origin, source_schema};
 use ottla_connectors_cdc::events::{EventColumn, TableEvents};
-use ottla_connectors_cdc::forms::{optional, required};
+use ottla_connectors_cdc::representations::{optional, required};
 
 use super::config::SourceConfig;
 use super::definition::{Column, DataType, Definition, TableName};

@@ -19,7 +19,7 @@
 //! - `labels`: `ENUM` and `SET` labels that the server prints as `?`
 //! - `chunks`: signals and incremental snapshots
 //! - `history`: the schema history topic
-//! - `recorded` (pure): schema history records
+//! - `history_record` (pure): schema history records
 //! - `ddl`, `definition`, `catalog` (pure): DDL statements and the resulting table definitions
 //! - `table_map` (pure): checks a definition against the binlog's table map
 //! - `position`, `events`, `schema_events`, `types` (pure): offsets, events and their values

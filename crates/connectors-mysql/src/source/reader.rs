@@ -20,7 +20,7 @@ use super::events::{Source, SourceBuilder};
 use super::history::History;
 use super::labels::LabelLookups;
 use super::position::Position;
-use super::recorded;
+use super::history_record;
 use super::schema_events::SchemaEvents;
 use super::server::{self, ServerInfo};
 use crate::client::{Connection, failed};
@@ -172,7 +172,7 @@ impl Reader {
         let mut is_found = false;
         self.history
             .read(|record| {
-                is_found |= recorded::replay(catalog, record, &partition, position, dialect)
+                is_found |= history_record::replay(catalog, record, &partition, position, dialect)
             })
             .await?;
         Ok(is_found)
@@ -227,7 +227,7 @@ impl Reader {
         let now_ms = now_ns() / 1_000_000;
         let kept = changes.iter().filter(|change| self.config.keeps(change));
         let records = kept
-            .map(|change| recorded::record(partition.clone(), position, change, now_ms))
+            .map(|change| history_record::record(partition.clone(), position, change, now_ms))
             .collect();
         self.history.write(records).await
     }

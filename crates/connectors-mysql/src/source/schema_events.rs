@@ -5,12 +5,12 @@ use std::sync::Arc;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_cdc::forms::{optional, required};
+use ottla_connectors_cdc::representations::{optional, required};
 
 use super::catalog::SchemaChange;
 use super::config::SourceConfig;
 use super::events::{Source, SourceBuilder};
-use super::recorded::table_change;
+use super::history_record::table_change;
 
 /// Schemas of the events.
 pub struct SchemaEvents {

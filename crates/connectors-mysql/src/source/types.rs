@@ -13,7 +13,7 @@ mod selected;
 use std::sync::Arc;
 
 use ottla_connect_api::data::{Schema, SchemaType};
-use ottla_connectors_cdc::forms::{
+use ottla_connectors_cdc::representations::{
     self, BinaryMode, DecimalMode, TimeMode, Unit, decimal_schema, named,
 };
 
@@ -132,7 +132,7 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Con
             (schema, Conversion::Decimal(modes.decimal, scale))
         }
         DataType::Bit if size <= 1 => plain(SchemaType::Boolean, Conversion::Bits(0)),
-        DataType::Bit => (forms::bits_schema(length), Conversion::Bits(size.div_ceil(8) as usize)),
+        DataType::Bit => (representations::bits_schema(length), Conversion::Bits(size.div_ceil(8) as usize)),
         DataType::Year => {
             (named(SchemaType::Int32, "io.debezium.time.Year"), Conversion::Integer { is_unsigned })
         }
@@ -152,8 +152,8 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Con
         DataType::Enum => labelled("data.Enum", Conversion::Enum),
         DataType::Set => labelled("data.EnumSet", Conversion::Set),
         DataType::Json => text("data.Json", Conversion::Json),
-        DataType::Point => (forms::point_schema(), Conversion::Geometry { is_point: true }),
-        DataType::Geometry => (forms::geometry_schema(), Conversion::Geometry { is_point: false }),
+        DataType::Point => (representations::point_schema(), Conversion::Geometry { is_point: true }),
+        DataType::Geometry => (representations::geometry_schema(), Conversion::Geometry { is_point: false }),
         DataType::Vector => {
             let element = Some(Arc::new(Schema::new(SchemaType::Float32)));
             let schema = named(SchemaType::Array, "io.debezium.data.FloatVector");

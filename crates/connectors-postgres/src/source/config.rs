@@ -6,8 +6,8 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
 use ottla_connectors_cdc::config::CdcConfig;
 use ottla_connectors_cdc::filters::{NameFilter, NamePatterns};
-use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
-use ottla_connectors_common::marks;
+use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
+use ottla_connectors_common::placeholders;
 
 use super::catalog::identifier;
 use super::keys::{self, BY_ROOT};
@@ -112,7 +112,7 @@ impl SourceConfig {
             fetch_rows: settings.number("snapshot.fetch.size").unwrap_or(1),
             messages: NameFilter::new(&settings, "message.prefix")?,
             modes: modes(&settings),
-            placeholder: marks::placeholder(&settings.string("unavailable.value.placeholder"))?,
+            placeholder: placeholders::placeholder(&settings.string("unavailable.value.placeholder"))?,
             via_partition_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
             checks_position: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]

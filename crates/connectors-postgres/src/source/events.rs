@@ -9,7 +9,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_cdc::envelope::{self, Operation, Origin, transaction_schema};
 use ottla_connectors_cdc::events::{EventColumn, TableEvents};
-use ottla_connectors_cdc::forms::{optional, required};
+use ottla_connectors_cdc::representations::{optional, required};
 use ottla_connectors_cdc::naming::Naming;
 
 use super::config::SourceConfig;

@@ -2,7 +2,7 @@
 
 use ottla_connect_api::config::{ConfigDef, ConfigType, ConfigValue, Importance, checks, invalid};
 use ottla_connectors_cdc::keys::{common, key, list, low, no_classes, text};
-use ottla_connectors_common::marks::PLACEHOLDER;
+use ottla_connectors_common::placeholders::PLACEHOLDER;
 
 use crate::encryption::SslMode;
 

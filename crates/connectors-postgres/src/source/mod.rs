@@ -15,7 +15,7 @@
 //!   published
 //! - `definition` (pure): table definitions at the time of a change
 //! - `pgoutput`, `position` (pure): stream messages and offsets
-//! - `events`, `types`, `arrays`, `shapes`, `vectors` (pure): events and their values
+//! - `events`, `types`, `arrays`, `geometry`, `vectors` (pure): events and their values
 
 pub(crate) mod arrays;
 pub mod catalog;

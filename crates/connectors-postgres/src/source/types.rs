@@ -5,7 +5,7 @@
 //!
 //! # Layout
 //! - [`read`]: parses values
-//! - [`stand_ins`]: substitutes for missing values, and column defaults
+//! - [`fallbacks`]: substitutes for missing values, and column defaults
 
 mod read;
 mod stand_ins;
@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_connect_api::data::{Field, Schema, SchemaType};
-use ottla_connectors_cdc::forms::{self, Unit, decimal_schema, named};
-pub use ottla_connectors_cdc::forms::{BinaryMode, DecimalMode, TimeMode};
+use ottla_connectors_cdc::representations::{self, Unit, decimal_schema, named};
+pub use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 
-use super::{shapes, vectors};
+use super::{geometry, vectors};
 
 /// Settings that select how types are represented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -270,10 +270,10 @@ fn from_name(name: &str, modifier: i32, modes: Modes) -> Option<(Schema, Convers
         "bit" | "varbit" if modifier == 1 => plain(SchemaType::Boolean, Conversion::Boolean),
         "bit" | "varbit" => {
             let len = if modifier < 0 { UNLIMITED } else { modifier };
-            Some((forms::bits_schema(len), Conversion::Bits))
+            Some((representations::bits_schema(len), Conversion::Bits))
         }
         "vector" | "halfvec" | "sparsevec" => Some((vectors::schema(name)?, Conversion::Vector)),
-        _ => Some((shapes::schema(name)?, Conversion::Geometry)),
+        _ => Some((geometry::schema(name)?, Conversion::Geometry)),
     }
 }
 

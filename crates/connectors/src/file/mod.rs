@@ -6,7 +6,7 @@
 //! - `single`: tails one file, as Kafka's connector does
 //! - `directory`: tails a directory or pattern across log rotation
 //! - `content`: fingerprints that identify files and their copies
-//! - `place`: chooses between `single` and `directory`, even for a path that does not exist yet
+//! - `path_reader`: chooses between `single` and `directory`, even for a path that does not exist yet
 
 mod content;
 mod directory;

@@ -14,7 +14,7 @@ use ottla_connect_api::{
 };
 use tokio::sync::mpsc;
 
-use super::place::PathReader;
+use super::path_reader::PathReader;
 use super::{FILE, file_key, one_task};
 
 const TOPIC: &str = "topic";

@@ -6,7 +6,7 @@
 //! # Layout
 //! - `source`: the source connector, which converts messages to records
 //! - `session`: the source's connection, which runs in the background
-//! - `unanswered`: tracks messages that Kafka has not acknowledged yet; no I/O
+//! - `pending_acks`: tracks messages that Kafka has not acknowledged yet; no I/O
 //! - `sink`: the sink connector and its task
 //! - `config`: settings
 //! - `packet`: packet encoding and decoding; no I/O

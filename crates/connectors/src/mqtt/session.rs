@@ -11,7 +11,7 @@ use super::config::ClientConfig;
 use super::connection::Connection;
 use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, AckKind};
 use super::retries::Retries;
-use super::unanswered::PendingAcks;
+use super::pending_acks::PendingAcks;
 
 /// An event that the session sends to the task.
 pub enum Event {

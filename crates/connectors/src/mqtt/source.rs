@@ -23,7 +23,7 @@ use super::config::{CLEAN_SESSION, ClientConfig, is_text, source_definition};
 use super::packet::Message;
 use super::retries::Retries;
 use super::session::{Event, Session};
-use super::unanswered::PendingAcks;
+use super::pending_acks::PendingAcks;
 
 /// How long to wait for acknowledgments to be sent after a commit, which may be the task's last.
 const ACK_TIMEOUT: Duration = Duration::from_millis(500);

@@ -5,7 +5,7 @@
 //! every error exits with status 1, and reaching `--timeout-ms` is not an error.
 //!
 //! # Layout
-//! - `declared`: the options and the properties derived from them
+//! - `cli`: the options and the properties derived from them
 //! - `reading`: consuming records
 //! - `printer`: writing records to standard output, and shutdown
 //! - `formatter`: formatting a record
@@ -30,14 +30,14 @@ const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
-    finish(execute(&declared::translate(&old_options::translate(arguments))))
+    finish(execute(&cli::translate(&old_options::translate(arguments))))
 }
 
 fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
-    let parser = declared::parser();
+    let parser = cli::parser();
     let usage_error = |exit: EarlyExit| parser.usage(exit.err.trim_end());
     let options = parser.parse(arguments).map_err(usage_error)?;
-    let mut args = declared::Args::read(&options)?;
+    let mut args = cli::Args::read(&options)?;
     java_options::add_to_client(&mut args.consumer);
     let configured = ConsumerConfig::from_properties(&args.consumer);
     let config = key_values::unwrap_config(configured)

@@ -12,7 +12,7 @@ use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::declared::PrintOptions;
+use super::cli::PrintOptions;
 use super::formatter::FormatError;
 
 /// The output buffer size. The buffer is also flushed whenever no record is immediately available.

@@ -10,7 +10,7 @@ use ottla_tool_options::options::EarlyExit;
 use regex::Regex;
 
 use super::LOGGER;
-use super::declared::{Args, Subscription, StartOffset};
+use super::cli::{Args, Subscription, StartOffset};
 use super::printer::{CLOSE_TIMEOUT, StopReason, Printer, unknown_error};
 use crate::interrupt::Interrupt;
 

@@ -12,7 +12,7 @@ use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::{java_options, local_broker};
 
-use super::declared::{self, PrintOptions};
+use super::cli::{self, PrintOptions};
 use super::printer::{CLOSE_TIMEOUT, StopReason, Printer, unknown_error};
 use crate::interrupt::{Interrupt, exit_with};
 use crate::key_values;
@@ -60,9 +60,9 @@ fn parser() -> Parser {
         "reject-message-on-error",
         "If there is an error when processing a message, reject it instead of halting.",
     );
-    declared::declare_config_options(&mut parser, DEPRECATED_CONFIG_OPTION);
-    declared::declare_formatter_options(&mut parser, "Kafka", " print.delivery=true|false\n");
-    declared::declare_exit_options(&mut parser, "share consumer", "Integer");
+    cli::declare_config_options(&mut parser, DEPRECATED_CONFIG_OPTION);
+    cli::declare_formatter_options(&mut parser, "Kafka", " print.delivery=true|false\n");
+    cli::declare_exit_options(&mut parser, "share consumer", "Integer");
     parser
 }
 
@@ -87,8 +87,8 @@ fn check(options: &Options<'_>) -> Result<AcknowledgeType, EarlyExit> {
 }
 
 fn properties(options: &Options<'_>) -> Result<Properties, EarlyExit> {
-    let (file, property_option) = declared::property_options(options, DEPRECATED_CONFIG_OPTION)?;
-    let group = declared::group(options, file, property_option, DEPRECATED_CONFIG_OPTION)?;
+    let (file, property_option) = cli::property_options(options, DEPRECATED_CONFIG_OPTION)?;
+    let group = cli::group(options, file, property_option, DEPRECATED_CONFIG_OPTION)?;
     let mut properties = key_values::collect(options, file, property_option)?;
     for (key, value) in [
         ("bootstrap.servers", options.value("bootstrap-server")?.unwrap_or_default()),

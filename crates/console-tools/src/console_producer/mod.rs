@@ -4,7 +4,7 @@
 //! byte for byte: unlike in Java, invalid UTF-8 is not replaced.
 //!
 //! # Layout
-//! - `declared`: the options and the properties derived from them
+//! - `cli`: the options and the properties derived from them
 //! - `lines`: splitting blocks into lines
 //! - `line_reader`: parsing a line into a key, value and headers
 //! - `schema_fields`: serializing keys and values with a schema
@@ -28,10 +28,10 @@ pub fn run(arguments: &[String]) -> ExitCode {
 }
 
 fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
-    let parser = declared::parser();
+    let parser = cli::parser();
     let usage_error = |exit: EarlyExit| parser.usage(exit.err.trim_end());
     let options = parser.parse(arguments).map_err(usage_error)?;
-    let mut args = declared::Args::read(&options)?;
+    let mut args = cli::Args::read(&options)?;
     java_options::add_to_client(&mut args.producer);
     let reader = line_reader::LineReader::new(&args.topic, &args.reader)?;
     let configured = ProducerConfig::from_properties(&args.producer).map_err(|error| {

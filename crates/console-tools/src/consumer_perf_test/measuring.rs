@@ -10,7 +10,7 @@ use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 use parking_lot::Mutex;
 
-use super::declared::{Args, Topics};
+use super::cli::{Args, Topics};
 use super::report::Report;
 
 /// The Apache tool's poll timeout.

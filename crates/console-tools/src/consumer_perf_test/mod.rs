@@ -1,7 +1,7 @@
 //! `ottla consumer-perf-test`: the equivalent of `kafka-consumer-perf-test.sh`.
 //!
 //! # Layout
-//! - `declared`: the options and the settings derived from them
+//! - `cli`: the options and the settings derived from them
 //! - `measuring`: the consume loop
 //! - `report`: formatting the results
 //! - [`share`]: the same tool for share groups
@@ -17,7 +17,7 @@ use std::time::Duration;
 use ottla_client::Error;
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 
-use declared::Args;
+use cli::Args;
 use measuring::measure;
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::{EarlyExit, finish};
@@ -34,7 +34,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
 }
 
 fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
-    let parser = declared::parser();
+    let parser = cli::parser();
     let options = parser.parse(arguments)?;
     let mut args = Args::read(&options)?;
     java_options::add_to_client(&mut args.consumer);

@@ -11,7 +11,7 @@ use ottla_tool_options::options::{Parser, EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};
 
 use super::CLOSE_TIMEOUT;
-use super::declared::{self, ReportOptions};
+use super::cli::{self, ReportOptions};
 use super::measuring::POLL_TIMEOUT;
 use super::report::{MEGABYTE, Progress, per_second, format_time};
 use crate::key_values;
@@ -43,7 +43,7 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
         .filter(|count| *count > 0)
         .ok_or_else(|| options.usage("--threads must be at least 1."))?;
     let mut properties =
-        declared::properties(&options, "fetch.max.bytes", "perf-share-consumer-client")?;
+        cli::properties(&options, "fetch.max.bytes", "perf-share-consumer-client")?;
     java_options::add_to_client(&mut properties);
     let config = key_values::unwrap_config(ShareConsumerConfig::from_properties(&properties))
         .map_err(EarlyExit::error)?;
@@ -90,8 +90,8 @@ fn parser() -> Parser {
         "show-consumer-stats",
         "If set, stats are reported for each share consumer depending on the no. of threads.",
     );
-    declared::declare_config_options(&mut parser, "share consumer", "Share consumer");
-    declared::declare_report_options(&mut parser);
+    cli::declare_config_options(&mut parser, "share consumer", "Share consumer");
+    cli::declare_report_options(&mut parser);
     parser
 }
 

@@ -11,11 +11,11 @@ use ottla_tool_options::output;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::declared::Args;
+use super::cli::Args;
 use super::payloads::{KeySource, Payloads};
 use super::statistics::Statistics;
 use super::transactions::{Transactions, uncaught};
-use crate::under_way::InFlight;
+use crate::in_flight::InFlight;
 
 /// Like Java's `close()`, wait indefinitely.
 const FOREVER: Duration = Duration::from_hours(24 * 365);

@@ -1,7 +1,7 @@
 //! `ottla producer-perf-test`: the equivalent of `kafka-producer-perf-test.sh`.
 //!
 //! # Layout
-//! - `declared`: the options and the settings derived from them
+//! - `cli`: the options and the settings derived from them
 //! - `measuring`: the produce loop
 //! - `payloads`: generating keys and values
 //! - `transactions`: committing transactions periodically
@@ -17,7 +17,7 @@ use std::process::ExitCode;
 
 use ottla_client::producer::ProducerConfig;
 
-use declared::Args;
+use cli::Args;
 use measuring::measure;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 
-use super::declared::{Args, Keys, Payload};
+use super::cli::{Args, Keys, Payload};
 
 /// A payload generator.
 pub(super) enum Payloads {

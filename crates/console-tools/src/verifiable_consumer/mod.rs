@@ -3,7 +3,7 @@
 //! Consumes a topic as a member of a group, and reports rebalances, records and commits.
 //!
 //! # Layout
-//! - `declared`: the options and the properties derived from them
+//! - `cli`: the options and the properties derived from them
 //! - `reading`: the consume loop and its events
 //! - [`share`]: the same tool for share groups
 
@@ -15,7 +15,7 @@ use std::process::ExitCode;
 
 use ottla_client::consumer::ConsumerConfig;
 
-use declared::Args;
+use cli::Args;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options};
 use reading::read_records;

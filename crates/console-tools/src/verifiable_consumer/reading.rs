@@ -11,7 +11,7 @@ use ottla_tool_options::message_json::json_string;
 use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 
-use super::declared::Args;
+use super::cli::Args;
 use crate::interrupt::Interrupt;
 use crate::verifiable_events::{event, fields, partitions, text};
 

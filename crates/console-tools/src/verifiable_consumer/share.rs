@@ -3,7 +3,7 @@
 //! Consumes a topic as a member of a share group, and reports records and acknowledgments.
 //!
 //! # Layout
-//! - `declared`: the options and the properties derived from them
+//! - `cli`: the options and the properties derived from them
 //! - `reading`: consuming and acknowledging records
 
 mod declared;
@@ -24,7 +24,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
 }
 
 fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
-    let mut args = declared::Args::read(arguments)?;
+    let mut args = cli::Args::read(arguments)?;
     java_options::add_to_client(&mut args.consumer);
     let configured = ShareConsumerConfig::from_properties(&args.consumer);
     let config = key_values::unwrap_config(configured).map_err(EarlyExit::error)?;

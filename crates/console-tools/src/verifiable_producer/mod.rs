@@ -3,7 +3,7 @@
 //! Sends increasing numbers, and reports whether each was acknowledged.
 //!
 //! # Layout
-//! - `declared`: the options and the properties derived from them
+//! - `cli`: the options and the properties derived from them
 //! - `sending`: the produce loop and its events
 
 mod declared;
@@ -13,7 +13,7 @@ use std::process::ExitCode;
 
 use ottla_client::producer::ProducerConfig;
 
-use declared::Args;
+use cli::Args;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};
 use sending::send_numbers;

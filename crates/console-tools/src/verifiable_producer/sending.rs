@@ -13,9 +13,9 @@ use ottla_tool_options::message_json::json_string;
 use ottla_tool_options::options::EarlyExit;
 use tokio::time::Instant;
 
-use super::declared::Args;
+use super::cli::Args;
 use crate::interrupt::Interrupt;
-use crate::under_way::InFlight;
+use crate::in_flight::InFlight;
 use crate::verifiable_events::{event, text};
 
 /// Like Java's `close()`, wait indefinitely.

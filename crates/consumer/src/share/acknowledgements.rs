@@ -6,7 +6,7 @@ use ottla_client_core::TopicPartition;
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::record::AcknowledgeType;
-use super::waiting::{Lock, Records};
+use super::buffer::{Lock, Records};
 
 /// The partition, broker and share session in which records were acquired. They can be acknowledged
 /// only there.

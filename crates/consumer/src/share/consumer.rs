@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use super::acknowledgements::{Acknowledgements, AckTrigger};
 use super::config::{AcknowledgementMode, ShareConsumerConfig};
 use super::heartbeats::{Heartbeats, Membership, leave};
-use super::held::InFlightRecords;
+use super::in_flight::InFlightRecords;
 use super::leaders::LeaderResolver;
 use super::record::{AcknowledgeType, AcknowledgementCommit, ShareRecord};
 use super::shared::Shared;

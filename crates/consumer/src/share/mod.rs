@@ -8,11 +8,11 @@
 //! # Layout
 //! - `consumer`: the public API
 //! - `config`, `record`: configuration; record and acknowledgement types
-//! - `held`: delivered records that await acknowledgement (no I/O)
+//! - `in_flight`: delivered records that await acknowledgement (no I/O)
 //! - `acknowledgements`: acknowledgements waiting to be sent (no I/O)
 //! - `acquired`: classifies acquired offsets as records, gaps or corrupt data (no I/O)
 //! - `sessions`: the share session with each broker and its next request (no I/O)
-//! - `waiting`: buffered records and the age of their locks (no I/O)
+//! - `buffer`: buffered records and the age of their locks (no I/O)
 //! - `messages`: ShareFetch and ShareAcknowledge (no I/O)
 //! - `shared`: state shared with background tasks; sending requests
 //! - `heartbeats`, `leaders`: the assigned partitions and their leaders

@@ -22,7 +22,7 @@ use super::acknowledgements::{Acknowledgements, AckTrigger, MergedAcks, RecordOr
 use super::acquired::{DecodedRecords, Decoder};
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::{AcknowledgeType, ShareRecord};
-use super::waiting::{AcquiredPartition, Lock, Records, RecordBuffer};
+use super::buffer::{AcquiredPartition, Lock, Records, RecordBuffer};
 use crate::fetched::PollBudget;
 
 /// Epoch of the fetch that opens a session.

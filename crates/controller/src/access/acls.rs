@@ -23,8 +23,8 @@ use ottla_wire::{ErrorCode, Uuid};
 
 use super::CIDR_MIN_VERSION;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::draw::SeededRng;
-use crate::refusal::{ApiError, code_and_message};
+use crate::rng::SeededRng;
+use crate::api_error::{ApiError, code_and_message};
 
 /// The code that matches any value.
 const ANY: i8 = 1;

@@ -12,7 +12,7 @@ use ottla_wire::messages::{
 };
 
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::{ApiError, code_and_message};
+use crate::api_error::{ApiError, code_and_message};
 
 /// A quota entity as stored in records and in the image: a name per entity type, or `None` for the
 /// type's default.

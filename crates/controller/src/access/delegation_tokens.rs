@@ -15,7 +15,7 @@ use ottla_wire::messages::{
 
 use super::DELEGATION_TOKENS_MIN_VERSION;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX, SoftStateUpdate};
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 
 impl Controller {
     pub(crate) fn create_delegation_token(

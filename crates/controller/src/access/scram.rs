@@ -15,7 +15,7 @@ use ottla_wire::messages::{
 
 use super::SCRAM_MIN_VERSION;
 use crate::controller::{Controller, ControllerResult};
-use crate::refusal::{ApiError, code_and_message};
+use crate::api_error::{ApiError, code_and_message};
 
 fn duplicate_user_error() -> ApiError {
     let message = "A user credential cannot be altered twice in the same request";

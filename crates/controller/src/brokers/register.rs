@@ -22,7 +22,7 @@ use super::fence::PARTITIONS_PER_STEP_MAX;
 use super::sessions::SessionUpdate;
 use crate::controller::{Controller, ControllerResult};
 use crate::partitions::leaders::BrokerChange;
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 const CORDONED: &str = "cordoned.log.dirs";
 

@@ -17,8 +17,8 @@ use ottla_wire::messages::{
 
 use super::rules;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::{ApiError, code_and_message};
-use crate::repeated::unique_by_name;
+use crate::api_error::{ApiError, code_and_message};
+use crate::duplicates::unique_by_name;
 
 impl Controller {
     pub(crate) fn incremental_alter_configs(

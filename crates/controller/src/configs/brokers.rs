@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
-use ottla_metadata::config::broker::{self, absent};
+use ottla_metadata::config::broker::{self, unsupported};
 use ottla_metadata::config::requirements::violations;
 use ottla_metadata::config::{
     Key, Kind, Layers, Rule, UpdateMode, Values, list_items, listener, resolve,
 };
 
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 const LISTENER: &str = "listener.name.";
 const CLEANER_THREADS: &str = "log.cleaner.threads";
@@ -130,7 +130,7 @@ fn validate_name(name: &str) -> Result<(), ApiError> {
 
 /// Returns true for read-only Kafka settings that Ottla does not use.
 fn is_unused_read_only(name: &str) -> bool {
-    absent::contains(name) && !broker::dynamic().contains(&name)
+    unsupported::contains(name) && !broker::dynamic().contains(&name)
 }
 
 /// Returns true for listener settings that can only be set per broker.

@@ -4,7 +4,7 @@ use ottla_metadata::config::{Values, list_items};
 use ottla_wire::ErrorCode;
 
 use super::java_pattern;
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// The allowed range of the push interval, in milliseconds.
 const INTERVAL_MS: std::ops::RangeInclusive<i32> = 100..=3_600_000;

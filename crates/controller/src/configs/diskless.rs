@@ -12,7 +12,7 @@ use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 
 use super::rules::invalid_config;
 use crate::controller::{Controller, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// The topics that brokers write themselves.
 const INTERNAL_TOPICS: [&str; 4] =

@@ -10,7 +10,7 @@ use ottla_wire::messages::{AlterConfigsRequest, AlterConfigsResponse, MetadataRe
 
 use super::alter::resource_of;
 use crate::controller::{Controller, ControllerResult};
-use crate::refusal::{ApiError, code_and_message};
+use crate::api_error::{ApiError, code_and_message};
 
 impl Controller {
     pub(crate) fn alter_configs(&self, request: AlterConfigsRequest) -> ControllerResult {

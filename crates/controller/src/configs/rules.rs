@@ -6,7 +6,7 @@ use ottla_metadata::config::{
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
 
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// Rejects an invalid configuration. `values` is the resource's complete proposed configuration,
 /// and `layers` holds the current broker configuration.

@@ -6,7 +6,7 @@ use ottla_metadata::config::{Layers, Values, list_items, resolve, topic};
 
 use super::rules::invalid_config;
 use crate::controller::Controller;
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 const TABLE_MODE: &str = "ottla.iceberg.mode";
 

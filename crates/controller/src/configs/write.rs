@@ -11,7 +11,7 @@ use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
 
 use super::rules;
 use crate::controller::Controller;
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// Maximum length of a value, in UTF-16 code units.
 const VALUE_LENGTH_MAX: usize = i16::MAX as usize;

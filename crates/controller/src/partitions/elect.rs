@@ -6,7 +6,7 @@ use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::Election;
 use crate::controller::{Controller, ControllerResult};
-use crate::refusal::{ApiError, code_and_message};
+use crate::api_error::{ApiError, code_and_message};
 
 impl Controller {
     pub(crate) fn elect_leaders(&self, request: ElectLeadersRequest) -> ControllerResult {

@@ -24,7 +24,7 @@ use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::change::Election;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::refusal::{ApiError, code_and_message};
+use crate::api_error::{ApiError, code_and_message};
 use crate::topics::validate_manual;
 
 impl Controller {

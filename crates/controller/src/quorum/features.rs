@@ -16,7 +16,7 @@ use ottla_wire::messages::{
 };
 
 use crate::controller::{Controller, ControllerResult};
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// The upgrade type of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

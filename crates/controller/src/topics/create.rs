@@ -18,10 +18,10 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::placement::{Placement, validate_manual};
 use crate::configs::rules;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 use crate::mutation_quota::Mutations;
-use crate::refusal::ApiError;
-use crate::repeated::find_duplicates;
+use crate::api_error::ApiError;
+use crate::duplicates::find_duplicates;
 
 /// The name of the metadata log, which is reserved.
 const CLUSTER_METADATA: &str = "__cluster_metadata";

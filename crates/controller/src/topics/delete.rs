@@ -13,7 +13,7 @@ use ottla_wire::{ErrorCode, Uuid};
 
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::mutation_quota::Mutations;
-use crate::refusal::ApiError;
+use crate::api_error::ApiError;
 
 /// Requested names or IDs in request order, with duplicate tracking.
 struct RequestedItems<T> {

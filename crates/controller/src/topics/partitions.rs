@@ -9,10 +9,10 @@ use ottla_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse, Me
 
 use super::placement::{Placement, validate_manual};
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 use crate::mutation_quota::Mutations;
-use crate::refusal::{ApiError, code_and_message};
-use crate::repeated::find_duplicates;
+use crate::api_error::{ApiError, code_and_message};
+use crate::duplicates::find_duplicates;
 
 impl Controller {
     pub(crate) fn create_partitions(

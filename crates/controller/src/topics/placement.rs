@@ -10,8 +10,8 @@ use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, MetadataImage};
 use ottla_wire::ErrorCode;
 
-use crate::draw::SeededRng;
-use crate::refusal::ApiError;
+use crate::rng::SeededRng;
+use crate::api_error::ApiError;
 
 /// The fenced or the unfenced brokers of one rack, visited round-robin.
 #[derive(Debug, Default)]

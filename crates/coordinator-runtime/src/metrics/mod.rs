@@ -1,7 +1,7 @@
 //! Coordinator metrics.
 //!
 //! # Layout
-//! - `loops`: the shards' queue, processing and commit times
+//! - `shards`: the shards' queue, processing and commit times
 //! - [`transactions`]: transaction outcomes and pending markers
 //! - [`shares`]: share state writes and log pruning
 //! - `histogram`: a duration histogram
@@ -14,6 +14,6 @@ mod transactions;
 
 pub use families::{MetricsWriter, Number, render_page};
 pub use histogram::Histogram;
-pub(crate) use loops::{ShardMetrics, Span, ShardState};
+pub(crate) use shards::{ShardMetrics, Span, ShardState};
 pub(crate) use shares::ShareMetrics;
 pub use transactions::TransactionMetrics;

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use super::local_markers::{LocalMarkers, TransactionMarker};
 use super::remote_markers::RemoteMarkers;
-use crate::gathered::{Destination, RequestBatcher};
+use crate::batcher::{Destination, RequestBatcher};
 use crate::groups::GroupCoordinators;
 use crate::metrics::TransactionMetrics;
 

@@ -9,7 +9,7 @@ use ottla_wire::messages::write_txn_markers_request::{WritableTxnMarker, Writabl
 use ottla_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use super::local_markers::TransactionMarker;
-use crate::gathered::BatchedRequest;
+use crate::batcher::BatchedRequest;
 
 /// Markers for the partitions of one broker.
 pub(super) struct RemoteMarkers;

@@ -10,7 +10,7 @@ use super::object::{IndexEntry, ObjectIndex};
 use crate::batches::{BatchReader, Chunk};
 use crate::error::{Error, Result};
 use crate::lineage::end_in_epoch;
-use crate::seams::{JournaledOffsets, LeaderLog};
+use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::storage::with_locked_log;
 
 /// The result of reading one member's log.

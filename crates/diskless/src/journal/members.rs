@@ -15,7 +15,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::TopicIdPartition;
 
 use crate::error::{Error, Result};
-use crate::seams::JournaledOffsets;
+use crate::traits::JournaledOffsets;
 use crate::snapshot::FencingToken;
 
 /// The state of a journal's writer.

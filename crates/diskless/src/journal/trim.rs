@@ -14,7 +14,7 @@ use super::reading::ObjectHeadCache;
 use crate::batches::{Chunk, from_offset};
 use crate::error::Result;
 use crate::rebuild::JournalTail;
-use crate::seams::LeaderLog;
+use crate::traits::LeaderLog;
 use crate::snapshot::{Claim, Manifest, PieceWriter};
 
 /// Number of journal bytes that a partition may pin before it is asked for a snapshot.

@@ -23,7 +23,7 @@ use super::object::ObjectIndex;
 use crate::error::{Error, Result};
 use crate::hedging::hedged;
 use crate::keys::JournalId;
-use crate::seams::{JournaledOffsets, LeaderLog};
+use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::snapshot::FencingToken;
 use crate::storage::LogStore;
 use crate::sweep::FENCE_RETENTION;

@@ -20,7 +20,7 @@
 //! - `target_assignment`: epoch bumps and new assignments
 //! - `heartbeat_interval`: the interval returned to members
 //! - `offset_access`: validation of offset requests
-//! - `refusal`: error codes with messages
+//! - `error`: error codes with messages
 mod draft;
 mod epoch;
 mod group;
@@ -41,6 +41,6 @@ pub(crate) use heartbeat_interval::interval_ms;
 pub(crate) use member::{Member, MemberState};
 pub(crate) use offset_access::{Committer, OlderEpoch};
 pub(crate) use protocol::{MemberDetails, Protocol, TopicProtocol};
-pub(crate) use refusal::GroupError;
+pub(crate) use error::GroupError;
 pub(crate) use soft_state::SoftState;
 pub(crate) use target_assignment::{Assignment, TargetUpdate, read_partitions};

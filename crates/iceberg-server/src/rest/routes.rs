@@ -12,7 +12,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::RestState;
-use super::refusal::{RestError, reply};
+use super::error::{RestError, reply};
 use super::users::{Credentials, TOKEN_LIFETIME, User};
 use crate::catalog::NAMESPACE;
 

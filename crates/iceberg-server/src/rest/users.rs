@@ -18,11 +18,11 @@ use ottla_cluster_view::logins::{
     BEARER, LoginThrottle, Mechanism, PendingLogins, bearer_settings, can_authenticate,
     is_bearer_token,
 };
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 use parking_lot::Mutex;
 
-use super::refusal::RestError;
+use super::error::RestError;
 use crate::catalog::random;
 
 /// How long an issued token is valid, and how long the SASL mechanism for a password is cached.

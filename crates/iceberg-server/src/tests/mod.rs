@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_client::Uuid;
 use ottla_file_formats::parquet::Value;
-use ottla_iceberg::upkeep::MaintenanceLimits;
+use ottla_iceberg::maintenance::MaintenanceLimits;
 use ottla_iceberg::{Mode, Record};
 use ottla_object_store::{Faults, MemoryStore, ObjectStore as _};
 use ottla_supervision::{JobKind, JobMonitor};

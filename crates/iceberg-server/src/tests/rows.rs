@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_file_formats::parquet::{Reader, Value};
-use ottla_iceberg::{Error, FileIo, TableMetadata, upkeep};
+use ottla_iceberg::{Error, FileIo, TableMetadata, maintenance};
 use ottla_object_store::{ObjectStore, list_all};
 
 /// The partition, the offset, and the columns after `kafka`.
@@ -33,7 +33,7 @@ pub async fn rows(store: &dyn ObjectStore, table: &TableMetadata) -> Vec<Row> {
     let files = Stored(store);
     let current = TableMetadata { snapshots, ..table.clone() };
     let listing = locations.iter().map(|location| (location.clone(), 0)).collect();
-    let others = upkeep::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
+    let others = maintenance::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
     let mut rows = Vec::new();
     for location in locations.iter().filter(|location| !others.contains(location)) {
         for row in Reader::new(files.read(location).await.expect("a file")).expect("Parquet") {

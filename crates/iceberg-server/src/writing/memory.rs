@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_iceberg::MemoryPool;
-use ottla_iceberg::upkeep::MaintenanceLimits;
+use ottla_iceberg::maintenance::MaintenanceLimits;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Maximum number of tables per node that read whole data files concurrently, for compaction or key

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use ottla_iceberg::upkeep::{self, MaintenanceLimits};
+use ottla_iceberg::maintenance::{self, MaintenanceLimits};
 use ottla_iceberg::{Commit, Mode, Progress, Record, WriteMode, Writer, WriterOptions};
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_supervision::JobMonitor;
@@ -126,17 +126,17 @@ impl Table {
         for _ in 0..MERGES_PER_ROUND {
             let permit = self.memory.acquire_file_permit().await;
             let table = &self.version.table;
-            let planned = upkeep::merge_files(&*files, table, limits, random(), now_ms()).await?;
+            let planned = maintenance::merge_files(&*files, table, limits, random(), now_ms()).await?;
             drop(permit);
             let Some(commit) = planned else { break };
             self.commit_once(&commit).await?;
         }
         let plan =
-            upkeep::merge_manifests(&*files, &self.version.table, limits, random(), now_ms());
+            maintenance::merge_manifests(&*files, &self.version.table, limits, random(), now_ms());
         if let Some(commit) = plan.await? {
             self.commit_once(&commit).await?;
         }
-        if let Some(expiry) = upkeep::expire(&*files, &self.version.table, limits, now_ms()).await?
+        if let Some(expiry) = maintenance::expire(&*files, &self.version.table, limits, now_ms()).await?
         {
             self.commit_once(&expiry.commit).await?;
             files.directory.delete(&expiry.unused).await?;
@@ -149,7 +149,7 @@ impl Table {
         let listing = self.files.directory.list().await?;
         self.reload().await?;
         let TableVersion { location, table } = &self.version;
-        let orphans = upkeep::orphans(&*self.files, table, location, listing, now_ms()).await?;
+        let orphans = maintenance::orphans(&*self.files, table, location, listing, now_ms()).await?;
         if !orphans.is_empty() {
             let topic = &self.name;
             let files = orphans.len();

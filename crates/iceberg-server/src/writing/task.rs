@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
 use ottla_iceberg::Record;
-use ottla_iceberg::upkeep::MaintenanceLimits;
+use ottla_iceberg::maintenance::MaintenanceLimits;
 use ottla_supervision::Job;
 use tokio::sync::watch;
 use tokio::time::Instant;

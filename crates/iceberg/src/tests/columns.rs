@@ -8,9 +8,9 @@ use prost_reflect::DynamicMessage;
 use prost_reflect::prost::Message as _;
 use serde_json::json;
 
-use super::bench::{Fixture, longs, record, text};
+use super::fixture::{Fixture, longs, record, text};
 use crate::metadata::Field;
-use crate::upkeep::MaintenanceLimits;
+use crate::maintenance::MaintenanceLimits;
 use crate::{Mode, Record, WriteMode};
 
 const TOO_LARGE: &str = "the data decodes to more than 64 MiB; split it into smaller records";

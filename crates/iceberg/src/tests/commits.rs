@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::bench::{Fixture, longs};
+use super::fixture::{Fixture, longs};
 use crate::metadata::{Commit, Update};
 use crate::{Error, Mode, Progress, Record, CommitError, TableMetadata, WriteMode, Writer};
 

@@ -1,6 +1,6 @@
 //! Tests the memory limit that writers share.
 
-use super::bench::Fixture;
+use super::fixture::Fixture;
 use crate::{MemoryPool, Mode, WriteMode};
 
 #[test]

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::bench::{Fixture, longs, text};
+use super::fixture::{Fixture, longs, text};
 use crate::manifest::DATA;
 use crate::partitioning::PartitionValue;
-use crate::upkeep::MaintenanceLimits;
+use crate::maintenance::MaintenanceLimits;
 use crate::{Mode, Record, WriteMode};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;

@@ -1,6 +1,6 @@
 //! Tests the offsets and the history that a table records.
 
-use super::bench::Fixture;
+use super::fixture::Fixture;
 use crate::{Mode, Progress, Record, WriteMode};
 
 #[test]

@@ -5,8 +5,8 @@ use ottla_registry::schema::SchemaType;
 use ottla_sim::{SimRng, SeedGuard, seeds};
 use serde_json::{Value as Json, json};
 
-use super::bench::{self, Fixture, longs, text};
-use crate::upkeep::MaintenanceLimits;
+use super::fixture::{self, Fixture, longs, text};
+use crate::maintenance::MaintenanceLimits;
 use crate::{Commit, Error, Mode, Progress, Record, WriteMode};
 
 const PARTITIONS: usize = 3;
@@ -186,7 +186,7 @@ impl Simulation {
         {
             table.current_snapshot_id = snapshot;
             let progress = Progress::from_table(&table).unwrap_or_default();
-            assert_eq!(bench::rows(&self.fixture.store, &table), self.expected(&progress));
+            assert_eq!(fixture::rows(&self.fixture.store, &table), self.expected(&progress));
         }
     }
 

@@ -6,8 +6,8 @@ use ottla_registry::schema::SchemaType;
 use ottla_sim::{SimRng, SeedGuard, seeds};
 use serde_json::{Value as Json, json};
 
-use super::bench::Fixture;
-use crate::upkeep::MaintenanceLimits;
+use super::fixture::Fixture;
+use crate::maintenance::MaintenanceLimits;
 use crate::{Mode, Record, WriteMode};
 
 const UNAVAILABLE: &str = "__debezium_unavailable_value";

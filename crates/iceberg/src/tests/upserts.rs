@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::bench::{Fixture, longs, record, text};
-use crate::upkeep::MaintenanceLimits;
+use super::fixture::{Fixture, longs, record, text};
+use crate::maintenance::MaintenanceLimits;
 use crate::{Error, Mode, WriteMode, Writer};
 
 #[test]

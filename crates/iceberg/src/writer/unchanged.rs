@@ -13,7 +13,7 @@
 //! event whose header holds the old key. The two are paired if they are in the same commit.
 //!
 //! # Layout
-//! - `filling`: reads the previous rows
+//! - `filler`: reads the previous rows
 
 mod filling;
 
@@ -22,7 +22,7 @@ use std::collections::{HashMap, HashSet};
 use ottla_file_formats::parquet::Value;
 use serde_json::Value as Json;
 
-use self::filling::{Change, RowFiller, UnfilledRow};
+use self::filler::{Change, RowFiller, UnfilledRow};
 use super::keys::KeyIndex;
 use super::pending::RowPosition;
 use super::placeholder::Placeholder;

@@ -5,7 +5,7 @@
 //! [`crate::Log::install_compaction`] then swaps in the result.
 //!
 //! # Layout
-//! - `need`: dirty ratio and compaction delay
+//! - `dirty_stats`: dirty ratio and compaction delay
 //! - `limits`: memory limits and throttling
 //! - `offset_map`: the latest offset of each key
 //! - `transactions`: aborted transactions and their markers
@@ -25,7 +25,7 @@ mod transactions;
 mod tests;
 
 pub use limits::{CleanerMemory, Unthrottled, IoThrottle};
-pub use need::DirtyStats;
+pub use dirty_stats::DirtyStats;
 pub(crate) use rewrite::SourceSegment;
 pub use rewrite::{CleanedSegments, CleanerStats, Compaction};
 pub(crate) use swap::{complete_swap, discard, rename_all};

@@ -10,7 +10,7 @@ use std::path::Path;
 use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 
-use super::folder::LogDirectory;
+use super::log_directory::LogDirectory;
 use crate::checkpoint::{read_offsets, write_offsets};
 use crate::error::{Error, Result};
 use crate::log::topic_id_written_ms;

@@ -7,7 +7,7 @@ use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 use ottla_world::OpenMode;
 use ottla_world::disk::read_up_to;
 
-use super::folder::LogDirectory;
+use super::log_directory::LogDirectory;
 use crate::error::{Error, Result};
 use crate::log::topic_id_in;
 use crate::names::FileKind;

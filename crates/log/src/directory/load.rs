@@ -7,8 +7,8 @@ use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
 use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS};
-use super::folder::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
-use super::moving::FutureLog;
+use super::log_directory::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
+use super::future_logs::FutureLog;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLogOptions, RecoveryProgress, UnopenedLog};

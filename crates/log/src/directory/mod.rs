@@ -1,12 +1,12 @@
 //! A log directory: its lock, its checkpoints, and the loading of its logs.
 //!
 //! # Layout
-//! - `folder`: the directory itself
+//! - `log_directory`: the directory itself
 //! - `checkpoints`: the checkpoint files
 //! - `inventory`: the logs that have held records
 //! - `load`: lists and opens logs
 //! - `wal`: restores records from the write-ahead log (WAL)
-//! - `moving`: future logs, for moves between directories
+//! - `future_logs`: future logs, for moves between directories
 //! - `duplicate`: logs that also exist in another directory
 mod checkpoints;
 mod duplicate;
@@ -22,7 +22,7 @@ mod wal_tests;
 
 pub use checkpoints::OffsetsByPartition;
 pub use duplicate::LogContents;
-pub use folder::LogDirectory;
+pub use log_directory::LogDirectory;
 pub use inventory::Inventory;
 pub use load::{DirectoryListing, LoadOptions, LoadedLogs};
-pub use moving::{FutureLog, can_move};
+pub use future_logs::{FutureLog, can_move};

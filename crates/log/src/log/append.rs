@@ -5,7 +5,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::{HEADER_BYTES, TimestampType};
 
 use super::Log;
-use super::condition::Requirement;
+use super::status::Requirement;
 use crate::append::{AppendOrigin, AppendRejection, ValidatedBatch, ValidatedBatches};
 use crate::error::{AppendError, Result};
 use crate::producers::verification::VerificationRequest;

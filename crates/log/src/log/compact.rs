@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use super::Log;
-use super::condition::Requirement;
+use super::status::Requirement;
 use crate::cleaner::{CleanedSegments, Compaction, DirtyStats, SourceSegment, discard, rename_all};
 use crate::error::Result;
 use crate::names::SWAP_SUFFIX;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use super::Log;
-use super::condition::LogStatus;
+use super::status::LogStatus;
 use crate::error::{Error, Result};
 
 impl Log {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ottla_wire::records::BatchView;
 
-use super::condition::Requirement;
+use super::status::Requirement;
 use super::{FileSlice, Log};
 use crate::append::transaction_marker;
 use crate::epochs::{EpochStart, epochs_within};

@@ -8,7 +8,7 @@ use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file, replace_file_unsynced};
 
 use super::Log;
-use super::condition::Requirement;
+use super::status::Requirement;
 use crate::directory::Inventory;
 use crate::error::{Error, Result};
 

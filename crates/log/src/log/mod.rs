@@ -12,7 +12,7 @@
 //! - `compact`: selects segments for the cleaner
 //! - `identity`: `partition.metadata`
 //! - `table_hold`: holds back retention and compaction for the topic's Iceberg table
-//! - `condition`: whether the log is online, out of space or offline
+//! - `status`: whether the log is online, out of space or offline
 //! - `full_disk`: recovery from a full disk
 //! - `durability`: flushes, the write-ahead log (WAL), and failed syncs
 //! - `history`: producer state and epochs for a log rebuilt from another log's batches

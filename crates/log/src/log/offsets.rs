@@ -5,7 +5,7 @@ use ottla_wal::WalEvent;
 use ottla_wire::ErrorCode;
 
 use super::Log;
-use super::condition::Requirement;
+use super::status::Requirement;
 use crate::append::AppendRejection;
 use crate::epochs::EpochEnd;
 use crate::error::{AppendError, Result};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use ottla_world::disk::is_disk_full;
 
 use super::Log;
-use super::condition::Requirement;
+use super::status::Requirement;
 use crate::cleaner::discard;
 use crate::error::{Error, Result};
 use crate::names::{DELETED_SUFFIX, SWAP_SUFFIX, with_suffix};

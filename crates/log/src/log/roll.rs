@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use super::Log;
-use super::condition::Requirement;
+use super::status::Requirement;
 use crate::error::{Error, Result};
 use crate::names::FileKind;
 use crate::segment::{AppendedBatch, Segment};

@@ -7,7 +7,7 @@ use ottla_ids::ProducerEpoch;
 use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
-use super::condition::LogStatus;
+use super::status::LogStatus;
 use super::durability::{RecoveryMarker, WalState, UnsyncedChanges};
 use super::recent::RecentBatches;
 use super::retention::RetiredFiles;

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ottla_wal::WalEvent;
 
-use super::condition::Requirement;
+use super::status::Requirement;
 use super::{Log, RemotePart};
 use crate::cleaner::discard;
 use crate::epochs::EPOCHS_FILE;

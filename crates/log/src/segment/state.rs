@@ -2,7 +2,7 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ottla_world::room::Padding;
+use ottla_world::padding::Padding;
 
 use super::file::{LazyFile, SegmentLocation};
 use super::offset_index::OffsetIndex;

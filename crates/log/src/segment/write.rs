@@ -3,7 +3,7 @@ use std::io::IoSlice;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use ottla_world::room::{Padding, ZEROS};
+use ottla_world::padding::{Padding, ZEROS};
 
 use super::file::LazyFile;
 use super::state::{AppendedBatch, Segment, index_bytes};

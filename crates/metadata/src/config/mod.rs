@@ -7,7 +7,7 @@
 //! - [`client_metrics`]: client metrics subscriptions and how they are merged for a client
 //! - [`cordoned`]: log directories that do not accept new logs
 //! - [`group`]: settings for groups and client metrics subscriptions
-//! - [`idle_values`]: warnings about values that have no effect
+//! - [`ignored_values`]: warnings about values that have no effect
 //! - [`listener`]: per-listener settings
 //! - [`tiering`]: topics that use object storage, Kafka's plugin settings, and constraints on
 //!   retention limits

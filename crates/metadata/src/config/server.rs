@@ -9,7 +9,7 @@ use std::fmt;
 use ottla_java::similar::nearest;
 use ottla_settings::{Effect, Invalid, Kind, WithoutSecrets, list_items};
 
-use super::broker::{self, absent};
+use super::broker::{self, unsupported};
 use super::legacy;
 use super::listener::{self, ListenerKey, ListenerValues};
 use super::properties::Property;
@@ -66,7 +66,7 @@ impl ServerConfig {
                         idle.push(name.as_str());
                     }
                 }
-                None if absent::contains(name) => unsupported_names.push(name.as_str()),
+                None if unsupported::contains(name) => unsupported_names.push(name.as_str()),
                 None if tiering::is_plugin_setting(&originals, name) => {}
                 None if listener::has_mechanism_prefix(name) => {
                     // As in Kafka, only the JAAS configuration can be set per mechanism for all
@@ -222,7 +222,7 @@ pub fn ignored_keys(originals: &Values) -> impl Iterator<Item = &str> {
 }
 
 fn unknown(name: &str) -> Notice {
-    let known = broker::all().map(|entry| entry.key.name).chain(absent::all());
+    let known = broker::all().map(|entry| entry.key.name).chain(unsupported::all());
     if listener::has_prefix(name) {
         let hint = "only TLS, SASL and connection settings can be set per listener";
         return Notice::Warn(format!("{name} is ignored; hint: {hint}"));

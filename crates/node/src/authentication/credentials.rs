@@ -10,7 +10,7 @@ use ottla_security::sasl::Mechanism;
 use ottla_tls::{ClientTls, ServerTls};
 use ottla_world::Disk;
 
-use super::login_file;
+use super::jaas_file;
 use super::protocol::SecurityProtocol;
 use super::store_watch::StoreWatch;
 use crate::error::StartError;
@@ -141,7 +141,7 @@ pub fn node_jaas_config(
         )
     };
     let known = Mechanism::from_name(mechanism).map_err(|error| failed(&error))?;
-    let file = login_file::read(disk)?;
+    let file = jaas_file::read(disk)?;
     let module = own_module(listener, known, &config.listener(listener), file.as_ref());
     module.map(|module| text(&module)).map_err(|error| failed(&error))
 }

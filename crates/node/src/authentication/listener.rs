@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ottla_metadata::config::{BrokerValues, ListenerValues};
 use ottla_tls::ServerTls;
 
-use super::login_counts::AuthCounters;
-use super::logins::{SaslParts, SaslListener};
+use super::counters::AuthCounters;
+use super::sasl::{SaslParts, SaslListener};
 use super::protocol::SecurityProtocol;
 use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
 use crate::error::StartError;

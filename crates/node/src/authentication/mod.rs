@@ -3,15 +3,15 @@
 //! # Layout
 //! - [`protocol`]: the security protocol of each listener
 //! - `listener`: TLS and SASL on one listener
-//! - `logins`: a listener's SASL mechanisms and users
-//! - `login_counts`: authentication metrics
+//! - `sasl`: a listener's SASL mechanisms and users
+//! - `counters`: authentication metrics
 //! - `token_keys`: the keys that verify signed tokens
 //! - `credentials`: TLS and SASL for connections to other nodes
 //! - `node`: all listeners of a node
-//! - `follow`: the task that applies changes to TLS settings and files
-//! - `core_files`: disables core dumps in a process that holds keys
+//! - `reload`: the task that applies changes to TLS settings and files
+//! - `core_dumps`: disables core dumps in a process that holds keys
 //! - `store_watch`: reloads key stores and trust stores that have changed
-//! - `login_file`: the JAAS file specified in `KAFKA_OPTS`
+//! - `jaas_file`: the JAAS file specified in `KAFKA_OPTS`
 mod core_files;
 mod credentials;
 mod follow;
@@ -26,7 +26,7 @@ mod token_keys;
 
 pub use credentials::node_jaas_config;
 pub(crate) use listener::ListenerAuthentication;
-pub(crate) use login_counts::{AuthCounters, AuthOutcome};
-pub(crate) use logins::SaslListener;
+pub(crate) use counters::{AuthCounters, AuthOutcome};
+pub(crate) use sasl::SaslListener;
 pub(crate) use node::NodeAuthentication;
 pub use protocol::{ProtocolMap, SecurityProtocol};

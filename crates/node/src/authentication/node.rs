@@ -14,12 +14,12 @@ use ottla_supervision::JobMonitor;
 use ottla_wire::additions::Certificate;
 use tokio::sync::Notify;
 
-use super::core_files;
+use super::core_dumps;
 use super::credentials::{BROKER_MECHANISM_KEY, CONTROLLER_MECHANISM_KEY, PeerListener, PeerStores};
-use super::follow::{StoreUsers, spawn_reload_task};
+use super::reload::{StoreUsers, spawn_reload_task};
 use super::listener::ListenerAuthentication;
-use super::login_file;
-use super::logins::SaslParts;
+use super::jaas_file;
+use super::sasl::SaslParts;
 use super::protocol::{ProtocolMap, SecurityProtocol};
 use crate::controller::bootstrap::listener_name;
 use crate::error::StartError;
@@ -74,7 +74,7 @@ impl NodeAuthentication {
             let seed = [random.next_u64(), random.next_u64()];
             Some(StoredAccounts::new(image, delegation_tokens(&values), clock.now_ms(), seed))
         };
-        let jaas_file = login_file::read(environment.disk.as_ref())?.map(Arc::new);
+        let jaas_file = jaas_file::read(environment.disk.as_ref())?.map(Arc::new);
         let parts = SaslParts {
             clock: Arc::clone(&environment.clock),
             random: Arc::clone(&environment.random),
@@ -91,7 +91,7 @@ impl NodeAuthentication {
             })
             .collect::<Result<Vec<_>, _>>()?;
         if listeners.iter().any(|listener| listener.protocol != SecurityProtocol::Plaintext) {
-            core_files::disable();
+            core_dumps::disable();
         }
         Ok(Self {
             node_id,

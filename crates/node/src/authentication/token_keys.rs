@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::logins::SaslParts;
+use super::sasl::SaslParts;
 
 const FETCH: JobKind = JobKind {
     name: "token-keys",

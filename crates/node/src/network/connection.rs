@@ -26,9 +26,9 @@ use tokio::time::{Instant, timeout};
 
 use super::budget::{MemoryBudget, Reservation};
 use super::halves::{Incoming, Outgoing};
-use super::inbox::{ReadBuffer, ReadEvent, READ_BYTES, poll_once};
-use super::login::SaslAuthenticator;
-use super::outbox::WriteBuffer;
+use super::read_buffer::{ReadBuffer, ReadEvent, READ_BYTES, poll_once};
+use super::sasl::SaslAuthenticator;
+use super::write_buffer::WriteBuffer;
 use super::pipeline::{InFlight, Pipeline};
 use super::response_times::ResponseTimes;
 use super::secured::{Channel, AuthenticatedConnection};

@@ -9,9 +9,9 @@ use tokio::net::TcpStream;
 
 use super::connection::{ConnectionLimits, Disconnect, CloseReason, close_reason};
 use super::halves::{Incoming, Outgoing, write_all};
-use super::inbox::ReadBuffer;
+use super::read_buffer::ReadBuffer;
 use super::listener::Service;
-use super::login::SaslAuthenticator;
+use super::sasl::SaslAuthenticator;
 use super::secured::{Channel, AuthenticatedConnection};
 use crate::controller::apis::ControllerApis;
 

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use super::connection::{self, ConnectionLimits, CloseReason};
 use super::endpoint::Endpoint;
 use super::limits::Limits;
-use super::login_slots::HandshakeSlots;
+use super::handshake_slots::HandshakeSlots;
 use super::secured::{self, AuthenticatedConnection};
 use crate::authentication::{ListenerAuthentication, AuthOutcome, SecurityProtocol};
 use crate::controller::apis::{ControllerApis, call_broker};

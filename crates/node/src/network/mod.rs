@@ -11,9 +11,9 @@
 //! - `controller_connection`: serves a controller connection, one request at a time
 //! - `halves`, `tls_stream`: the read and write halves of TCP and TLS connections
 //! - `secured`: sets up connections that use TLS or SASL
-//! - `login`: SASL on one connection
-//! - `login_slots`: limits concurrent handshakes
-//! - `inbox`, `outbox`: the read and write buffers
+//! - `sasl`: SASL on one connection
+//! - `handshake_slots`: limits concurrent handshakes
+//! - `read_buffer`, `write_buffer`: the read and write buffers
 //! - `pipeline`: in-flight requests
 //! - `transfer`: sends file contents with `sendfile`
 //! - `response_times`: response queue and send time metrics

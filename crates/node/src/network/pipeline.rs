@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::budget::Reservation;
 use super::connection::{Disconnect, CloseReason};
 use super::halves::Outgoing;
-use super::outbox::WriteBuffer;
+use super::write_buffer::WriteBuffer;
 
 /// Maximum number of in-flight requests per connection.
 const IN_FLIGHT_MAX: usize = 64;

@@ -11,10 +11,10 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::connection::{ConnectionLimits, Disconnect, CloseReason, close_reason};
-use super::inbox::ReadBuffer;
+use super::read_buffer::ReadBuffer;
 use super::listener::Service;
-use super::login::SaslAuthenticator;
-use super::login_slots::{HandshakeSlot, HandshakeSlots};
+use super::sasl::SaslAuthenticator;
+use super::handshake_slots::{HandshakeSlot, HandshakeSlots};
 use super::tls_stream::TlsStream;
 use crate::authentication::{ListenerAuthentication, AuthOutcome};
 

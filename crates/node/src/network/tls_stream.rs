@@ -363,7 +363,7 @@ mod tests {
 
     use super::super::connection::RequestLimit;
     use super::super::halves::write_all;
-    use super::super::inbox::{ReadBuffer, ReadEvent};
+    use super::super::read_buffer::{ReadBuffer, ReadEvent};
     use super::*;
 
     const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");

@@ -9,7 +9,7 @@ use ottla_object_store::{
     AzureCredentials, Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
 };
 
-use super::plug_in::PluginSettings;
+use super::plugin::PluginSettings;
 use super::prefixed::PrefixedStore;
 use crate::error::StartError;
 

@@ -15,7 +15,7 @@ use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
 use ottla_object_store::{ObjectStore, URL_FORMS};
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
-use super::plug_in::PluginSettings;
+use super::plugin::PluginSettings;
 use super::store::{ignored_settings, segment_store};
 use crate::error::StartError;
 use crate::node::Environment;

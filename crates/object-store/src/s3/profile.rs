@@ -12,7 +12,7 @@ use object_store::aws::AwsCredential;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::login::{access_key, for_signing};
+use super::credentials::{access_key, for_signing};
 use crate::Environment;
 
 /// How long an access key is cached before the file is reloaded.

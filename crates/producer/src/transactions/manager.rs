@@ -5,7 +5,7 @@
 //! Behavior and error messages follow the Java client.
 //!
 //! # Layout
-//! This file handles calls, state transitions and requests. [`answers`] handles coordinator
+//! This file handles calls, state transitions and requests. [`responses`] handles coordinator
 //! responses.
 
 mod answers;

@@ -17,7 +17,7 @@
 //!
 //! # Layout
 //! - `manager`: the state machine (no I/O)
-//! - `state`, `consequence`: states and transitions; error classification (no I/O)
+//! - `state`, `error_action`: states and transitions; error classification (no I/O)
 //! - `request`: the state machine's view of requests and responses (no I/O)
 //! - `exchange`: sending a request to the coordinator
 //! - `call`: the awaitable result of a call

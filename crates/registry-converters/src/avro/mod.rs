@@ -1,8 +1,8 @@
 //! The Avro mapping, compatible with Confluent's `AvroData`.
 //!
 //! # Layout
-//! - `describe`, `write`: convert Connect schemas and values to Avro
-//! - `understand`, `read`: convert Avro schemas and data to Connect
+//! - `from_connect`, `write`: convert Connect schemas and values to Avro
+//! - `to_connect`, `read`: convert Avro schemas and data to Connect
 
 mod describe;
 mod read;
@@ -72,8 +72,8 @@ impl Format for Avro {
 
     fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
         let text = match schema {
-            None => describe::ANYTHING.to_owned(),
-            Some(schema) => describe::text(self, schema)?,
+            None => from_connect::ANYTHING.to_owned(),
+            Some(schema) => from_connect::text(self, schema)?,
         };
         let parsed = AvroSchema::parse(&text, &[], false);
         parsed.map(|parsed| parsed.canonical_text()).map_err(|error| {
@@ -106,7 +106,7 @@ impl Format for Avro {
         if name.as_deref() == Some(ANYTHING) {
             return Ok(None);
         }
-        understand::schema(self, avro, version).map(|schema| Some(Arc::new(schema)))
+        to_connect::schema(self, avro, version).map(|schema| Some(Arc::new(schema)))
     }
 
     fn read(

@@ -8,7 +8,7 @@ use ottla_connect_api::data::{Schema, SchemaType, Struct, Value, logical, long_d
 use ottla_registry::json::Json;
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
-use super::understand::{branch_name, is_map_entry};
+use super::to_connect::{branch_name, is_map_entry};
 use super::{Avro, tag};
 
 const DAY_MS: i64 = 86_400_000;

@@ -7,7 +7,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_registry::json::{Json, Members};
 use serde_json::Number;
 
-use super::describe::{element, is_fixed, key, parameter};
+use super::from_connect::{element, is_fixed, key, parameter};
 use super::{FIXED_SIZE, UNION};
 
 const DAY_MS: i64 = 86_400_000;

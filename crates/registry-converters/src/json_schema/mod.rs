@@ -2,8 +2,8 @@
 //! written by Kafka's JSON converter.
 //!
 //! # Layout
-//! - `describe`, `write`: convert Connect schemas and values to JSON Schema and JSON
-//! - `understand`, `read`: convert JSON Schema models and JSON data to Connect
+//! - `from_connect`, `write`: convert Connect schemas and values to JSON Schema and JSON
+//! - `to_connect`, `read`: convert JSON Schema models and JSON data to Connect
 
 mod describe;
 mod read;
@@ -72,11 +72,11 @@ impl Format for JsonSchema {
     fn to_schema_text(&self, schema: Option<&Arc<Schema>>) -> Result<String, ConnectError> {
         // Schemaless data gets the schema that allows everything.
         let Some(schema) = schema else { return Ok("{}".to_owned()) };
-        Ok(describe::schema(self, schema)?.to_string())
+        Ok(from_connect::schema(self, schema)?.to_string())
     }
 
     fn to_legacy_schema_text(&self, schema: Option<&Arc<Schema>>) -> Option<String> {
-        Some(describe::legacy(self, schema?).ok()?.to_string())
+        Some(from_connect::legacy(self, schema?).ok()?.to_string())
     }
 
     fn write(
@@ -100,7 +100,7 @@ impl Format for JsonSchema {
         if matches!(model.kind(model.root()), ModelKind::Any) {
             return Ok(None);
         }
-        let mut schema = understand::schema(model, self.is_optional_unless_required)?;
+        let mut schema = to_connect::schema(model, self.is_optional_unless_required)?;
         schema.version = schema.version.or(version);
         Ok(Some(Arc::new(schema)))
     }

@@ -11,7 +11,7 @@ use ottla_connect_api::json::Json;
 use ottla_registry::decoding::{Budget, TooLarge, VALUE_BYTES};
 use ottla_registry::model::{Kind, Model, TypeId, select_branches};
 
-use super::understand::entry_types;
+use super::to_connect::entry_types;
 use super::{KEY, VALUE};
 
 /// Reads one record.

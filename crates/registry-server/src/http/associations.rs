@@ -10,7 +10,7 @@ use ottla_registry::state::associations::{
 use ottla_registry::state::{Registry, SchemaRequest, VersionNumber};
 use serde::{Deserialize, Serialize};
 
-use super::call::RequestContext;
+use super::request_context::RequestContext;
 use super::entity::{SchemaBody, SchemaEntity};
 use super::reply::JsonResponse;
 use crate::error::RestError;

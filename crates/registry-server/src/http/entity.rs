@@ -7,7 +7,7 @@ use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, SchemaRequest, Subject, Version};
 use serde::{Deserialize, Serialize};
 
-use super::call::RequestContext;
+use super::request_context::RequestContext;
 use crate::error::RestError;
 
 /// A schema in the body of a request.

@@ -16,7 +16,7 @@ use ottla_http_client::{HttpError, escaped};
 use ottla_http_server::read_body;
 use tokio::time::Instant;
 
-use super::call::body_error;
+use super::request_context::body_error;
 use super::{App, PathContext, REQUEST_BYTES_MAX};
 use crate::election::{Identity, Leader};
 use crate::error::{RestError, RetryPolicy};

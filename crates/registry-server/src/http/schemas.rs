@@ -7,7 +7,7 @@ use ottla_registry::state::content::{Content, RuleSet};
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, Subject, VersionNumber};
 use serde::Serialize;
 
-use super::call::RequestContext;
+use super::request_context::RequestContext;
 use super::entity::{OutputOptions, SchemaEntity};
 use super::reply::JsonResponse;
 use super::subjects::Prefix;

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::call::RequestContext;
+use super::request_context::RequestContext;
 use super::reply::JsonResponse;
 use crate::error::RestError;
 

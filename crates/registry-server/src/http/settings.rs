@@ -7,7 +7,7 @@ use ottla_registry::state::{ErrorCode, Mode, RegistryError, Request, Response, S
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::call::RequestContext;
+use super::request_context::RequestContext;
 use super::reply::JsonResponse;
 use super::subjects::unexpected;
 use crate::error::RestError;

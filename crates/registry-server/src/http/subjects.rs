@@ -9,7 +9,7 @@ use ottla_registry::state::{
 };
 use serde::Serialize;
 
-use super::call::RequestContext;
+use super::request_context::RequestContext;
 use super::entity::{OutputOptions, SchemaBody, SchemaEntity};
 use super::reply::JsonResponse;
 use crate::error::RestError;

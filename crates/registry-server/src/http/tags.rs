@@ -7,7 +7,7 @@ use ottla_registry::state::tags::TagRequest;
 use ottla_registry::state::{Subject, VersionNumber};
 use serde::Deserialize;
 
-use super::call::{RequestContext, deduplicate};
+use super::request_context::{RequestContext, deduplicate};
 use super::reply::JsonResponse;
 use super::subjects::registered;
 use crate::error::RestError;

@@ -112,8 +112,8 @@ impl ProtobufSchema {
     pub fn earlier_text(&self, is_normalized: bool) -> Option<String> {
         let text = self.compiled.as_ref()?;
         Some(match protox_parse::parse(NAME, text) {
-            Ok(written) if !is_normalized => earlier::written(&written),
-            _ => earlier::resolved(&self.file, is_normalized),
+            Ok(written) if !is_normalized => legacy::written(&written),
+            _ => legacy::resolved(&self.file, is_normalized),
         })
     }
 
@@ -200,7 +200,7 @@ impl ProtobufSchema {
 /// them for explicit options.
 fn strip_default_json_names(message: &mut DescriptorProto) {
     for field in &mut message.field {
-        let default_name = earlier::camel_case(field.name());
+        let default_name = legacy::camel_case(field.name());
         field.json_name = field.json_name.take().filter(|name| *name != default_name);
     }
     message.nested_type.iter_mut().for_each(strip_default_json_names);

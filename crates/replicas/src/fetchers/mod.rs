@@ -8,8 +8,8 @@
 //! - [`followed`]: the partitions of one fetcher
 //! - [`fetcher`]: the loop that fetches, appends and truncates
 //! - [`failures`]: reports to the job monitor
-//! - [`questions`]: offset requests to the leader
-//! - [`from_store`]: rebuilds a follower from remote storage
+//! - [`leader_endpoint`]: offset requests to the leader
+//! - [`remote_bootstrap`]: rebuilds a follower from remote storage
 //! - [`session`]: the follower's side of an incremental fetch session
 //! - [`connections`]: connections to other brokers
 mod connections;

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::LogStoreCounts;
-use super::duties::PartitionTasks;
+use super::tasks::PartitionTasks;
 use crate::partition::LeaderLogHandle;
 use crate::remote::{Pool, RemoteLogManager};
 use crate::{Partition, ReplicaManager};

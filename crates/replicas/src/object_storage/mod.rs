@@ -7,7 +7,7 @@
 //!
 //! # Layout
 //! - `manager`: startup, configuration and shutdown
-//! - `duties`: starts a task for each partition and leader epoch
+//! - `tasks`: starts a task for each partition and leader epoch
 //! - `leader`: one such task
 //! - `progress`: a task's state
 //! - `journal`: the task that uploads the records of all diskless partitions

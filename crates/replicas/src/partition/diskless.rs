@@ -28,7 +28,7 @@ use super::Partition;
 use super::leadership::Role;
 use super::settings::SnapshotSettings;
 use super::state::PartitionState;
-use super::stored::{JournalProgress, StorageTaskSpec};
+use super::storage_state::{JournalProgress, StorageTaskSpec};
 use crate::object_storage::UploadHandle;
 use crate::waiters::{WakeCondition, Waiter};
 

@@ -19,9 +19,9 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 use super::consumers::ReadableFollower;
-use super::leading::{FollowerFetch, IsrProposal, LeaderState};
+use super::leader_state::{FollowerFetch, IsrProposal, LeaderState};
 use super::state::PartitionState;
-use super::stored::Election;
+use super::storage_state::Election;
 use crate::cluster::Cluster;
 
 /// The metadata's view of one partition.

@@ -10,7 +10,7 @@
 //! - [`consumers`]: followers that consumers can fetch from
 //! - [`offsets`]: lookups by timestamp and epoch, and DeleteRecords
 //! - [`tiering`]: fetches and lookups in remote storage
-//! - [`stored`]: decides when a leader must recover from, or wait for, object storage
+//! - [`storage_state`]: decides when a leader must recover from, or wait for, object storage
 //! - [`diskless`]: applies those decisions to the partition
 //! - [`leadership`]: the replica's role and the high watermark
 //! - [`leader_state`]: follower progress and the ISR
@@ -49,7 +49,7 @@ pub use consumers::ReadableFollower;
 pub use counters::{Counters, Counts};
 pub use future::FutureUsage;
 pub use leadership::IsrDecision;
-pub use leading::IsrProposal;
+pub use leader_state::IsrProposal;
 pub use offsets::{DeleteRecordsOutcome, OffsetQuery, timestamp};
 pub use read::{Fetch, FetchResult, PartitionRequest};
 pub use settings::{SettingsSource, TopicSettings};
@@ -65,6 +65,6 @@ pub(crate) use future::{CopyOutcome, CopyError, PromoteOutcome};
 pub(crate) use leadership::Assignment;
 pub(crate) use settings::{KnownReplica, SnapshotSettings};
 pub(crate) use state::{PartitionIdentity, Services};
-pub(crate) use stored::StorageTaskSpec;
+pub(crate) use storage_state::StorageTaskSpec;
 pub(crate) use tiering::ReplicaLog;
 pub(crate) use wal::Wals;

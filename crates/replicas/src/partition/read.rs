@@ -8,7 +8,7 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 use super::counters::Counters;
-use super::leading::FollowerFetch;
+use super::leader_state::FollowerFetch;
 use super::state::PartitionState;
 
 /// A fetcher's request for one partition.

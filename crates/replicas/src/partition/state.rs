@@ -16,7 +16,7 @@ use super::flush::{Flusher, QueuedTasks};
 use super::future::FutureReplica;
 use super::leadership::Leadership;
 use super::settings::TopicSettings;
-use super::stored::ObjectStorageState;
+use super::storage_state::ObjectStorageState;
 use super::traffic::TrafficSample;
 use crate::cluster::Cluster;
 use crate::jobs::LogJobs;

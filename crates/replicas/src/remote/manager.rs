@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::counts::RemoteAccounting;
-use super::duties::PartitionTasks;
+use super::tasks::PartitionTasks;
 use super::pool::Pool;
 use super::reads::{READ, Reads};
 use crate::ReplicaManager;

@@ -6,8 +6,8 @@
 //!
 //! # Layout
 //! - `manager`: startup, configuration and shutdown
-//! - `duties`: starts a task for each tiered partition and leader epoch
-//! - `rounds`: one such task
+//! - `tasks`: starts a task for each tiered partition and leader epoch
+//! - `tiering_task`: one such task
 //! - `reads`: fetches and timestamp lookups
 //! - `cache`: records waiting to be fetched
 //! - `chunk`: the records from one read
@@ -32,6 +32,6 @@ pub use counts::RemoteCounts;
 pub use manager::RemoteStorageParts;
 pub use report::{RemotePartitionReport, RemoteReport};
 
-pub(crate) use duties::TieringTaskSpec;
+pub(crate) use tasks::TieringTaskSpec;
 pub(crate) use manager::RemoteLogManager;
 pub(crate) use pool::Pool;

@@ -8,7 +8,7 @@ use ottla_tiered::TieringStatus;
 
 use super::RemoteCounts;
 use super::counts::AllCounts;
-use super::duties::Task;
+use super::tasks::Task;
 use super::pool::Pool;
 use crate::{Partition, ReplicaManager};
 

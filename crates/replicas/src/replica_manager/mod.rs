@@ -13,9 +13,9 @@
 //! - `creation`: creates large numbers of logs in the background
 //! - `deletion`: deletes logs and sets aside stray logs
 //! - `failed_logs`: logs on disk that cannot be used
-//! - `in_sync`: ISR changes for the controller
+//! - `isr`: ISR changes for the controller
 //! - `maintenance`: periodic retention, flushes and checkpoints
-//! - `ending`: closes all logs at shutdown
+//! - `shutdown`: closes all logs at shutdown
 //! - [`directories`]: directory state, placement of new logs, and failures
 //! - `moves`: moves logs between directories, using the [`Copiers`] threads
 mod creation;

@@ -4,7 +4,7 @@
 //! - `step`: chooses a step
 //! - `produce`: appends by clients and followers
 //! - `wal`: write-ahead log commits
-//! - `upkeep`: all other steps
+//! - `maintenance`: all other steps
 mod produce;
 mod step;
 mod upkeep;

@@ -12,7 +12,7 @@ use ottla_sql::json::Json;
 use super::json_response;
 use crate::error::{BAD_REQUEST, ApiError};
 use crate::json::{number, object, text, strings};
-use crate::neighbours;
+use crate::peers;
 use crate::server::Server;
 
 fn partitions<'p>(partitions: impl IntoIterator<Item = &'p TopicPartition>) -> Json {
@@ -84,11 +84,11 @@ pub(super) async fn status(server: &Arc<Server>) -> Json {
             }
         };
         let seen = match report.heartbeat_ms {
-            _ if is_local || !neighbours::has_heartbeats(server) => now,
+            _ if is_local || !peers::has_heartbeats(server) => now,
             seen => seen.unwrap_or_default(),
         };
         let status = object([
-            ("hostAlive", Json::Boolean(neighbours::is_alive(server, &address))),
+            ("hostAlive", Json::Boolean(peers::is_alive(server, &address))),
             ("lastStatusUpdateMs", number(seen)),
             ("activeStandbyPerQuery", Json::Object(queries)),
             ("hostStoreLags", lags),

@@ -7,7 +7,7 @@
 //! - `inserts`: streaming inserts
 //! - `status`: server and command status
 //! - `cluster`: status of the other servers
-//! - `front`: cross-origin and authentication checks
+//! - `router`: cross-origin and authentication checks
 
 pub(crate) mod cluster;
 mod front;
@@ -96,7 +96,7 @@ impl SqlServer {
         let serve = |listener: HttpListener| {
             let gate = app.config.http.gate(&listener, OriginPolicy::SameHost);
             let app = Arc::clone(&app);
-            HttpServer::start(listener, move || front::router(app, gate))
+            HttpServer::start(listener, move || router::router(app, gate))
         };
         let servers = listeners.into_iter().map(serve).collect();
         Ok(Self { addresses, app, servers })

@@ -12,7 +12,7 @@ use ottla_sql::json::Json;
 use ottla_sql::stored::read_row;
 
 use super::output::INTERNAL_CONTENT_TYPE;
-use super::problems::{WarningCollector, Warning};
+use super::warnings::{WarningCollector, Warning};
 use super::table::RowBatch;
 use crate::json::{map, object, text};
 use crate::lines::LineBuffer;

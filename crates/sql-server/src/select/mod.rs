@@ -6,7 +6,7 @@
 //! - `table`: reads local state stores
 //! - `forward`: reads from other servers
 //! - `print`: `PRINT`
-//! - `problems`: counts the records that a query skips
+//! - `warnings`: counts the records that a query skips
 //! - `backlog`: limits the bytes buffered for a slow client
 //! - `output`: response formats
 
@@ -35,7 +35,7 @@ use crate::keys;
 use crate::server::Server;
 use crate::statements::Session;
 pub(crate) use print::PrintedTopic;
-use problems::Warning;
+use warnings::Warning;
 
 /// Maximum number of rows queued for a client.
 const QUEUE_CAPACITY: usize = 1000;

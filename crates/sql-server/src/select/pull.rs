@@ -24,11 +24,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::forward::{ForwardedRows, ReadError};
-use super::problems::{WarningCollector, Warning};
+use super::warnings::{WarningCollector, Warning};
 use super::table::{RowBatch, StoreCursor};
 use super::{QueryResult, ResultItem, RowStream};
 use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
-use crate::neighbours::is_alive;
+use crate::peers::is_alive;
 use crate::persistent::QueryHandle;
 use crate::server::Server;
 use crate::statements::Session;

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
-use super::problems::WarningCollector;
+use super::warnings::WarningCollector;
 use super::{QueryResult, ResultItem, Registration, RowStream, QUEUE_CAPACITY, push_queries_max};
 use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
 use crate::server::Server;

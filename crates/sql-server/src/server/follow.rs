@@ -9,7 +9,7 @@ use ottla_client::{Consumer, ConsumerRecord, Error};
 
 use super::{CommandOutcome, Metastore, ServiceState, OUTCOMES_MAX, Server, VOID};
 use crate::commands::{ALTER_SYSTEM, Command, CommandLog};
-use crate::earlier::{self, PlanDecision, Evidence, WaitReason};
+use crate::legacy::{self, PlanDecision, Evidence, WaitReason};
 use crate::history::{HistoryEntry, History, RecordEffect};
 use crate::persistent::{self, QueryHandle};
 
@@ -271,7 +271,7 @@ fn decide(
     let decision = match entry.plan.clone() {
         Some(Ok(plan)) => PlanDecision::Existing(plan),
         Some(Err(reason)) => return PlanDecision::Existing(PlanDecision::rejected_plan(reason)),
-        None => earlier::plan_command(metastore, entry, evidence),
+        None => legacy::plan_command(metastore, entry, evidence),
     };
     match (decision, blocked_by) {
         (PlanDecision::Existing(plan) | PlanDecision::New(plan), Some(cause)) if plan.query.is_some() => {

@@ -11,7 +11,7 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, TypedExpr, is_enabled};
 use crate::parser::syntax::{Comparison, Expr, Query, SourceKind};
 use crate::plan::{Planner, Step, evaluate_or_null};
-use crate::problems::{ErrorReporter, with_error_reporting};
+use crate::processing_errors::{ErrorReporter, with_error_reporting};
 use crate::topology::TopologyBuilder;
 use crate::types::{Column, ColumnRole, SqlType};
 

@@ -16,7 +16,7 @@ use crate::functions::signature::widens;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
 use crate::plan::{PlannedQuery, Planner, QueryShape, Target};
-use crate::problems::{HANDLER, ReportingHandler};
+use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::topology::{Materialization, Sink};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 

@@ -13,7 +13,7 @@ use crate::expression::is_enabled;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
 use crate::plan::{Planner, Relation, Step, TABLE_FIRST};
-use crate::problems::{HANDLER, ReportingHandler};
+use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::topology::{TopologyBuilder, NodeNumbers, ResetPolicies, RowReceiver};
 use crate::types::Column;
 

@@ -6,7 +6,7 @@
 //! - `like`: `LIKE` patterns
 //! - `coerce`: finding a common type for list items
 //! - [`cast`]: type conversions
-//! - `inserted`: the conversions that `INSERT` allows
+//! - `insert_values`: the conversions that `INSERT` allows
 //! - `lambda`: higher-order functions
 
 pub mod cast;
@@ -24,7 +24,7 @@ use crate::datum::Datum;
 use crate::error::Result;
 use crate::functions::{CallResult, FunctionRegistry};
 use crate::parser::syntax::Expr;
-use crate::problems::RecordLocation;
+use crate::processing_errors::RecordLocation;
 use crate::row::RowRef;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;

@@ -46,7 +46,7 @@ impl JsonSchemaCodec {
         let known = match &writer {
             Some(schema) if format.property(SCHEMA_ID).is_some() && !layout.is_unwrapped => {
                 // Members that only later versions infer are omitted, because their schemas may not allow null.
-                match earlier::root_type(&schema.text)? {
+                match legacy::root_type(&schema.text)? {
                     Some(SqlType::Struct(fields)) => fields,
                     _ => Vec::new(),
                 }
@@ -202,7 +202,7 @@ fn type_schema(kind: &SqlType) -> Json {
 /// Returns the type of a schema's values, or `None` if SQL has no type for them.
 pub fn root_type(schema: &RegisteredSchema, version: PlanVersion) -> Result<Option<SqlType>> {
     if version == PlanVersion::V1 {
-        return earlier::root_type(&schema.text);
+        return legacy::root_type(&schema.text);
     }
     infer::root_type(&parse_model(schema).map_err(Error::new)?, version)
 }

@@ -27,7 +27,7 @@ use crate::schemas::{self, NO_SCHEMA, RegisteredSchema, Schemas};
 use crate::types::SqlType;
 pub use describe::generate_schema;
 use oneof::StructNames;
-pub use shown::client_schema;
+pub use client_schema::client_schema;
 use values::{decode, encode};
 
 type CodecResult<T> = std::result::Result<T, String>;

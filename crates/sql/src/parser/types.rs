@@ -4,7 +4,7 @@ use ottla_java::similar::nearest;
 
 use super::lexer::TokenKind;
 use super::syntax::Location;
-use super::words::Parser;
+use super::cursor::Parser;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 

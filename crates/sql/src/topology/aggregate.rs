@@ -14,7 +14,7 @@ use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{EmitStrategy, SessionWindows, TimeWindows, Window};
 
 use super::state::StateSerde;
-use super::used::UsedColumns;
+use super::used_columns::UsedColumns;
 use super::{TopologyBuilder, StreamOrTable, split_key, row_mapper};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::{Datum, Row};
@@ -22,7 +22,7 @@ use crate::expression::TypedExpr;
 use crate::limits::TopicLimits;
 use crate::parser::syntax::{WindowClause, WindowKind};
 use crate::plan::{AggregateCall, AggregateStep, Relation, Step, evaluate_or_null};
-use crate::problems::{LocationColumns, ProcessingError, ErrorReporter};
+use crate::processing_errors::{LocationColumns, ProcessingError, ErrorReporter};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde, value_len};
 

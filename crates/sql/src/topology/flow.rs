@@ -17,7 +17,7 @@ use super::{split_key, key_value};
 use crate::datum::{Datum, Row};
 use crate::expression::{RecordLocator, TypedExpr};
 use crate::plan::evaluate_or_null;
-use crate::problems::RecordLocation;
+use crate::processing_errors::RecordLocation;
 use crate::row::{RowRef, RowValue};
 
 /// A stream with pending stateless steps that are not yet part of the topology.

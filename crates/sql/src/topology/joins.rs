@@ -12,7 +12,7 @@ use ottla_streams_core::windows::JoinWindows;
 
 use super::flow::{Flow, Projection};
 use super::serdes::windowed;
-use super::used::UsedColumns;
+use super::used_columns::UsedColumns;
 use super::{TopologyBuilder, StreamOrTable, TableUse, split_key, key_value};
 use crate::catalog::KeyWindow;
 use crate::datum::Datum;

@@ -8,7 +8,7 @@ use ottla_streams_core::windows::Window;
 
 use super::aggregate::Aggregation;
 use super::source::store_name;
-use super::used::UsedColumns;
+use super::used_columns::UsedColumns;
 use super::{TopologyBuilder, TableUse};
 use crate::catalog::{KeyWindow, Source};
 use crate::datum::{Datum, Row};

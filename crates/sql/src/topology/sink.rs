@@ -12,7 +12,7 @@ use super::flow::{Flow, Projection};
 use super::materialized::{RESULT_STORE, aggregate_below};
 use super::serdes::{CodecSerde, windowed};
 use super::source::topology_error;
-use super::used::UsedColumns;
+use super::used_columns::UsedColumns;
 use super::{TopologyBuilder, StreamOrTable};
 use crate::catalog::Source;
 use crate::formats::FormatKind;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use super::grouped::GroupedStream;
-use super::stored::NamedStore;
+use super::named_store::NamedStore;
 use super::table::{Table, TableParts};
 use super::windowed::{AnyWindows, merger_of};
 use super::{Materialized, PlanRef};

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use super::repartition::repartition;
-use super::stored::NamedStore;
+use super::named_store::NamedStore;
 use super::stream::Stream;
 use super::table::{Table, TableParts};
 use super::{Grouped, Materialized};

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use super::grouped_table::GroupedTable;
-use super::stored::NamedStore;
+use super::named_store::NamedStore;
 use super::stream::Stream;
 use super::{Grouped, Materialized, PlanRef, Suppressed};
 use crate::error::{Error, Result};

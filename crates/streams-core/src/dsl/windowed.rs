@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Materialized;
 use super::grouped::{AggregateParts, GroupedStream};
-use super::stored::NamedStore;
+use super::named_store::NamedStore;
 use super::table::Table;
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::{Combiner, Initializer};

@@ -9,7 +9,7 @@ use super::cache::{DirtyRow, PendingWrite};
 use super::layout::{EntryKey, EntryRef, KeyLayout};
 use super::row_value::{RowValue, Stamped};
 use super::rows::{Bounds, is_empty, overlay};
-use super::slot::{FlushListener, StoreInstance};
+use super::instance::{FlushListener, StoreInstance};
 use crate::error::Result;
 use crate::gate::{LeavingRecord, dropped_record_error};
 use crate::record::{Headers, Record, RecordContext, check_timestamp};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::builder::{StoreShape, StoreSpec};
 use super::layout::EntryKey;
 use super::rows::StoredRows as _;
-use super::slot::StoreInstance;
+use super::instance::StoreInstance;
 use super::test_disk::Disk;
 use super::{StoreSupplier, Stores};
 use crate::serde::Basic;

@@ -4,9 +4,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::buffer::{Update, VERSION};
 use super::builder::StoreShape;
-use super::held::BufferedRecord;
+use super::join_buffer::BufferedRecord;
 use super::layout::EntryKey;
-use super::slot::StoreInstance;
+use super::instance::StoreInstance;
 use crate::error::{Error, ErrorKind, Result};
 use crate::record::{Header, Headers, Record, RecordContext, RecordMetadata};
 use crate::task::InputRecord;

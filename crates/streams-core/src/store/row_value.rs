@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::slot::StoreInstance;
+use super::instance::StoreInstance;
 use crate::error::Result;
 use crate::serde::Serde;
 use crate::value::Value;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use ottla_java::order::sort_as_copied_hash_set;
 
-use super::neighbours::Neighbors;
+use super::neighbors::Neighbors;
 use super::{NodeKind, NodeSpec, Topology};
 use crate::dsl::TopicSelection;
 use crate::task::Destination;

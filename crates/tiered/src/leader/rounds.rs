@@ -10,7 +10,7 @@ use crate::deletion::Deleter;
 use crate::error::{Error, Result};
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::{SegmentEntry, METADATA_TOPIC, PartitionId, SegmentIndex, SegmentState};
-use crate::seams::LockedLog;
+use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
 /// Maximum number of segments copied per round, so that expiration and other partitions are not

@@ -12,7 +12,7 @@ use crate::deletion::COPY_TIMEOUT;
 use crate::error::{Error, Result};
 use crate::metadata::{SegmentChange, PartitionId, RemoteSegment, SegmentState, Writer};
 use crate::objects::{SegmentKeys, pack};
-use crate::seams::{Activity, LockedLog};
+use crate::traits::{Activity, LockedLog};
 use crate::storage::{RemoteStorage, with_tiered};
 
 /// One attempt to copy a segment.

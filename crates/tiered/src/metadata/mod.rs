@@ -4,7 +4,7 @@
 //! - `segment`: a remote segment and its states
 //! - `event`: the records of `__remote_log_metadata`
 //! - `index`: the segments of one partition
-//! - `catalogue`: the segments of all partitions, shared across a node
+//! - `catalog`: the segments of all partitions, shared across a node
 //! - `replay`: the minimal events that rebuild an index
 mod catalogue;
 mod event;
@@ -12,8 +12,8 @@ mod index;
 mod replay;
 mod segment;
 
-pub use catalogue::Catalog;
-pub(crate) use catalogue::LAST_EPOCH;
+pub use catalog::Catalog;
+pub(crate) use catalog::LAST_EPOCH;
 pub use event::{SegmentChange, SegmentEvent, METADATA_TOPIC, Writer};
 pub(crate) use index::{SegmentEntry, SegmentIndex};
 pub use segment::{PartitionId, RemoteSegment, SegmentState};

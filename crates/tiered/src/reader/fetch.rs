@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
 use crate::objects::SegmentKeys;
-use crate::seams::LockedLog;
+use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
 /// The result of a read, consisting of complete batches from one segment.

@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - `fetch`: batches and their aborted transactions
-//! - `times`: offset lookups by timestamp
+//! - `timestamps`: offset lookups by timestamp
 //! - `search`: searches the remote segments and then the local log
 //! - `cursor`: iterates over one segment's batches using ranged reads
 //! - `cache`: an in-memory cache of manifests and indexes

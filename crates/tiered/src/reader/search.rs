@@ -4,7 +4,7 @@ use ottla_log::Log;
 use crate::error::Result;
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
-use crate::seams::LockedLog;
+use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
 /// The next step of a search.

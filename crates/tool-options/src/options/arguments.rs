@@ -10,7 +10,7 @@
 mod read;
 mod values;
 
-use super::stop::EarlyExit;
+use super::early_exit::EarlyExit;
 use crate::mode::Mode;
 
 pub use self::values::Arguments;

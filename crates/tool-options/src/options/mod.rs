@@ -11,7 +11,7 @@
 //! - `default_server`: the default bootstrap server
 //! - `breaks`: line breaking
 //! - `similar`: suggestions for misspelled names
-//! - `stop`: exiting a tool early
+//! - `early_exit`: exiting a tool early
 
 mod arguments;
 mod breaks;
@@ -28,4 +28,4 @@ pub use default_server::default_server;
 pub use parsed::Options;
 pub use parser::Parser;
 pub use similar::most_similar;
-pub use stop::{KAFKA_VERSION, EarlyExit, finish};
+pub use early_exit::{KAFKA_VERSION, EarlyExit, finish};

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use super::parser::{OptionSpec, Parser, Arity};
-use super::stop::EarlyExit;
+use super::early_exit::EarlyExit;
 use crate::mode::Mode;
 
 /// The parsed options of a command line. Looking up a name that the parser did not declare is a bug

@@ -8,7 +8,7 @@
 use super::default_server::default_server;
 use super::parsed::Options;
 use super::similar::most_similar;
-use super::stop::EarlyExit;
+use super::early_exit::EarlyExit;
 use super::table;
 use crate::mode::Mode;
 

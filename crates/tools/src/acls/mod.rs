@@ -4,14 +4,14 @@
 //! standard output.
 //!
 //! # Layout
-//! - `verb`: adding, removing and listing
-//! - `declared`: the options and their valid combinations
-//! - `named`: the resources and ACLs specified on the command line
-//! - `shown`: formatting of resources and ACLs
+//! - `command`: adding, removing and listing
+//! - `cli`: the options and their valid combinations
+//! - `arguments`: the resources and ACLs specified on the command line
+//! - `display`: formatting of resources and ACLs
 
 mod declared;
 mod named;
 mod shown;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

@@ -10,7 +10,7 @@ use ottla_wire::ErrorCode;
 
 use super::describe::entries;
 use super::entity::EntityType;
-use super::trouble::ConfigCommandError;
+use super::error::ConfigCommandError;
 
 /// The group setting that names the dead-letter topic.
 pub(super) const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";

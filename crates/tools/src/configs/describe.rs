@@ -8,7 +8,7 @@ use ottla_tool_options::output;
 
 use super::entity::{Entities, EntityType};
 use super::quotas;
-use super::trouble::ConfigCommandError;
+use super::error::ConfigCommandError;
 
 /// Runs `--describe`.
 pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> Result<(), ConfigCommandError> {

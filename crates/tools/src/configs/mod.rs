@@ -4,10 +4,10 @@
 //! class.
 //!
 //! # Layout
-//! - `verb`, `trouble`: the entry point and error reporting
-//! - `declared`, `quota_names`: the options, and the settings listed in their help
+//! - `command`, `error`: the entry point and error reporting
+//! - `cli`, `quota_names`: the options, and the settings listed in their help
 //! - `entity`: selecting and validating entities
-//! - `describe`, `change`: topics, brokers, loggers, client metrics and groups
+//! - `describe`, `alter`: topics, brokers, loggers, client metrics and groups
 //! - `dead_letters`: the warning about an unusable dead-letter topic
 //! - `quotas`: quotas for users, clients and IP addresses
 //! - `scram`: user credentials
@@ -23,4 +23,4 @@ mod scram;
 mod trouble;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

@@ -12,7 +12,7 @@ use ottla_tool_options::output;
 use super::entity::{Entities, EntityType};
 use super::quota_names::{CLIENT, IP};
 use super::scram;
-use super::trouble::ConfigCommandError;
+use super::error::ConfigCommandError;
 
 /// Runs `--describe` for users, clients or IP addresses.
 pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), ConfigCommandError> {

@@ -8,7 +8,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_security::scram::{ITERATIONS_DEFAULT, ITERATIONS_MIN};
 use ottla_tool_options::output;
 
-use super::trouble::ConfigCommandError;
+use super::error::ConfigCommandError;
 
 /// Prints each user's SCRAM mechanisms and iteration counts.
 pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), ConfigCommandError> {

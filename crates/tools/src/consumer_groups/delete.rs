@@ -9,7 +9,7 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::failure::{GroupCommandError, format_api_error, report_undeleted, print_error};
+use super::error::{GroupCommandError, format_api_error, report_undeleted, print_error};
 use super::{list, partitions};
 
 /// The maximum number of partitions per describe response.

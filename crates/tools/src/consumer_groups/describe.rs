@@ -7,9 +7,9 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, GroupDescription, GroupMember, OffsetSpec};
 use ottla_tool_options::options::{Options, EarlyExit};
 
-use super::failure::{GroupCommandError, print_error};
+use super::error::{GroupCommandError, print_error};
 use super::tables::{self, Columns, MemberRow, OffsetRow, StateRow};
-use super::{explained, list, partitions};
+use super::{explanation, list, partitions};
 
 /// Runs the action.
 pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
@@ -27,14 +27,14 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
     groups.sort_by(|left, right| left.group_id.cmp(&right.group_id));
     if needs_explanation {
         for group in groups.iter().filter(|group| group.explanation.is_none()) {
-            print_error(&explained::unsupported_message(&group.group_id))?;
+            print_error(&explanation::unsupported_message(&group.group_id))?;
         }
     }
     let verbose = options.has("verbose");
     if options.has("rebalances") {
         for group in &groups {
             if let Some(explanation) = &group.explanation {
-                print(&explained::rebalances(&group.group_id, explanation))?;
+                print(&explanation::rebalances(&group.group_id, explanation))?;
             }
         }
     } else if options.has("members") {
@@ -49,7 +49,7 @@ pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(),
         for group in &groups {
             if report_state(group, 1)? {
                 let totals = group.explanation.as_ref().filter(|_| options.has("rates"));
-                let totals = totals.map(explained::totals);
+                let totals = totals.map(explanation::totals);
                 let row = StateRow { totals, ..state_row(group) };
                 print(&tables::state(&group.group_id, &row, verbose))?;
             }
@@ -149,7 +149,7 @@ async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<Offs
     unassigned.sort();
     keys.extend(unassigned.into_iter().map(|key| (key, None)));
     let ends = log_end_offsets(admin, keys.iter().map(|(key, _)| key)).await?;
-    let details = group.explanation.as_ref().map(explained::offsets).unwrap_or_default();
+    let details = group.explanation.as_ref().map(explanation::offsets).unwrap_or_default();
     let row = |(key, member): (TopicPartition, _)| {
         let known = details.get(&key);
         let offset: Option<&CommittedOffset> = committed.get(&key);
@@ -158,8 +158,8 @@ async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<Offs
             offset: offset.map(|offset| offset.offset),
             end: ends.get(&key).copied(),
             member,
-            rate: known.map(|known| explained::rate(known.rate_millis)),
-            expiry: known.map(explained::expiry),
+            rate: known.map(|known| explanation::rate(known.rate_millis)),
+            expiry: known.map(explanation::expiry),
             partition: Some(key),
         }
     };

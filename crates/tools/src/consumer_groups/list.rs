@@ -5,7 +5,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use super::failure::GroupCommandError;
+use super::error::GroupCommandError;
 
 /// States that a consumer group may be in.
 const STATES: [&str; 7] = [

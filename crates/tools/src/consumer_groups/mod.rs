@@ -2,13 +2,13 @@
 //! `kafka-consumer-groups.sh`.
 //!
 //! # Layout
-//! - `verb`: the entry point, which dispatches to an action
+//! - `command`: the entry point, which dispatches to an action
 //! - `options`: the options and their valid combinations
 //! - `list`, `describe`, `reset`, `delete`: the actions
-//! - `tables`, `explained`: the output of `describe`, for Kafka's options and for Ottla's
+//! - `tables`, `explanation`: the output of `describe`, for Kafka's options and for Ottla's
 //!   extensions
 //! - `csv`: offset files
-//! - `failure`: errors, worded as in the Apache tool
+//! - `error`: errors, worded as in the Apache tool
 
 mod csv;
 pub(crate) mod delete;
@@ -22,4 +22,4 @@ pub(crate) mod reset;
 mod tables;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

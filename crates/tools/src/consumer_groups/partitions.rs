@@ -7,7 +7,7 @@ use ottla_client::admin::{
     Admin, CommittedOffset, IsolationLevel, OffsetSpec, PartitionDescription, TopicRef,
 };
 
-use super::failure::GroupCommandError;
+use super::error::GroupCommandError;
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2_000;

@@ -13,9 +13,9 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::csv::{self, Line};
-use super::failure::{GroupCommandError, print_error};
+use super::error::{GroupCommandError, print_error};
 use super::{list, options as rules, partitions};
-use crate::moment;
+use crate::datetime;
 
 /// New offsets of one group.
 pub(crate) type ResetPlan = Vec<(TopicPartition, i64)>;
@@ -179,7 +179,7 @@ async fn plan(
         return clamp_to_log(admin, shifted(scope, &committed, shift)?).await;
     }
     if let Some(text) = options.value("to-datetime")? {
-        let timestamp = moment::parse_datetime(text)
+        let timestamp = datetime::parse_datetime(text)
             .map_err(|error| GroupCommandError::Runtime(format!("java.text.ParseException: {error}")))?;
         return at_timestamp(admin, scope, timestamp).await;
     }

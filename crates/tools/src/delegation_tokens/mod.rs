@@ -2,10 +2,10 @@
 //! `kafka-delegation-tokens.sh`.
 //!
 //! # Layout
-//! - `verb`: creating, renewing, expiring and describing tokens
-//! - `declared`: the options and their valid combinations
+//! - `command`: creating, renewing, expiring and describing tokens
+//! - `cli`: the options and their valid combinations
 
 mod declared;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

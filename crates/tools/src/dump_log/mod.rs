@@ -20,4 +20,4 @@ mod tests;
 mod verb;
 
 use report::{Findings, Settings, absolute, base_offset, sibling_path, file_name, optional_long};
-pub use verb::run;
+pub use command::run;

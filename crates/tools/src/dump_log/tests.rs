@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::verb::dump_log;
+use super::command::dump_log;
 
 fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/cli/dump-log")

@@ -7,7 +7,7 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
 use super::list;
-use crate::consumer_groups::failure::{GroupCommandError, report_undeleted, print_error};
+use crate::consumer_groups::error::{GroupCommandError, report_undeleted, print_error};
 
 /// The package of the Java exceptions that the tool prints.
 const ERRORS_PACKAGE: &str = "org.apache.kafka.common.errors";

@@ -1,7 +1,7 @@
 //! `ottla share-groups`: manages share groups and their offsets, like `kafka-share-groups.sh`.
 //!
 //! # Layout
-//! - `verb`: the entry point, which dispatches to an action
+//! - `command`: the entry point, which dispatches to an action
 //! - `options`: the options and their valid combinations
 //! - `list`, `describe`, `reset`, `delete`, `redrive`: the actions
 //! - `tables`: the output of `describe`
@@ -15,4 +15,4 @@ mod reset;
 mod tables;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

@@ -16,10 +16,10 @@ use ottla_client::{ConsumerRecord, Producer, ProducerConfig, TopicPartition};
 use ottla_tool_options::options::{Options, EarlyExit};
 use ottla_tool_options::output;
 
-use self::letter::{DeadLetterRecords, record_to_resend};
+use self::dead_letter::{DeadLetterRecords, record_to_resend};
 use self::reader::PartitionReader;
 use super::reset::start_offsets;
-use crate::consumer_groups::failure::GroupCommandError;
+use crate::consumer_groups::error::GroupCommandError;
 use crate::consumer_groups::partitions::offsets;
 use crate::consumer_groups::reset::whole_topics;
 use crate::table::table;

@@ -9,12 +9,12 @@ use ottla_tool_options::options::{Options, EarlyExit};
 use ottla_tool_options::{connect, output};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::failure::GroupCommandError;
+use crate::consumer_groups::error::GroupCommandError;
 use crate::consumer_groups::partitions;
 use crate::consumer_groups::reset::{
     ResetPlan, at_timestamp, check, format_csv, from_file, clamp_to_log, expand_topic_arguments, table,
 };
-use crate::moment;
+use crate::datetime;
 
 /// Runs the action.
 pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
@@ -75,7 +75,7 @@ async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<Reset
         return clamp_to_log(admin, scope.into_iter().map(|key| (key, offset)).collect()).await;
     }
     if let Some(text) = options.value("to-datetime")? {
-        let timestamp = moment::parse_datetime(text)
+        let timestamp = datetime::parse_datetime(text)
             .map_err(|error| GroupCommandError::Runtime(format!("java.text.ParseException: {error}")))?;
         return at_timestamp(admin, scope, timestamp).await;
     }

@@ -1,7 +1,7 @@
 //! Formats the cluster status as JSON. Performs no I/O.
 
 use ottla_client::Error;
-use ottla_cluster_view::figures::format_timestamp;
+use ottla_cluster_view::format::format_timestamp;
 use ottla_cluster_view::health::{Facts, Finding, Gap, Health, NodeFacts};
 use serde_json::{Value, json};
 

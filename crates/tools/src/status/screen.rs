@@ -1,6 +1,6 @@
 //! Formats the cluster status as text that fits on one screen. Performs no I/O.
 
-use ottla_cluster_view::figures::{bytes, count};
+use ottla_cluster_view::format::{bytes, count};
 use ottla_cluster_view::health::{Facts, Finding, Health, NodeFacts, Urgency};
 use ottla_cluster_view::text::visible;
 

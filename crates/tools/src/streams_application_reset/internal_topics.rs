@@ -5,7 +5,7 @@ use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use super::trouble::ResetError;
+use super::error::ResetError;
 
 const SUFFIXES: [&str; 4] = [
     "-changelog",

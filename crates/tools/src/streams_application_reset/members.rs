@@ -6,7 +6,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use super::trouble::ResetError;
+use super::error::ResetError;
 
 /// Removes all members if `--force` is given, and otherwise fails if the group has members.
 pub(super) async fn remove(

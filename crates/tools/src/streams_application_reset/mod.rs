@@ -2,13 +2,13 @@
 //! input, like `kafka-streams-application-reset.sh`.
 //!
 //! # Layout
-//! - `verb`: the entry point, which runs the steps
+//! - `command`: the entry point, which runs the steps
 //! - `options`: the options and their valid combinations
 //! - `members`: instances that are still in the group
 //! - `positions`: the offsets at which the application resumes
 //! - `offset_file`: offset files
 //! - `internal_topics`: repartition and changelog topics
-//! - `trouble`: the tool's errors
+//! - `error`: the tool's errors
 
 mod internal_topics;
 mod members;
@@ -18,4 +18,4 @@ mod positions;
 mod trouble;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

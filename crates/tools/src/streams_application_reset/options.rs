@@ -3,7 +3,7 @@
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
-use super::trouble::ResetError;
+use super::error::ResetError;
 
 const ABOUT: &str = "This tool helps to quickly reset an application in order to reprocess its data from scratch.\n\
     * This tool resets offsets of input topics to the earliest available offset (by default), or to a specific defined position\

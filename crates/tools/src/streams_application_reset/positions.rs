@@ -14,9 +14,9 @@ use ottla_tool_options::output;
 
 use super::offset_file::{self, ParseError};
 use super::options::{number, text};
-use super::trouble::ResetError;
-use super::verb::unreadable;
-use crate::moment;
+use super::error::ResetError;
+use super::command::unreadable;
+use crate::datetime;
 
 /// Sets the offsets of input and intermediate topics. Returns false if any of the topics is not in
 /// `existing`.
@@ -138,7 +138,7 @@ async fn seek(
         return seek_in_range(consumer, requested).await;
     }
     if let Some(datetime) = text(options, "to-datetime")? {
-        let timestamp = moment::parse_datetime(datetime)
+        let timestamp = datetime::parse_datetime(datetime)
             .map_err(|message| report_reset_failure(ResetError::new("java.text.ParseException", message)))?;
         return seek_to_time(consumer, input, timestamp).await;
     }

@@ -11,7 +11,7 @@ use ottla_tool_options::output;
 
 use super::{describe, internal_topics, list};
 use crate::consumer_groups::delete::{delete_partition_offsets, named_partitions};
-use crate::consumer_groups::failure::{GroupCommandError, report_undeleted};
+use crate::consumer_groups::error::{GroupCommandError, report_undeleted};
 use crate::consumer_groups::partitions;
 
 /// Deletes empty groups and, if requested, their internal topics.

@@ -10,7 +10,7 @@ use ottla_tool_options::options::{Options, EarlyExit};
 
 use super::tables::{self, OffsetRow};
 use super::{list, topology};
-use crate::consumer_groups::failure::{GroupCommandError, print_notice, print_error};
+use crate::consumer_groups::error::{GroupCommandError, print_notice, print_error};
 use crate::consumer_groups::partitions;
 
 /// Topology description statuses: stored by the plugin, not stored, or unreadable.

@@ -7,7 +7,7 @@ use ottla_client::ApiError;
 use ottla_client::admin::{Admin, StreamsGroupDescription, TopicRef};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::failure::{GroupCommandError, format_api_error, print_notice, print_error};
+use crate::consumer_groups::error::{GroupCommandError, format_api_error, print_notice, print_error};
 
 /// Returns the names of the application's input topics.
 pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&str> {

@@ -5,7 +5,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use crate::consumer_groups::failure::GroupCommandError;
+use crate::consumer_groups::error::GroupCommandError;
 
 /// States that a streams group may be in.
 const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"];

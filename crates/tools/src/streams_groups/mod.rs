@@ -1,7 +1,7 @@
 //! `ottla streams-groups`: manages Kafka Streams groups, like `kafka-streams-groups.sh`.
 //!
 //! # Layout
-//! - `verb`: the entry point, which dispatches to an action
+//! - `command`: the entry point, which dispatches to an action
 //! - `options`: the options and their valid combinations
 //! - `list`, `describe`, `reset`, `delete`: the actions
 //! - `tables`, `topology`: the output of `describe`
@@ -17,4 +17,4 @@ mod tables;
 mod topology;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

@@ -10,7 +10,7 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::{internal_topics, list};
-use crate::consumer_groups::failure::{GroupCommandError, print_error};
+use crate::consumer_groups::error::{GroupCommandError, print_error};
 use crate::consumer_groups::partitions;
 use crate::consumer_groups::reset::{ResetPlan, format_csv, plan_and_commit, whole_topics};
 

@@ -4,8 +4,8 @@
 //! with the exception on standard error.
 //!
 //! # Layout
-//! - `verb`: the entry point and error reporting
-//! - `declared`: the options and their valid combinations
+//! - `command`: the entry point and error reporting
+//! - `cli`: the options and their valid combinations
 //! - `change`: creating, altering and deleting topics
 //! - `select`: listing topics and matching them against an expression
 //! - `describe`: describing topics and their partitions
@@ -16,4 +16,4 @@ mod describe;
 mod select;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

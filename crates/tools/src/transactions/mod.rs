@@ -2,8 +2,8 @@
 //! `kafka-transactions.sh`.
 //!
 //! # Layout
-//! - `verb`: the entry point, which dispatches to an action
-//! - `declared`: the subcommands and their flags
+//! - `command`: the entry point, which dispatches to an action
+//! - `cli`: the subcommands and their flags
 //! - `show`: listing and describing
 //! - `hanging`: finding and aborting transactions that no producer will complete
 
@@ -12,5 +12,5 @@ mod hanging;
 mod show;
 mod verb;
 
-pub use verb::run;
-use verb::{failure_context, failed, now_ms};
+pub use command::run;
+use command::{failure_context, failed, now_ms};

@@ -7,14 +7,14 @@ use ottla_client::cluster::Topics;
 use ottla_cluster_view::activity::{
     Activity, Event, EventKind, activity, allow_acl_arguments, missing_permission,
 };
-use ottla_cluster_view::figures::count;
+use ottla_cluster_view::format::count;
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::traffic::ReportError;
 
 use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::table::{LIST, table};
 use crate::parts::values::time;
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Each tab's label, parameter value and event kind.
 const KINDS: [(&str, &str, Option<EventKind>); 4] = [

@@ -6,7 +6,7 @@
 //! - `quorum`: the replicas of the metadata log
 //! - `broker`: one broker's disks, replicas, configuration and log levels
 //! - `plans`: previews and starts drains and reassignments
-//! - `under_way`: progress, cancellation and throttles
+//! - `reassignments`: progress, cancellation and throttles
 
 mod broker;
 mod list;
@@ -16,11 +16,11 @@ mod under_way;
 
 use maud::{Markup, html};
 use ottla_cluster_view::moves::{Broker, BrokerState};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 
 use crate::parts::settings;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext) -> PageResult {
     let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
@@ -38,8 +38,8 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
         (broker::UNCORDON, Some(id)) => broker::cordon(context, id, false).await,
         (plans::DRAIN, Some(id)) => plans::drain(context, id).await,
         (plans::MOVE, None) => plans::move_topic(context, context.text("topic")).await,
-        (under_way::CANCEL, None) => under_way::cancel(context).await,
-        (under_way::UNTHROTTLE, None) => under_way::remove_throttle(context).await,
+        (reassignments::CANCEL, None) => reassignments::cancel(context).await,
+        (reassignments::UNTHROTTLE, None) => reassignments::remove_throttle(context).await,
         _ => Err(PageError::unknown_action()),
     }
 }

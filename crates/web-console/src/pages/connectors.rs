@@ -8,7 +8,7 @@ mod configuration;
 mod connector;
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::connect::{
     self, Connector, FAILED, ConnectorAction, PAUSED, RUNNING, STOPPED,
 };
@@ -19,8 +19,8 @@ use crate::parts::form::wait_until_visible;
 use crate::parts::services::{curl, lags, state};
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Form actions.
 const RESTART: &str = "restart";

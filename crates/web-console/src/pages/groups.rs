@@ -7,15 +7,15 @@ mod rebalances;
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize, rate};
+use ottla_cluster_view::format::{count, pluralize, rate};
 use ottla_cluster_view::groups::{self, Group, Groups, Trend};
 use ottla_cluster_view::text::visible;
 
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 10;

@@ -8,18 +8,18 @@ use std::time::Instant;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use maud::{Markup, html};
-use ottla_cluster_view::figures::pluralize;
+use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::logins::{Mechanism, PendingLogin};
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
 
 use crate::audit::{self, LoginOutcome};
 use crate::parts::address::UrlBuilder;
 use crate::parts::{form, layout};
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::server::Console;
 use crate::sessions::bearer::{self, Renewal};
 use crate::sessions::{self, Credentials, Session};
-use crate::visit::{PageResult, PageRequest, RequestContext, WAIT_FOR_ALL};
+use crate::request_context::{PageResult, PageRequest, RequestContext, WAIT_FOR_ALL};
 
 /// Form action for logging in to Kafka Connect, the schema registry or SQL. Valid on any page.
 pub(crate) const SERVICE: &str = "log-in-to-service";

@@ -10,8 +10,8 @@ use ottla_cluster_view::timeouts::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
 use crate::parts::layout::deferred_fragment;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// The default of `ottla.console.connect.url`. It is not an error if no worker is running there.
 const DEFAULT_WORKER_URL: &str = "http://localhost:8083";

@@ -9,7 +9,7 @@ mod query;
 
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::ServiceKind;
 use ottla_cluster_view::services::sql::{self, Catalog, Source};
 use ottla_cluster_view::text::{visible, visible_lines};
@@ -17,7 +17,7 @@ use ottla_cluster_view::text::{visible, visible_lines};
 use crate::parts::services::{lags, state};
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Statements in the list are truncated to this length.
 const STATEMENT_CHARACTERS_MAX: usize = 200;

@@ -9,15 +9,15 @@ mod subject;
 
 use futures_util::{StreamExt as _, stream};
 use maud::{Markup, html};
-use ottla_cluster_view::figures::pluralize;
+use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::services::registry::{self, Schema};
 use ottla_cluster_view::services::{Service, ServiceKind};
 
 pub(super) use self::subject::text;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Query parameter that selects a subject.
 const SUBJECT: &str = "subject";

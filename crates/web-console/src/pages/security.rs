@@ -4,7 +4,7 @@
 //! - `users`: SCRAM credentials
 //! - `quotas`: quotas for users, client IDs and IP addresses
 //! - `acls`: ACL entries, also shown on a topic's page
-//! - `question`: the permission checker
+//! - `access_check`: the permission checker
 
 pub(super) mod acls;
 pub(super) mod question;
@@ -14,12 +14,12 @@ mod users;
 use futures_util::future::join3;
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation};
-use ottla_cluster_view::figures::count;
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::format::count;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::LIST;
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of users and of quotas shown. Only ACLs are paginated, so the remaining rows are
 /// reached through the filter.
@@ -50,7 +50,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     )
     .await;
     let access_check = match &acls {
-        Ok(Some(acls)) => Some(context.with_deadline(question::show(context, acls, None)).await),
+        Ok(Some(acls)) => Some(context.with_deadline(access_check::show(context, acls, None)).await),
         _ => None,
     };
     context.page("Security", html! {

@@ -16,14 +16,14 @@ use maud::{Markup, html};
 use ottla_client::admin::TopicRef;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
 use ottla_client::{ApiError, ErrorCode};
-use ottla_cluster_view::figures::{count, pluralize};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::format::{count, pluralize};
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::topics::{online_partitions, offsets};
 use tokio::time::timeout;
 
 use crate::parts::layout::tabs;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Each tab's label and the last segment of its URL.
 const TABS: [(&str, &str); 7] = [

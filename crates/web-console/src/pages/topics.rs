@@ -11,7 +11,7 @@ use ottla_client::admin::{
 };
 use ottla_client::cluster::{MetadataImage, TopicMetadata, Topics};
 use ottla_client::{Admin, Error, TopicPartition};
-use ottla_cluster_view::figures::{bytes, count, pluralize, duration, rate};
+use ottla_cluster_view::format::{bytes, count, pluralize, duration, rate};
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_cluster_view::topics::{self, sum_by_topic, is_internal, online_partitions};
 use ottla_cluster_view::traffic::{self, Rates};
@@ -21,8 +21,8 @@ use crate::parts::form::wait_until_visible;
 use crate::parts::layout::tabs;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 const CREATE: &str = "create";
 

@@ -5,15 +5,15 @@ mod hanging;
 
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize, duration};
+use ottla_cluster_view::format::{count, pluralize, duration};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::transactions::{self, OpenTransaction, OpenTransactions};
 
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, time};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 const ABORT: &str = "abort";
 /// Form field with the start time of the previewed transaction.

@@ -8,7 +8,7 @@ use std::fmt::{self, Display};
 use maud::{Markup, Render, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::visit::PageRequest;
+use crate::request_context::PageRequest;
 
 /// Characters that are percent-encoded in path segments, parameters and forms.
 pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');

@@ -8,8 +8,8 @@ use ottla_cluster_view::text::visible;
 use tokio::time::{sleep, timeout};
 
 use super::address::PageUrl;
-use crate::refusal::PageError;
-use crate::visit::RequestContext;
+use crate::error::PageError;
+use crate::request_context::RequestContext;
 
 /// Field that identifies the form's action.
 const ACTION: &str = "action";

@@ -7,9 +7,9 @@ use maud::{DOCTYPE, Markup, html};
 use ottla_cluster_view::text::visible;
 
 use super::address::{PageUrl, UrlBuilder};
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::streams::ALERTS;
-use crate::visit::{PageResult, RequestContext, WAIT_FOR_ALL};
+use crate::request_context::{PageResult, RequestContext, WAIT_FOR_ALL};
 
 /// Navigation links: label, path, and the shortcut key that follows `g`.
 const SECTIONS: [(&str, &str, &str); 10] = [

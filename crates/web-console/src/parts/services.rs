@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use maud::{Markup, html};
 use ottla_client::{Admin, Error};
-use ottla_cluster_view::figures::count;
+use ottla_cluster_view::format::count;
 use ottla_cluster_view::groups::{self, Position};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::text::{shell_quote, visible};
@@ -12,8 +12,8 @@ use ottla_http_client::Method;
 
 use super::table::table;
 use super::values::{link, or_dash};
-use crate::refusal::PageError;
-use crate::visit::RequestContext;
+use crate::error::PageError;
+use crate::request_context::RequestContext;
 
 /// Maximum number of topics in one list of links.
 const TOPICS_MAX: usize = 10;

@@ -6,13 +6,13 @@ use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource,
     DescribeConfigsOptions,
 };
-use ottla_cluster_view::figures::{bytes, duration};
+use ottla_cluster_view::format::{bytes, duration};
 use ottla_cluster_view::text::visible;
 
 use super::form::wait_until_visible;
 use super::table::table;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// The action of the form.
 pub(crate) const SAVE: &str = "save";

@@ -1,9 +1,9 @@
 //! Tables, with server-side filtering and pagination.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::count;
+use ottla_cluster_view::format::count;
 
-use crate::visit::RequestContext;
+use crate::request_context::RequestContext;
 
 /// Maximum rows per page.
 const ROWS_MAX: usize = 100;

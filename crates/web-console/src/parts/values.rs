@@ -1,7 +1,7 @@
 //! Rendering of individual values.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::format_timestamp;
+use ottla_cluster_view::format::format_timestamp;
 use ottla_cluster_view::text::visible;
 
 use super::address::PageUrl;

@@ -14,7 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::SeededRandom;
 use super::contents::{ContentChange, Contents};
 use super::faults::{Countdown, FaultMap, Faults, Step, fail, fail_sync, happens, stopped};
-use super::names::{NamespaceChange, Namespace, Node};
+use super::namespace::{NamespaceChange, Namespace, Node};
 use crate::Random;
 use crate::disk::{Disk, DirEntry, File, Lock, Metadata, OpenMode, Space};
 

@@ -3,7 +3,7 @@
 //!
 //! # Layout
 //! - `disk`: the disk
-//! - `names`: its directory entries
+//! - `namespace`: its directory entries
 //! - `contents`: its file contents
 //! - `faults`: injected faults and machine halts
 mod contents;

@@ -1,6 +1,6 @@
 //! The intentional differences from Kafka, each linked to a row in `docs/compatibility.md`.
 
-use super::book::{Case, Step};
+use super::case::{Case, Step};
 use super::compare::Difference;
 use anyhow::{Context, Result, bail};
 use std::fmt;

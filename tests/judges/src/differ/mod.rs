@@ -7,9 +7,9 @@
 //! entry in `expected` that refers to a row in `docs/compatibility.md`.
 //!
 //! # Layout
-//! - `book`, `known`: the API for writing cases; `cases`: the cases
-//! - `side`, `connection`, `play`: running a case on both servers
-//! - `answer`, `batches`: responses as trees; `symbols`: values that inherently differ
+//! - `case`, `variables`: the API for writing cases; `cases`: the cases
+//! - `side`, `connection`, `runner`: running a case on both servers
+//! - `response`, `batches`: responses as trees; `symbols`: values that inherently differ
 //! - `compare`, `expected`: actual and allowed differences
 
 mod answer;
@@ -46,7 +46,7 @@ pub struct Options {
 
 /// Runs the cases and returns an error if there is an unexplained difference.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let mut runner = play::Runner::new(expected::read(root)?, options.verbose);
+    let mut runner = runner::Runner::new(expected::read(root)?, options.verbose);
     let mut cases = if options.short { cases::short() } else { cases::all() };
     if !options.only.is_empty() {
         cases.extend(cases::when_named());

@@ -1,9 +1,9 @@
 //! The two servers under comparison, each with its connections and remembered response values.
 
-use super::answer::{ResponseOutcome, correlation_id};
-use super::book::{Mode, Step};
+use super::response::{ResponseOutcome, correlation_id};
+use super::case::{Mode, Step};
 use super::connection::{Connection, Received};
-use super::known::Variables;
+use super::variables::Variables;
 use super::symbols::Symbols;
 use crate::conformance::Server;
 use anyhow::{Context, Result, anyhow};

@@ -1,7 +1,7 @@
 //! Replaces values that inherently differ between the servers with symbols. Corresponding values
 //! get the same symbol on both sides.
 
-use super::known::Variables;
+use super::variables::Variables;
 use ottla_wire::Uuid;
 use ottla_wire::codec::Tree;
 use std::collections::BTreeMap;

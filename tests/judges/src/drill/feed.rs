@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::bell::ExitWatcher;
+use super::exit_watcher::ExitWatcher;
 use super::round::{INPUT, TestEnvironment};
 
 /// Time allowed for flushing buffered records, which covers the delivery timeout.

@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use tooling::{CLUSTER_ID, last_lines, spawn_logged};
 
-use super::bell::ExitWatcher;
+use super::exit_watcher::ExitWatcher;
 use super::copier::LOG_LINES;
 use super::round::TestEnvironment;
 

@@ -9,9 +9,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use tooling::{Clients, example, ottla_binary};
 
-use super::bell::ExitWatcher;
+use super::exit_watcher::ExitWatcher;
 use super::copier::{Copier, Worker};
-use super::draw::Rng;
+use super::rng::Rng;
 use super::feed::InputProducer;
 use super::node::Node;
 use super::verdict::{self, Verdict};

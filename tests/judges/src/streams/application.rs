@@ -10,7 +10,7 @@ use anyhow::{Result, bail, ensure};
 use tooling::{last_lines, spawn_logged};
 
 use super::results::OUTPUTS;
-use super::stage::Environment;
+use super::environment::Environment;
 
 /// Interval between progress checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,7 +7,7 @@
 //! migrates between the two libraries with its state, and runs on both at once.
 //!
 //! # Layout
-//! - `stage`: the cluster and the programs
+//! - `environment`: the cluster and the programs
 //! - `application`: the instances of an application
 //! - `results`: comparison of output topics
 //! - `takeover`: migration between the libraries
@@ -27,7 +27,7 @@ use tooling::TestCounts;
 
 use crate::conformance::Target;
 use application::{Application, Library};
-use stage::Environment;
+use environment::Environment;
 
 /// Options of `cargo xtask streams`.
 #[derive(Debug, clap::Args)]

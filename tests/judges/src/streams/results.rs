@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 
-use super::stage::{Environment, run};
+use super::environment::{Environment, run};
 
 const SHOWN: usize = 5;
 

@@ -6,7 +6,7 @@
 use anyhow::{Context, Result};
 
 use super::application::{Application, Library};
-use super::stage::Environment;
+use super::environment::Environment;
 use super::{Options, takeover};
 
 const SHARED: &str = "shared";

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use super::Options;
 use super::application::{Application, Instance, Library};
 use super::results;
-use super::stage::Environment;
+use super::environment::Environment;
 
 const MOVED: &str = "moved";
 const UNMOVED: &str = "unmoved";

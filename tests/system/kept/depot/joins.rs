@@ -9,7 +9,7 @@ use ottla_client::ProducerRecord;
 
 use super::node::Depot;
 use crate::harness::wait::until_true;
-use crate::restore::stage::{SNAPSHOTS, tool, values};
+use crate::restore::fixture::{SNAPSHOTS, tool, values};
 
 const PARTITIONS: i32 = 4;
 

@@ -9,11 +9,11 @@ use tokio::runtime::Runtime;
 
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::harness::records::{self, Settings};
 use crate::kept::shop::run;
-use crate::restore::stage::FREQUENT_SNAPSHOTS;
-use crate::tiered::stage::node_with;
+use crate::restore::fixture::FREQUENT_SNAPSHOTS;
+use crate::tiered::fixture::node_with;
 
 /// The directory `store` in the node's working directory. An Iceberg table stores absolute locations, so the URL has to be
 /// the same wherever the archive is unpacked.

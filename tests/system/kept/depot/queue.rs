@@ -7,7 +7,7 @@ use ottla_client::{AcknowledgeType, ShareConsumer, ShareConsumerConfig};
 
 use super::node::Depot;
 use crate::harness::wait::until;
-use crate::restore::stage::{SNAPSHOTS, append, tool};
+use crate::restore::fixture::{SNAPSHOTS, append, tool};
 
 const TOPIC: &str = "jobs";
 const GROUP: &str = "workers";

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::node::Depot;
 use crate::harness::client::Client;
 use crate::harness::wait::until;
-use crate::restore::stage::{DISKLESS, SNAPSHOTS, append, store_directory, values};
-use crate::tiered::stage::{EARLIEST, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write};
+use crate::restore::fixture::{DISKLESS, SNAPSHOTS, append, store_directory, values};
+use crate::tiered::fixture::{EARLIEST, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write};
 
 pub const DISKLESS_TOPIC: &str = "ledger";
 const TABLE_TOPIC: &str = "events";

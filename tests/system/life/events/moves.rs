@@ -3,7 +3,7 @@
 use std::net::SocketAddrV4;
 
 use crate::harness::node::unique_host;
-use crate::harness::part::Service;
+use crate::harness::service::Service;
 use crate::life::company::Company;
 
 pub fn streams(company: &mut Company) {

@@ -1,6 +1,6 @@
 //! The broker's side of the SCRAM credential, client quota and delegation token APIs.
 //!
-//! Each API has a file named after it. `late_login` handles the SASL APIs.
+//! Each API has a file named after it. `unexpected_sasl` handles the SASL APIs.
 //! `delegation_token_requests` and `quota_addresses` reject invalid requests before they are
 //! forwarded to the controller.
 pub(super) mod delegation_token_requests;
@@ -15,4 +15,4 @@ mod tests;
 pub(crate) use describe_client_quotas::describe_client_quotas;
 pub(crate) use describe_delegation_token::describe_delegation_token;
 pub(crate) use describe_user_scram_credentials::describe_user_scram_credentials;
-pub(crate) use late_login::{unexpected_authentication, unexpected_handshake};
+pub(crate) use unexpected_sasl::{unexpected_authentication, unexpected_handshake};

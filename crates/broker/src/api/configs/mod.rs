@@ -4,7 +4,7 @@
 //! # Layout
 //! Each API has a file named after it.
 //! - `log_levels`: alters log levels
-//! - `own_values`: rejects changes that this process cannot apply
+//! - `local_validation`: rejects changes that this process cannot apply
 #[cfg(test)]
 mod config_tests;
 mod describe_configs;
@@ -14,4 +14,4 @@ pub(super) mod own_values;
 
 pub(crate) use describe_configs::describe_configs;
 pub(crate) use list_config_resources::list_config_resources;
-pub use own_values::ConfigValidator;
+pub use local_validation::ConfigValidator;

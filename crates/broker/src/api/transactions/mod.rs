@@ -3,7 +3,7 @@
 //! # Layout
 //! Each API has a file named after it.
 //! - `transaction_call`: calls a local coordinator
-//! - `other_coordinator`: calls a coordinator on another broker
+//! - `remote_coordinator`: calls a coordinator on another broker
 //! - `verification`: verifies a partition with the coordinator before a transaction first writes to
 //!   it (KIP-890)
 //! - [`producer_ids`]: producer ID blocks allocated by the controller
@@ -28,7 +28,7 @@ pub(crate) use describe_transactions::describe_transactions;
 pub(crate) use end_txn::end_txn;
 pub(crate) use init_producer_id::init_producer_id;
 pub(crate) use list_transactions::list_transactions;
-pub(crate) use other_coordinator::TransactionPartitions;
+pub(crate) use remote_coordinator::TransactionPartitions;
 pub(crate) use producer_ids::{ProducerIds, allocate_producer_ids};
 pub(crate) use txn_offset_commit::txn_offset_commit;
 pub(crate) use write_txn_markers::write_txn_markers;

@@ -33,7 +33,7 @@ use ottla_transaction_coordinator::{
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::other_coordinator::{PartitionAction, remote_coordinator};
+use super::remote_coordinator::{PartitionAction, remote_coordinator};
 use crate::broker::Broker;
 use crate::internal_topics::TRANSACTIONS_TOPIC;
 

@@ -4,8 +4,8 @@
 //! # Layout
 //! - `writer`: writes the dead-letter records and archives the originals
 //! - `topic`: checks that a topic may be used as a dead-letter queue
-//! - `letters`: builds the headers and batches
-//! - `originals`: reads the original records for copying
+//! - `batch`: builds the headers and batches
+//! - `source_records`: reads the original records for copying
 //! - `settings`: warns about misconfigured dead-letter topics
 mod letters;
 mod originals;

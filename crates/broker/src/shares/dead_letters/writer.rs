@@ -21,8 +21,8 @@ use ottla_wire::records::BuildError;
 use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 
-use super::letters::{AddResult, DeadLetterBatch, Origin};
-use super::originals::SourceRecords;
+use super::batch::{AddResult, DeadLetterBatch, Origin};
+use super::source_records::SourceRecords;
 use super::settings::DeadLetterSettings;
 use super::topic::{Destination, ENABLE, DestinationError, destination};
 use crate::internal_topics::TopicCreator;

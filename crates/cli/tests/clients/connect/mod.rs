@@ -2,11 +2,11 @@
 //!
 //! # Layout
 //! - `worker`: the worker process and HTTP requests to it
-//! - `own`: an in-process worker with test-defined connectors
-//! - `answers`: REST responses, checked against `tests/golden/connect`
-//! - `gathering`: sinks that buffer records
+//! - `in_process`: an in-process worker with test-defined connectors
+//! - `responses`: REST responses, checked against `tests/golden/connect`
+//! - `buffering`: sinks that buffer records
 //! - `tasks`: tasks across restarts, crashes and errors
-//! - `once`: exactly-once sources
+//! - `exactly_once`: exactly-once sources
 //! - `plugins`: schema registry converters, and connectors that are external programs
 
 mod answers;
@@ -17,5 +17,5 @@ mod plugins;
 mod tasks;
 pub mod worker;
 
-pub use once::committed;
+pub use exactly_once::committed;
 pub use worker::{Worker, wait};

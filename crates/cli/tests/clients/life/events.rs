@@ -7,7 +7,7 @@ use ottla_sim::{SimRng, SeedGuard};
 use tempfile::TempDir;
 
 use super::changes::{Table, Writer};
-use super::judge;
+use super::verify;
 use super::kinds::ColumnType;
 use super::subject::{TestDatabase, sink};
 use crate::connect::{Worker, wait};
@@ -68,14 +68,14 @@ pub fn copies_are_equal<S: TestDatabase>(start: impl FnOnce(&SimRng) -> Option<S
         for event in events.into_iter().take(duration().map_or(SHORT, |_| usize::MAX)) {
             life.inject(event);
             let worker = life.worker.as_ref().expect("it is running");
-            judge::copy(&life.database, &life.changes.tables, worker, &format!("{event:?}"));
+            verify::copy(&life.database, &life.changes.tables, worker, &format!("{event:?}"));
             println!("{:6.1} s: {event:?}, all rows are equal", started_at.elapsed().as_secs_f64());
         }
         if duration().is_none_or(|duration| started_at.elapsed() >= duration) {
             break;
         }
     }
-    judge::topics(&life.database, &life.changes.tables, &life.node);
+    verify::topics(&life.database, &life.changes.tables, &life.node);
     life.worker.take().expect("it is running").stop();
 }
 
@@ -177,7 +177,7 @@ impl<S: TestDatabase> CrashTest<S> {
     /// log. Deletions during that time cannot be detected.
     fn lose_changes(&mut self) {
         let worker = self.worker.as_ref().expect("it is running");
-        judge::copy(&self.database, &self.changes.tables, worker, "the changes that are kept");
+        verify::copy(&self.database, &self.changes.tables, worker, "the changes that are kept");
         self.worker.take().expect("it is running").stop();
         let rng = SimRng::new(self.changes.writer.rng.below(u64::MAX));
         self.database.lose_changes(&rng, || {

@@ -8,7 +8,7 @@
 //! # Layout
 //! - `subject`: database-specific behavior
 //! - `events`: fault injection
-//! - `judge`: comparing the results
+//! - `verify`: comparing the results
 //! - `kinds`: column types and their values
 //! - `changes`: the tables and the statements that change them
 //! - `topics`: rows reconstructed from change events
@@ -22,6 +22,6 @@ mod topics;
 
 pub use changes::Table;
 pub use events::{copies_are_equal, duration};
-pub use judge::every_kind_is_copied;
+pub use verify::every_kind_is_copied;
 pub use kinds::{ColumnType, kind};
 pub use subject::{Side, TestDatabase, sink};

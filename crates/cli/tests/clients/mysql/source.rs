@@ -2,13 +2,13 @@
 //!
 //! # Layout
 //! - `alterations`: random column changes
-//! - `copies`: interrupted snapshots
+//! - `snapshots`: interrupted snapshots
 //! - `failover`: offsets from another server, and servers that lag behind the offset
 //! - `golden`: events, offsets and schema history compared with Debezium's
-//! - `lasting`: Debezium's tutorial, with crashes
+//! - `crashes`: Debezium's tutorial, with crashes
 //! - `migrations`: online schema changes during snapshots
 //! - `transactions`: rollbacks, large transactions and XA
-//! - `troubles`: unknown tables, purged logs and unusual tables
+//! - `failures`: unknown tables, purged logs and unusual tables
 //! - `values`: character sets, labels and JSON
 
 mod alterations;

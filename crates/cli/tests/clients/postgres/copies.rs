@@ -10,7 +10,7 @@ use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;
 
-use super::once::STREAMING_READERS;
+use super::exactly_once::STREAMING_READERS;
 use super::{Database, PASSWORD, WAIT_TIMEOUT, events, read};
 use crate::connect::{Worker, wait};
 use crate::node::Node;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::admin::{AclOperation, ResourceType};
 
 use crate::activity::{Event, EventKind};
-use crate::figures::{count, pluralize, duration};
+use crate::format::{count, pluralize, duration};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::MINUTE_MS;
 use crate::transactions::{ALL_IDS, IdleTransaction};

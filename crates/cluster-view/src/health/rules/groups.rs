@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::wire::group_explanation::Cause;
 
 use super::format_names;
-use crate::figures::{count, pluralize, duration, rate};
+use crate::format::{count, pluralize, duration, rate};
 use crate::groups::{Group, Position, Trend};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::{DAY_MS, MINUTE_MS};

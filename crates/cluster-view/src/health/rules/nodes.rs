@@ -1,7 +1,7 @@
 //! Health rules for controllers, brokers and their disks. No I/O.
 
 use super::format_names;
-use crate::figures::{bytes, pluralize, duration};
+use crate::format::{bytes, pluralize, duration};
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
 use crate::traffic::{DAY_MS, time_until_full_ms};
 

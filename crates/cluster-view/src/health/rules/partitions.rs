@@ -6,7 +6,7 @@ use ottla_client::TopicPartition;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata};
 
 use super::format_names;
-use crate::figures::pluralize;
+use crate::format::pluralize;
 use crate::health::{Facts, Finding, Subject, Urgency};
 
 pub(super) fn without_leader(facts: &Facts) -> Vec<Finding> {

@@ -2,7 +2,7 @@
 
 use ottla_client::TopicPartition;
 
-use crate::figures::{count, pluralize};
+use crate::format::{count, pluralize};
 use crate::groups::Group;
 use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::results::{StatementResult, ROWS_MAX, Table, cell};
 use crate::Properties;
-use crate::figures::{bytes, duration};
+use crate::format::{bytes, duration};
 use crate::services::{Service, ServiceError};
 
 /// Maximum number of statements in one script.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_connect_api::data::calendar::DateTime;
 use ottla_connect_api::data::{Decimal, SchemaType, Struct, Value, long_decimal};
-use ottla_connectors_cdc::forms::DecimalMode;
+use ottla_connectors_cdc::representations::DecimalMode;
 
 use super::{Conversion, ColumnConverter};
 use crate::binlog::{Value as Cell, json_text, patched_json_text};

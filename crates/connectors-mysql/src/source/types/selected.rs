@@ -3,7 +3,7 @@
 use std::str::{FromStr, from_utf8};
 
 use ottla_connect_api::data::{Decimal, Value, long_decimal};
-use ottla_connectors_cdc::forms::DecimalMode;
+use ottla_connectors_cdc::representations::DecimalMode;
 
 use super::{Conversion, ColumnConverter};
 use crate::binlog::{Date, DateTime, Value as Cell};

@@ -9,7 +9,7 @@ use ottla_connectors_common::hex::from_hex;
 use ottla_connectors_common::time::{self, Interval};
 
 use super::{DecimalMode, Conversion, ColumnConverter};
-use crate::source::{arrays, shapes, vectors};
+use crate::source::{arrays, geometry, vectors};
 
 impl ColumnConverter {
     /// Parses a value.
@@ -63,7 +63,7 @@ impl ColumnConverter {
             Conversion::Interval => Value::Int64(Interval::parse(text)?.to_us()?),
             Conversion::IntervalText => return string(Interval::parse(text)?.iso_text()),
             Conversion::Bits => Value::Bytes(bits(text)?),
-            Conversion::Geometry => shapes::value(&self.name, &self.schema, text)?,
+            Conversion::Geometry => geometry::value(&self.name, &self.schema, text)?,
             Conversion::Vector => vectors::value(&self.schema, text)?,
             Conversion::Hstore => return string(Json::Object(hstore(text)?).to_string()),
             Conversion::HstoreMap => {
@@ -75,7 +75,7 @@ impl ColumnConverter {
                 Value::Map(entries.map(|(key, text)| (Value::String(key), value(text))).collect())
             }
             Conversion::Array(element) => {
-                let items = arrays::parse(text, shapes::separator(&element.name))?.into_iter().map(
+                let items = arrays::parse(text, geometry::separator(&element.name))?.into_iter().map(
                     |item| match item {
                         Some(item) => element.parse(&item),
                         None => Some(Value::Null),

@@ -16,7 +16,7 @@ use ottla_tool_options::message_json::json_string;
 use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 
-use super::declared::{CommitMode, Args, TYPES};
+use super::cli::{CommitMode, Args, TYPES};
 use crate::interrupt::Interrupt;
 use crate::verifiable_consumer::reading::{report_record, shut_down};
 use crate::verifiable_events::{event, fields};

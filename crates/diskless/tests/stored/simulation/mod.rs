@@ -7,7 +7,7 @@
 //! # Layout
 //! - `process`: a broker's tasks
 //! - `cluster`: the controller and the simulation steps
-//! - `ending`: the final checks
+//! - `final_checks`: the final checks
 mod cluster;
 mod ending;
 mod process;

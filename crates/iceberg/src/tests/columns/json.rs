@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::{schema_fixture, json_decimal};
 use crate::metadata::{Field, Primitive};
-use crate::tests::bench::Fixture;
+use crate::tests::fixture::Fixture;
 
 /// Commits the values with this schema, and restarts the writer.
 fn write(fixture: &mut Fixture, schema: &Json, values: &[Json]) {

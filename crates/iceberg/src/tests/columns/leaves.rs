@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_registry::schema::SchemaType;
 
 use self::generated::{Case, Leaf, check_leaves, unscaled_bytes};
-use crate::tests::bench::Fixture;
+use crate::tests::fixture::Fixture;
 use crate::{Mode, WriteMode};
 
 #[test]

@@ -11,7 +11,7 @@ use ottla_world::{Disk, File, OpenMode};
 
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::condition::Requirement;
+use crate::log::status::Requirement;
 use crate::segment::{FileName, LazyFile};
 
 /// Changes that may not be on disk.
@@ -105,7 +105,7 @@ impl PendingFlush {
     pub fn run(self) -> Result<FlushedTo> {
         let outcome = self.sync();
         if outcome.is_err() {
-            super::doubt::set_marker(self.disk.as_ref(), &self.directory);
+            super::recovery_marker::set_marker(self.disk.as_ref(), &self.directory);
         }
         outcome.map(|()| self.flushed)
     }

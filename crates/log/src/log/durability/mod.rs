@@ -3,15 +3,15 @@
 //! # Layout
 //! - `flush`: syncs the log to disk
 //! - `wal`: copies appends to the write-ahead log (WAL)
-//! - `doubt`: detects records that are in the page cache but may not be on disk
-//! - `whole`: guarantees that a crash leaves a prefix of the log
+//! - `recovery_marker`: detects records that are in the page cache but may not be on disk
+//! - `prefix_guarantee`: guarantees that a crash leaves a prefix of the log
 mod doubt;
 mod flush;
 mod wal;
 mod whole;
 
-pub use doubt::RECOVERY_MARKER_FILE;
-pub(super) use doubt::{RecoveryMarker, set_marker as create_recovery_marker};
+pub use recovery_marker::RECOVERY_MARKER_FILE;
+pub(super) use recovery_marker::{RecoveryMarker, set_marker as create_recovery_marker};
 pub(super) use flush::UnsyncedChanges;
 pub use flush::{FlushedTo, PendingFlush};
 pub(super) use wal::WalState;

@@ -10,7 +10,7 @@ use super::{OpenLogOptions, RecoveryProgress, UnopenedLog};
 use crate::epochs::LeaderEpochs;
 use crate::error::{Error, Result};
 use crate::log::TablePosition;
-use crate::log::condition::LogStatus;
+use crate::log::status::LogStatus;
 use crate::log::durability::{UnsyncedChanges, create_recovery_marker};
 use crate::log::recent::RecentBatches;
 use crate::log::tiering::RemoteState;

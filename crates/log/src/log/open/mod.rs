@@ -4,8 +4,8 @@
 //! - `files`: lists the directory
 //! - `load`: opens the log
 //! - `recover`: scans a segment
-//! - `lacking`: restores records from the write-ahead log (WAL)
-//! - `watch`: recovery progress and cancellation
+//! - `wal_replay`: restores records from the write-ahead log (WAL)
+//! - `progress`: recovery progress and cancellation
 mod files;
 mod lacking;
 mod load;
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use files::UnopenedLog;
-pub use watch::RecoveryProgress;
+pub use progress::RecoveryProgress;
 
 use ottla_world::DescriptorCache;
 

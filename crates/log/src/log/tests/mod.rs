@@ -2,14 +2,14 @@
 mod append;
 mod crash;
 mod descriptors;
-mod doubt;
+mod recovery_marker;
 mod full_disk;
 mod golden;
 mod producers;
 mod read;
 mod recovery;
 mod retention;
-mod room;
+mod padding;
 mod simulated;
 mod table_hold;
 mod tiering;

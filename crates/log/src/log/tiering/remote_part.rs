@@ -4,7 +4,7 @@ use bytes::Bytes;
 use crate::epochs::{EpochStart, epochs_within};
 use crate::error::Result;
 use crate::log::Log;
-use crate::log::condition::Requirement;
+use crate::log::status::Requirement;
 
 /// Metadata about the remote-only part of a tiered log.
 #[derive(Clone, Debug, PartialEq, Eq)]

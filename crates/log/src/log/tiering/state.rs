@@ -3,7 +3,7 @@ use ottla_ids::LeaderEpoch;
 
 use crate::epochs::EpochStart;
 use crate::error::Result;
-use crate::log::condition::Requirement;
+use crate::log::status::Requirement;
 use crate::log::{AbortedTransaction, Log, TieringConfig};
 use crate::segment::Scan;
 

@@ -3,7 +3,7 @@
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::{
-    absent, access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log,
+    unsupported, access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log,
     network, quotas, remote_storage, replication, sasl, server, share_coordinators, share_groups,
     storage_credentials, streams_groups, tls, transactions,
 };
@@ -90,7 +90,7 @@ pub fn dynamic() -> Vec<&'static str> {
         .filter(|entry| entry.update != UpdateMode::ReadOnly)
         .map(|entry| entry.key.name)
         .filter(|name| !name.starts_with("ottla."));
-    let others = [absent::DYNAMIC, &DYNAMIC_IN_KAFKA, &QUOTAS].concat();
+    let others = [unsupported::DYNAMIC, &DYNAMIC_IN_KAFKA, &QUOTAS].concat();
     let mut names: Vec<_> = own.chain(others).collect();
     names.sort_unstable();
     names.dedup();
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(names.len(), count);
         for entry in all() {
             assert!(entry.key.doc.ends_with('.'), "{}", entry.key.name);
-            assert!(!absent::contains(entry.key.name), "{}", entry.key.name);
+            assert!(!unsupported::contains(entry.key.name), "{}", entry.key.name);
             // Secrets must have the password type, because the type is reported to clients.
             assert_eq!(
                 entry.key.is_secret(),

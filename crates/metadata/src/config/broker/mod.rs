@@ -6,7 +6,7 @@
 //!   [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`], [`authorizer`],
 //!   [`share_coordinators`], [`client_metrics`]: the tables of settings, by category
 //! - `keys`: the type of a table entry, and lookups across all tables
-//! - [`absent`]: Apache Kafka settings that Ottla ignores
+//! - [`unsupported`]: Apache Kafka settings that Ottla ignores
 pub mod absent;
 mod access;
 pub mod authorizer;

@@ -15,7 +15,7 @@ use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::asked::{VersionedRequest, Registrant, heartbeat, registration};
+use super::requests::{VersionedRequest, Registrant, heartbeat, registration};
 use super::brokers::TOPIC;
 use super::clients::ResponseReceiver;
 use super::network::{Exchange, ProcessId};

@@ -14,7 +14,7 @@ use ottla_wire::messages::{CreateTopicsRequest, RequestBody, UnregisterBrokerReq
 use ottla_world::Clock as _;
 use ottla_world::memory::MemoryDisk;
 
-use super::asked::VersionedRequest;
+use super::requests::VersionedRequest;
 use super::broker_process::BrokerProcess;
 use super::hosts::Hosts;
 use super::ledger::Ledger;

@@ -11,7 +11,7 @@ use ottla_wire::messages::{CreateTopicsRequest, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::sync::oneshot;
 
-use super::asked::{VersionedRequest, Registrant, heartbeat, registration};
+use super::requests::{VersionedRequest, Registrant, heartbeat, registration};
 use super::hosts::Hosts;
 
 const BROKERS: [i32; 3] = [1, 2, 3];

@@ -25,7 +25,7 @@ use ottla_world::{Clock as _, Disk, SteadyClock};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::asked::{VersionedRequest, request};
+use super::requests::{VersionedRequest, request};
 use super::history::History;
 use crate::controller::bootstrap::{self, FIRST_SNAPSHOT, Voter};
 use crate::metadata_log::DIRECTORY as METADATA_LOG;

@@ -18,7 +18,7 @@
 //! - `hosts`: the controller hosts, their network and the clock
 //! - `history`: metadata invariants
 //! - `clients`: brokers without partitions, and a client that creates topics
-//! - `asked`: request builders
+//! - `requests`: request builders
 //! - `brokers`: brokers with partitions, and their faults
 //! - `broker_process`: one broker process
 //! - `network`: the network between brokers

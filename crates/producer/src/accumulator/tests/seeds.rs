@@ -11,7 +11,7 @@ use ottla_wire::records::{Batch, RECORDS_BYTES_MAX};
 
 use super::*;
 use crate::delivery::{BatchResult, Delivery};
-use crate::judge::{BatchContext, BatchAction, is_unwritten, next_action};
+use crate::batch_action::{BatchContext, BatchAction, is_unwritten, next_action};
 
 const SEEDS: std::ops::Range<u64> = 0..2_000;
 const STEPS: u32 = 400;

@@ -3,7 +3,7 @@
 //! # Layout
 //! - `snapshots`: snapshot scheduling
 //! - `journal`: acknowledgments, and enabling and disabling diskless mode
-//! - `take_over`: failover and fencing
+//! - `failover`: failover and fencing
 //! - `failures`: missing objects, deferred deletions and the job monitor
 mod failures;
 mod journal;

@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - [`states`]: whether each directory is online or cordoned, and its number of logs
-//! - `listed`: accessors for paths, IDs and states
+//! - `queries`: accessors for paths, IDs and states
 //! - `failure`: takes a failed directory's partitions offline
 //! - [`placement`]: chooses the directory for a new log
 //! - [`assignments`]: reports replicas' directories to the controller

@@ -11,7 +11,7 @@ use ottla_client::{Consumer, ConsumerConfig, ProducerRecord, RecordHeader, Topic
 use ottla_sql::Engine;
 use ottla_sql::json::Json;
 
-use super::answers::{check_rows, matches};
+use super::responses::{check_rows, matches};
 use super::cluster::{Cluster, Server};
 use super::protobuf;
 use crate::case::Case;

@@ -3,7 +3,7 @@
 use super::{Action, Argument, Arguments, Command};
 use crate::mode::Mode;
 use crate::options::default_server::default_server;
-use crate::options::stop::EarlyExit;
+use crate::options::early_exit::EarlyExit;
 use crate::options::{similar, usage};
 
 impl Command {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_client::admin::Admin;
 use ottla_client::{Error, Uuid};
-use ottla_cluster_view::figures::{bytes, pluralize};
+use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::{
     self, BrokerState, CORDONED, Drain, Placement, Plan, ReassignmentError, Step, format_names, throttle,
 };

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::trouble::ReassignCommandError;
+use super::error::ReassignCommandError;
 
 /// A broker, with its rack if placement is rack-aware.
 #[derive(Clone, Debug, PartialEq, Eq)]

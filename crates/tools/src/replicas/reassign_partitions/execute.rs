@@ -12,9 +12,9 @@ use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::plan::{Assignments, Plan, Replica, to_json, join};
-use super::trouble::ReassignCommandError;
+use super::error::ReassignCommandError;
 use super::verify::{ReplicaLocation, describe, current_log_dirs, directory_states};
-use super::{throttle, verb::Throttles};
+use super::{throttle, command::Throttles};
 
 /// The retry interval for log directory moves. A replica must exist on its broker before it can be
 /// moved to a directory, and no event signals that. The Apache tool also retries after

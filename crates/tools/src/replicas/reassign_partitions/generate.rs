@@ -8,7 +8,7 @@ use ottla_tool_options::output;
 
 use super::assignment::{Broker, assign};
 use super::plan::{Assignments, to_json, join, find_duplicates, topics};
-use super::trouble::ReassignCommandError;
+use super::error::ReassignCommandError;
 use super::verify::{describe, current_log_dirs};
 
 /// Runs the action.

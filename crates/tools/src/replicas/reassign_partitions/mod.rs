@@ -1,15 +1,15 @@
 //! `ottla reassign-partitions`: the equivalent of `kafka-reassign-partitions.sh`.
 //!
 //! # Layout
-//! - `declared`: the options and their valid combinations
-//! - `verb`: the entry point, which dispatches to an action
+//! - `cli`: the options and their valid combinations
+//! - `command`: the entry point, which dispatches to an action
 //! - `plan`: reassignment files
 //! - `assignment`: the placement algorithm
 //! - `generate`: proposing an assignment
 //! - `execute`: starting and canceling reassignments
 //! - `verify`: checking progress
 //! - `throttle`: replication throttles
-//! - `trouble`: the tool's errors
+//! - `error`: the tool's errors
 
 mod assignment;
 mod declared;
@@ -21,4 +21,4 @@ mod trouble;
 mod verb;
 mod verify;
 
-pub use verb::run;
+pub use command::run;

@@ -3,7 +3,7 @@
 use ottla_client::TopicPartition;
 use serde_json::Value;
 
-use super::trouble::ReassignCommandError;
+use super::error::ReassignCommandError;
 use crate::json::{array, expected, field, integer, object, text};
 
 /// Lets the broker choose the log directory.

@@ -9,7 +9,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::output;
 
 use super::plan::{Assignments, join};
-use super::trouble::ReassignCommandError;
+use super::error::ReassignCommandError;
 
 const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 

@@ -9,7 +9,7 @@ use ottla_wire::ErrorCode;
 
 use super::plan::{Assignments, Plan, Replica, join};
 use super::throttle;
-use super::trouble::ReassignCommandError;
+use super::error::ReassignCommandError;
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2000;

@@ -5,7 +5,7 @@
 //! batches up to the high watermark.
 //!
 //! # Layout
-//! - `verb`: the options and the main loop
+//! - `command`: the options and the main loop
 //! - `fetch`: fetching from a broker's replicas
 //! - `compare`: comparing the batches of one partition (no I/O)
 
@@ -13,4 +13,4 @@ mod compare;
 mod fetch;
 mod verb;
 
-pub use verb::run;
+pub use command::run;

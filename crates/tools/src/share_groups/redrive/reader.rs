@@ -7,7 +7,7 @@ use ottla_client::admin::Admin;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 
-use crate::consumer_groups::failure::GroupCommandError;
+use crate::consumer_groups::error::GroupCommandError;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for reading from a partition, long enough to cover a leader election.

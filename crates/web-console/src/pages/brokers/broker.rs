@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, LogDirDescription};
-use ottla_cluster_view::figures::{bytes, count, pluralize};
+use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::moves::{self, Broker, BrokerState, CORDONED, Partition, Placement};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, with_timeout};
 use tokio::time::timeout;
@@ -17,8 +17,8 @@ use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::settings;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CORDON: &str = "cordon";
 pub(super) const UNCORDON: &str = "uncordon";

@@ -6,17 +6,17 @@ use futures_util::future::{OptionFuture, join, join3};
 use maud::{Markup, html};
 use ottla_client::Error;
 use ottla_client::admin::{AclOperation, QuorumInfo};
-use ottla_cluster_view::figures::{bytes, count, pluralize};
+use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::moves::{Broker, BrokerState, Placement, throttle};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::{controller_client, with_timeout};
 
-use super::{quorum, state, under_way};
+use super::{quorum, state, reassignments};
 use crate::parts::table::table;
 use crate::parts::values::or_dash;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Page refresh interval while replicas are moving.
 const REFRESH_SECONDS: u8 = 2;
@@ -55,7 +55,7 @@ pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperati
             @if let Some(Details { moves, quorum, rates }) = &details {
                 h2 { "Moves" }
                 @match moves {
-                    Ok(()) => { (under_way::show(context, &placement, rates, authorized)) }
+                    Ok(()) => { (reassignments::show(context, &placement, rates, authorized)) }
                     Err(error) => { (PageError::from(error.clone())) }
                 }
                 h2 { "Quorum" }

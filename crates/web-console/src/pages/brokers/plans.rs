@@ -9,19 +9,19 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use maud::{Markup, html};
 use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{bytes, pluralize};
+use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::{
     self, Broker, BrokerState, Placement, Plan, ReassignmentError, format_names, throttle,
 };
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::timeouts::with_timeout;
 
-use super::{ids, under_way};
+use super::{ids, reassignments};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const DRAIN: &str = "drain";
 pub(super) const MOVE: &str = "move";
@@ -125,7 +125,7 @@ pub(super) async fn move_topic(context: &RequestContext, topic: &str) -> PageRes
     context.redirect_with_notice(
         &context.urls().page(&["brokers"]),
         result,
-        under_way::command(context, &options, &assignments),
+        reassignments::command(context, &options, &assignments),
     )
 }
 
@@ -179,7 +179,7 @@ async fn start(
     }
     moves::start(context.admin(), placement, plan, rate).await?;
     if rate.is_some() {
-        under_way::remove_throttle_at_end(context);
+        reassignments::remove_throttle_at_end(context);
     }
     let rate_text = rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
     Ok(format!("Started {} with {}{rate_text}.", pluralize(plan.moves.len(), "move"), bytes(plan.bytes())))

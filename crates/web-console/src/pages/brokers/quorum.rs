@@ -3,11 +3,11 @@
 use maud::{Markup, html};
 use ottla_client::Uuid;
 use ottla_client::admin::{QuorumInfo, QuorumReplica};
-use ottla_cluster_view::figures::{count, pluralize, duration};
+use ottla_cluster_view::format::{count, pluralize, duration};
 
 use crate::parts::table::table;
 use crate::parts::values::or_dash;
-use crate::visit::RequestContext;
+use crate::request_context::RequestContext;
 
 /// Time without a fetch after which a replica is flagged. A healthy replica fetches twice per
 /// second.

@@ -4,7 +4,7 @@
 use futures_util::future::try_join;
 use maud::{Markup, html};
 use ottla_cluster_view::Properties;
-use ottla_cluster_view::figures::pluralize;
+use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::services::connect::configuration::{self, CLASS, SettingDefinition};
 use ottla_cluster_view::services::connect::secrets::HIDDEN;
 use ottla_cluster_view::services::connect::{self, Connector, RUNNING};
@@ -16,8 +16,8 @@ use super::{WATCH, has_state};
 use crate::parts::form::wait_until_visible;
 use crate::parts::services::curl;
 use crate::parts::table::table;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CREATE: &str = "create";
 pub(super) const SAVE: &str = "save";

@@ -3,7 +3,7 @@
 
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::flow;
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::connect::{self, Connector, Failure, PAUSED, RUNNING, STOPPED};
@@ -13,8 +13,8 @@ use super::{DELETE, PAUSE, REFRESH_SECONDS, RESET, RESTART, RESUME, STOP, WATCH,
 use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::services::{backlog, state, topic_links};
 use crate::parts::table::table;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of failures shown with stack traces, and of tasks listed.
 const FAILURES_MAX: usize = 10;

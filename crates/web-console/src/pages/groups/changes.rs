@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{pluralize, format_timestamp};
+use ottla_cluster_view::format::{pluralize, format_timestamp};
 use ottla_cluster_view::groups::reset::{self, ResetTarget, ResetPlan};
 use ottla_cluster_view::groups::{Group, GroupKind, Position};
 
 use super::group::page;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 const RESET: &str = "reset";
 const DELETE_OFFSETS: &str = "delete-offsets";

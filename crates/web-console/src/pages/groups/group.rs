@@ -1,7 +1,7 @@
 //! The page for one group: lag per partition, members, and offset expiration.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize, duration, rate};
+use ottla_cluster_view::format::{count, pluralize, duration, rate};
 use ottla_cluster_view::groups::reset::ResetPlan;
 use ottla_cluster_view::groups::{Group, Position, time_lags};
 use ottla_cluster_view::text::visible;
@@ -9,8 +9,8 @@ use ottla_cluster_view::text::visible;
 use super::{REFRESH_SECONDS, changes, kind, lag, rebalances, trend};
 use crate::parts::table::table;
 use crate::parts::values::{link, or_dash, time};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of members listed, highest lag first.
 const MEMBERS_MAX: usize = 100;

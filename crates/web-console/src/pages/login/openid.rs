@@ -16,11 +16,11 @@ use super::{UNKNOWN_BEARER, admit, page, record_token_login, start_session};
 use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
 use crate::provider::{Attempt, Provider, ProviderError};
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::server::Console;
 use crate::sessions::bearer::{self, Renewal};
 use crate::sessions::{Session, StartedLogin, random_id};
-use crate::visit::{PageResult, PageRequest};
+use crate::request_context::{PageResult, PageRequest};
 
 pub(super) const BEGIN: [&str; 2] = ["login", "openid"];
 pub(crate) const CALLBACK: [&str; 2] = ["login", "callback"];

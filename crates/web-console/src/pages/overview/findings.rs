@@ -1,13 +1,13 @@
 //! Health check findings, with links to their subjects.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::count;
+use ottla_cluster_view::format::count;
 use ottla_cluster_view::health::{Finding, Health, Subject, Urgency};
 use ottla_cluster_view::text::visible;
 
 use crate::parts::address::PageUrl;
 use crate::parts::values::{link, time};
-use crate::visit::RequestContext;
+use crate::request_context::RequestContext;
 
 /// Number of findings per rule that are shown in full. The rest are listed by name only.
 const DETAILED_MAX: usize = 3;

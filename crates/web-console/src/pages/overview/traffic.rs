@@ -1,7 +1,7 @@
 //! Traffic of the cluster, its nodes, and the fastest-growing topics.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{bytes, count, rate};
+use ottla_cluster_view::format::{bytes, count, rate};
 use ottla_cluster_view::health::{Facts, NodeFacts};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::topics::{is_internal, online_partitions};
@@ -10,7 +10,7 @@ use ottla_cluster_view::traffic::{DAY_MS, Point, rates, rates_by_topic, series};
 use crate::parts::chart::{Chart, chart};
 use crate::parts::table::table;
 use crate::parts::values::{link, or_dash};
-use crate::visit::RequestContext;
+use crate::request_context::RequestContext;
 
 const CHART_MINUTES: usize = 120;
 const GROWING_TOPICS_MAX: usize = 5;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::sql::statements::{self, Options};
 use ottla_cluster_view::services::sql::{StatementResult, Table};
@@ -12,8 +12,8 @@ use ottla_cluster_view::text::{visible, visible_lines};
 
 use crate::parts::address::PageUrl;
 use crate::parts::table::table;
-use crate::refusal::PageError;
-use crate::visit::RequestContext;
+use crate::error::PageError;
+use crate::request_context::RequestContext;
 
 pub(super) const RUN: &str = "run";
 const STATEMENT: &str = "statement";

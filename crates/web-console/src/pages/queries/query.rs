@@ -3,7 +3,7 @@
 use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::Error;
-use ottla_cluster_view::figures::count;
+use ottla_cluster_view::format::count;
 use ottla_cluster_view::flow;
 use ottla_cluster_view::groups::Position;
 use ottla_cluster_view::services::Service;
@@ -15,8 +15,8 @@ use ottla_cluster_view::text::{shell_quote, visible, visible_lines};
 use crate::parts::services::{backlog, state};
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Form actions.
 const PAUSE: &str = "pause";

@@ -7,8 +7,8 @@ use ottla_http_client::Method;
 
 use super::SUBJECT;
 use crate::parts::services::curl;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const REGISTER: &str = "register";
 /// Form field with the name of a new subject.

@@ -3,9 +3,9 @@
 use futures_util::future::{join, try_join};
 use maud::{Markup, html};
 use ottla_client::cluster::Topics;
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
-use ottla_cluster_view::services::registry::difference::{self, Line};
+use ottla_cluster_view::services::registry::diff::{self, Line};
 use ottla_cluster_view::services::registry::{self, LEVELS, CompatibilityLevel, Version, naming};
 use ottla_cluster_view::text::{visible, visible_lines};
 use ottla_cluster_view::timeouts::with_timeout;
@@ -15,8 +15,8 @@ use super::{SUBJECT, registration};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::services::{curl, topic_links};
 use crate::parts::values::link;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Form actions.
 pub(super) const LEVEL: &str = "level";
@@ -143,7 +143,7 @@ fn choice(context: &RequestContext, subject: &str, numbers: &[i64]) -> Markup {
 
 fn changes(old: &Version, new: &Version) -> Markup {
     let texts = [old, new].map(|version| version.schema.lines());
-    let lines = difference::diff(&texts[0], &texts[1]);
+    let lines = diff::diff(&texts[0], &texts[1]);
     let added = lines.iter().filter(|line| matches!(line, Line::Added(_))).count();
     let removed = lines.iter().filter(|line| matches!(line, Line::Removed(_))).count();
     html! {

@@ -4,13 +4,13 @@ use maud::{Markup, html};
 use ottla_client::ErrorCode;
 use ottla_client::admin::{Acl, AclFilter, AclOperation, AclPermission, PatternType, ResourceType};
 use ottla_cluster_view::permissions::{CLUSTER_NAME, exact_filter, operation_name};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 const ADD: &str = "add-acl";
 const REMOVE: &str = "remove-acl";

@@ -2,16 +2,16 @@
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, QuotaAlteration, QuotaEntity, QuotaFilter};
-use ottla_cluster_view::figures::{bytes, rate};
+use ottla_cluster_view::format::{bytes, rate};
 use ottla_cluster_view::moves::throttle;
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 
 use super::first_rows;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const SET: &str = "set-quota";
 pub(super) const REMOVE: &str = "remove-quota";

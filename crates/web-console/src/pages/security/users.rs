@@ -3,15 +3,15 @@
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ScramAlteration, ScramCredentialInfo, ScramMechanism};
 use ottla_cluster_view::permissions::ITERATIONS_DEFAULT;
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 
 use super::first_rows;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const SET: &str = "set-user";
 pub(super) const DELETE: &str = "delete-user";

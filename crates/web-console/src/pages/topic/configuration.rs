@@ -2,14 +2,14 @@
 
 use maud::html;
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, TopicRef};
-use ottla_cluster_view::figures::pluralize;
+use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::topics::is_internal;
 
 use super::{Topic, exists};
 use crate::parts::form::wait_until_visible;
 use crate::parts::settings;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 const DELETE: &str = "delete";
 

@@ -7,7 +7,7 @@ use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{ConsumerRecord, Error};
-use ottla_cluster_view::figures::{count, pluralize, duration};
+use ottla_cluster_view::format::{count, pluralize, duration};
 use ottla_cluster_view::flow::{
     DerivedRecords, Evidence, Flow, Neighbor, NeighborKind, RecordStatus,
 };
@@ -20,7 +20,7 @@ use super::Topic;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::services::{state, topic_links};
 use crate::parts::values::{exact_time, link, time};
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of writers or readers listed, and of producers listed.
 const NEIGHBORS_MAX: usize = 100;

@@ -2,7 +2,7 @@
 
 use super::Topic;
 use crate::pages::groups::list;
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     topic.page(context, list(context, Some(&*topic.name)).await)

@@ -25,8 +25,8 @@ use futures_util::FutureExt as _;
 
 use super::Topic;
 use crate::parts::address::PageUrl;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic, page: &str) -> PageResult {
     let shown = match page {

@@ -4,13 +4,13 @@
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation, ResourceType};
 use ottla_cluster_view::permissions::{matching_filter, operation_name};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 
 use super::Topic;
-use crate::pages::security::{acls, question};
+use crate::pages::security::{acls, access_check};
 use crate::parts::layout::deferred_fragment;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
@@ -46,7 +46,7 @@ async fn entries(context: &RequestContext, name: &str, authorized: AuthorizedOpe
             }
         });
     };
-    let question = context.with_deadline(question::show(context, &found, Some(name))).await;
+    let question = context.with_deadline(access_check::show(context, &found, Some(name))).await;
     found.retain(|acl| applying.matches(acl));
     Ok(html! {
         h2 { "ACLs" }

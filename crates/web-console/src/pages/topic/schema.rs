@@ -9,8 +9,8 @@ use ottla_cluster_view::text::visible;
 use super::Topic;
 use crate::pages::schemas;
 use crate::parts::values::link;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of subjects shown in full, and of additional subjects listed by name.
 const TEXTS_MAX: usize = 10;

@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::cluster::Topics;
 use ottla_client::{Error, TopicPartition};
-use ottla_cluster_view::figures::{count, pluralize};
-use ottla_cluster_view::rights::AuthorizedOperations;
+use ottla_cluster_view::format::{count, pluralize};
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_cluster_view::topics::online_partitions;
 use ottla_cluster_view::transactions::{PartitionTransaction, IdleTransaction, find_idle};
@@ -14,8 +14,8 @@ use ottla_cluster_view::transactions::{PartitionTransaction, IdleTransaction, fi
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const ABORT: &str = "abort-hanging";
 

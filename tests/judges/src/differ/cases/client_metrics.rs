@@ -12,7 +12,7 @@ use ottla_wire::{ApiKey, Uuid};
 
 use super::configs::terms::{CLIENT_METRICS, Change, DELETE, SET, alter};
 use super::terms::text;
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 
 /// Each server uses the exporter that it supports. The class is in `tests/conformance/reporter`.
 const SETTINGS: &str =

@@ -1,7 +1,7 @@
 //! CreateTopics, DeleteTopics and CreatePartitions.
 
 use super::terms::some;
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use ottla_wire::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };

@@ -1,7 +1,7 @@
 //! AlterReplicaLogDirs, and log directories that are cordoned.
 
 use super::terms::text;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use ottla_wire::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic,
 };

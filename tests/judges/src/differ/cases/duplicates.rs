@@ -1,7 +1,7 @@
 //! Requests with duplicate entries.
 
 use super::terms::{some, text};
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use ottla_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };

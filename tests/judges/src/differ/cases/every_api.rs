@@ -1,6 +1,6 @@
 //! Cases for every API: empty requests, unsupported versions and truncated bodies.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use ottla_wire::ApiKey;
 use ottla_wire::api::Request;
 use ottla_wire::messages::*;

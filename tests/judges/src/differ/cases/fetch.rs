@@ -1,8 +1,8 @@
 //! Fetch: by name and by id, with and without sessions.
 
 use super::batches::{compressed, plain, timed};
-use crate::differ::book::{Case, Step, unknown_id};
-use crate::differ::known::Variables;
+use crate::differ::case::{Case, Step, unknown_id};
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::fetch_request::{
     FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,

@@ -2,7 +2,7 @@
 
 use super::batches::{TIME, plain, timed};
 use super::terms::text;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use bytes::Bytes;
 use ottla_wire::Records;
 use ottla_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};

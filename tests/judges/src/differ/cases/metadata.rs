@@ -1,7 +1,7 @@
 //! Metadata, DescribeTopicPartitions and DescribeCluster.
 
 use super::terms::{some, text};
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use ottla_wire::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_wire::messages::{

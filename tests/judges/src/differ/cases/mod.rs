@@ -20,7 +20,7 @@ mod share_state;
 mod terms;
 mod transactions;
 
-use super::book::Case;
+use super::case::Case;
 
 /// Settings that enable unstable API versions and check for timed-out transactions frequently.
 const UNSTABLE: &str = "unstable.api.versions.enable=true\ntransaction.two.phase.commit.enable=true\n\

@@ -4,8 +4,8 @@ use super::batches::{
     self, Producer, TIME, changed, compressed, joined, old_message, plain, sequenced, corrupted,
     timed,
 };
-use crate::differ::book::{Case, Step, unknown_id};
-use crate::differ::known::Variables;
+use crate::differ::case::{Case, Step, unknown_id};
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::describe_producers_request::TopicRequest;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};

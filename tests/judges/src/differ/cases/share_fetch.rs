@@ -1,9 +1,9 @@
 //! ShareFetch and ShareAcknowledge: sessions, acquired records, and the precedence of errors.
 
 use super::batches::plain;
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::initialize_share_group_state_request::{
     InitializeStateData, PartitionData,
 };

@@ -1,8 +1,8 @@
 //! The share partition state requests that brokers send to the share coordinator.
 
 use super::terms::text;
-use crate::differ::book::{Case, unknown_id};
-use crate::differ::known::Variables;
+use crate::differ::case::{Case, unknown_id};
+use crate::differ::variables::Variables;
 use ottla_wire::Uuid;
 use ottla_wire::messages::write_share_group_state_request::{self as write, StateBatch};
 use ottla_wire::messages::{

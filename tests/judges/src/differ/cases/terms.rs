@@ -1,6 +1,6 @@
 //! Request-building helpers that many cases share.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use ottla_wire::messages::FindCoordinatorRequest;
 
 /// Returns an owned string.

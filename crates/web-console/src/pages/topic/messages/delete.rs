@@ -4,7 +4,7 @@
 use maud::{Markup, html};
 use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::records::Cursor;
 use ottla_cluster_view::text::shell_quote;
 use serde_json::json;
@@ -12,8 +12,8 @@ use serde_json::json;
 use super::query::source;
 use super::{list, subpage_url};
 use crate::pages::topic::Topic;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const DELETE: &str = "delete";
 

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::records::{LiveReader, Sample, RecordCounts};
 use tokio::time::Instant;
 
 use super::query::{Query, is_live, position};
 use super::rows::{self, NEXT_PAGE, PROGRESS, ROWS, ROWS_MAX, Rows};
 use crate::pages::topic::Topic;
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::streams::{Edit, ChunkSender};
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Interval between events for a search and for the live view.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);

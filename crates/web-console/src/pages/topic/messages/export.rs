@@ -11,9 +11,9 @@ use ottla_cluster_view::records::{Record, Search, Selector};
 
 use super::query::Query;
 use crate::pages::topic::Topic;
-use crate::refusal::PageError;
+use crate::error::PageError;
 use crate::streams::ChunkSender;
-use crate::visit::{PageResult, RequestContext};
+use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum records per chunk of the file, and the time allowed for finding them.
 const CHUNK_RECORDS_MAX: usize = 1000;

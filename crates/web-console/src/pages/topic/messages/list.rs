@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::figures::{count, format_timestamp};
+use ottla_cluster_view::format::{count, format_timestamp};
 use ottla_cluster_view::records::{Search, Selector, Source, StartPosition, RecordCounts};
 use tokio::time::Instant;
 
@@ -16,8 +16,8 @@ use super::{events, produce, subpage_url, timeline};
 use crate::pages::topic::Topic;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::values::time;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 /// Time budget for the initial rows, with and without a filter. Without a filter, only slow brokers
 /// exhaust the budget.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{Cluster, Producer, ProducerConfig, ProducerRecord, RecordHeader};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::records::{
     EncodeError, Encoder, Field, Format, Record, Search, Source, StartPosition, has_schema_id,
 };
@@ -15,8 +15,8 @@ use ottla_cluster_view::text::visible;
 use super::query::is_live;
 use super::{list, record};
 use crate::pages::topic::Topic;
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const PRODUCE: &str = "produce";
 pub(super) const REPEAT: &str = "repeat";

@@ -6,8 +6,8 @@ use ottla_cluster_view::services::Service;
 
 use crate::pages::topic::Topic;
 use crate::parts::address::PageUrl;
-use crate::refusal::PageError;
-use crate::visit::RequestContext;
+use crate::error::PageError;
+use crate::request_context::RequestContext;
 
 /// Parameters that say which records are shown, and how.
 const PARAMETERS: [&str; 5] = ["filter", "from", "partition", "format", "uncommitted"];

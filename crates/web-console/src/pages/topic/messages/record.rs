@@ -5,7 +5,7 @@ use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{ConsumerRecord, Error};
-use ottla_cluster_view::figures::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::records::{Content, Field, Filter, Payload, Record, Search, Source};
 use ottla_cluster_view::text::{visible, visible_lines};
 
@@ -15,8 +15,8 @@ use super::{produce, subpage_url};
 use crate::pages::topic::{Topic, flow};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::values::{exact_time, link};
-use crate::refusal::PageError;
-use crate::visit::{PageResult, RequestContext};
+use crate::error::PageError;
+use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     let (consumed, is_committed) = find(context, topic).await?;

@@ -1,7 +1,7 @@
 //! Markup for record rows and status lines, shared by the page and its event stream.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{bytes, count, pluralize};
+use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::records::{Content, Payload, Record, Search, Selector, StartPosition};
 use ottla_cluster_view::text::visible;
 
@@ -9,7 +9,7 @@ use super::query::{CURSOR, with_search};
 use crate::pages::topic::Topic;
 use crate::parts::address::{PageUrl, UrlBuilder};
 use crate::parts::values::{exact_time, time};
-use crate::visit::RequestContext;
+use crate::request_context::RequestContext;
 
 /// Maximum rows per page.
 pub(super) const ROWS_MAX: usize = 100;

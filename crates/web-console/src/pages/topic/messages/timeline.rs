@@ -1,14 +1,14 @@
 //! A histogram of records over time. Clicking a bar shows the records starting at that time.
 
 use maud::{Markup, html};
-use ottla_cluster_view::figures::{count, pluralize, duration, format_timestamp};
+use ottla_cluster_view::format::{count, pluralize, duration, format_timestamp};
 use ottla_cluster_view::records::{StartPosition, Timeline, timeline};
 
 use super::query::{is_live, source, with_search};
 use crate::pages::topic::Topic;
 use crate::parts::values::time;
-use crate::refusal::PageError;
-use crate::visit::RequestContext;
+use crate::error::PageError;
+use crate::request_context::RequestContext;
 
 /// Width of a bar including its gap, and height of the tallest bar.
 const WIDTH: usize = 10;

@@ -1,7 +1,7 @@
 //! Valid and invalid SaslHandshake and SaslAuthenticate requests, and requests before and after
 //! authentication.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use bytes::Bytes;
 use ottla_wire::messages::{

@@ -7,7 +7,7 @@ mod refusals;
 mod tokens;
 mod users;
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::cluster::acls;
 use crate::differ::cases::{every_api, newer_groups, usual};
 
@@ -29,13 +29,13 @@ pub fn all_denied_cases() -> Vec<Case> {
     let every_api: Vec<String> = every_api::cases().into_iter().map(|case| case.name).collect();
     let is_other = |case: &Case| !every_api.iter().any(|name| case.name.starts_with(name.as_str()));
     let requested = || usual().into_iter().chain(newer_groups::cases()).collect();
-    refusals::cases(SECURED_SETTINGS, requested).into_iter().filter(is_other).collect()
+    denied::cases(SECURED_SETTINGS, requested).into_iter().filter(is_other).collect()
 }
 
 /// Returns the remaining access control cases, in execution order.
 pub fn cases() -> Vec<Case> {
     let subjects = [
-        refusals::cases(SECURED_SETTINGS, every_api::cases),
+        denied::cases(SECURED_SETTINGS, every_api::cases),
         acls::cases(SECURED_SETTINGS),
         users::cases(SECURED_SETTINGS),
         quotas::cases(SECURED_SETTINGS),

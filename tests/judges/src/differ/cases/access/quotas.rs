@@ -1,6 +1,6 @@
 //! AlterClientQuotas and DescribeClientQuotas.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use ottla_wire::messages::describe_client_quotas_request::ComponentData;

@@ -1,9 +1,9 @@
 //! Creating, renewing, describing and expiring delegation tokens, as authorized and unauthorized
 //! users.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::create_delegation_token_request::CreatableRenewers;
 use ottla_wire::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;

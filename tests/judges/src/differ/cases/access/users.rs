@@ -1,6 +1,6 @@
 //! SCRAM credentials: AlterUserScramCredentials and DescribeUserScramCredentials.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use bytes::Bytes;
 use ottla_wire::messages::alter_user_scram_credentials_request::{

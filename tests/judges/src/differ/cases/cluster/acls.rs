@@ -1,6 +1,6 @@
 //! DescribeAcls, CreateAcls and DeleteAcls, without an authorizer and with one.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::create_acls_request::AclCreation;
 use ottla_wire::messages::delete_acls_request::DeleteAclsFilter;

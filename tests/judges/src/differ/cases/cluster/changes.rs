@@ -1,6 +1,6 @@
 //! Cluster administration (elections, reassignments, features and brokers), and ApiVersions.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,

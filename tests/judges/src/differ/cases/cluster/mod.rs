@@ -4,7 +4,7 @@ pub mod acls;
 mod changes;
 mod timeouts;
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 
 /// Returns all cluster cases, in execution order.
 pub fn cases() -> Vec<Case> {

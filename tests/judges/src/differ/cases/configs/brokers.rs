@@ -1,7 +1,7 @@
 //! Dynamic broker settings.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::DescribeConfigsRequest;
 

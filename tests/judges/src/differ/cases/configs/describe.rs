@@ -1,7 +1,7 @@
 //! DescribeConfigs for existing and missing resources and settings.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use ottla_wire::messages::DescribeConfigsRequest;
 
 pub fn cases() -> Vec<Case> {

@@ -1,7 +1,7 @@
 //! Duplicate resources, the legacy AlterConfigs API, and listing of configurable resources.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::{
     AlterConfigsRequest, ListConfigResourcesRequest, alter_configs_request,

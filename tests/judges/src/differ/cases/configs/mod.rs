@@ -7,7 +7,7 @@ mod others;
 pub mod terms;
 mod topics;
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 
 /// Returns all configuration cases, in execution order.
 pub fn cases() -> Vec<Case> {

@@ -1,7 +1,7 @@
 //! Configurations of groups, subscriptions to client metrics, and loggers.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use ottla_wire::messages::DescribeConfigsRequest;
 
 pub fn cases() -> Vec<Case> {

@@ -1,6 +1,6 @@
 //! Builders for requests that describe and alter configurations.
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::describe_configs_request::DescribeConfigsResource;
 use ottla_wire::messages::{

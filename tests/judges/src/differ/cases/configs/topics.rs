@@ -1,7 +1,7 @@
 //! Topic settings: potentially invalid values for every setting, and incremental changes.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::{CreateTopicsRequest, create_topics_request};
 

@@ -1,9 +1,9 @@
 //! Consumer protocol groups (KIP-848): heartbeats, descriptions, and groups with members of both
 //! protocols.
 
-use crate::differ::book::{Case, Step, unknown_id};
+use crate::differ::case::{Case, Step, unknown_id};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;

@@ -1,7 +1,7 @@
 //! Group edge cases: unusual protocols, several members leaving at once, and duplicate names.
 
 use super::membership::{alone, join, sync};
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
 use bytes::Bytes;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;

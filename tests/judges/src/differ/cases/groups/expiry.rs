@@ -1,7 +1,7 @@
 //! Offset expiration, and coordinator writes with a linger time.
 
 use super::membership::alone_at_once;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use ottla_wire::messages::offset_commit_request::{
@@ -91,7 +91,7 @@ fn member_offsets(settings: &'static str) -> Case {
     wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
     alone_at_once(&mut case, GROUP, "f");
     let mine = |index, retention_time_ms| {
-        move |variables: &crate::differ::known::Variables| OffsetCommitRequest {
+        move |variables: &crate::differ::variables::Variables| OffsetCommitRequest {
             generation_id_or_member_epoch: 1,
             member_id: variables.text("f"),
             ..commit(GROUP, index, retention_time_ms)

@@ -1,10 +1,10 @@
 //! Unknown members and stale member epochs in a consumer protocol group.
 
 use super::membership::sync;
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::Uuid;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::leave_group_request::MemberIdentity;

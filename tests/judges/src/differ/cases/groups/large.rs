@@ -1,7 +1,7 @@
 //! Requests that are as large as a client can make them.
 
 use super::membership::{join, sync};
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use bytes::Bytes;

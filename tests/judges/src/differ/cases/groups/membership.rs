@@ -1,8 +1,8 @@
 //! Classic group membership: join, sync, heartbeat, leave, and their errors.
 
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::ApiKey;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;

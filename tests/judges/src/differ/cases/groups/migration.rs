@@ -4,10 +4,10 @@
 //! The coordinators' records are compared too, because the group is rebuilt from them after a
 //! restart.
 
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
 use crate::differ::cases::transactions::terms::fetch_request;
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::codec::encode_numbered;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;

@@ -10,11 +10,11 @@ mod migration;
 mod nowhere;
 mod offsets;
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 
 pub use membership::alone;
 pub use migration::cases as migrations;
-pub use nowhere::cases as before_all;
+pub use no_coordinator::cases as before_all;
 
 /// Returns all group cases, in execution order.
 pub fn cases() -> Vec<Case> {

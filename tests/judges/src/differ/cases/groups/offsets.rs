@@ -1,9 +1,9 @@
 //! OffsetCommit, OffsetFetch and OffsetDelete.
 
 use super::membership::alone;
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };

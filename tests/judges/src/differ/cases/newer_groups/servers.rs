@@ -1,7 +1,7 @@
 //! The server settings and the execution order of these cases.
 
 use super::{share_members, share_offsets, streams_members, streams_topologies, types};
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use crate::differ::cases::share_fetch;
 use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator};
 use ottla_wire::messages::FindCoordinatorRequest;

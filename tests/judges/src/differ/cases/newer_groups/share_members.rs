@@ -1,7 +1,7 @@
 //! ShareGroupHeartbeat and ShareGroupDescribe: members, their epochs and their partitions.
 
 use super::share_offsets::all_offsets;
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_wire::messages::{

@@ -1,7 +1,7 @@
 //! DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
 use super::share_members::{heartbeat, join, later};
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,

@@ -4,7 +4,7 @@ use super::streams_requests::{
     Heartbeat, send_heartbeat, described, epoch_of, next_heartbeat, internal, join, joins, later, owning, reading,
     tasks,
 };
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,

@@ -1,6 +1,6 @@
 //! Request builders for streams groups.
 
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::streams_group_heartbeat_request::{
     Subtopology, TaskIds, TopicInfo, Topology,

@@ -3,7 +3,7 @@
 use super::streams_requests::{
     Heartbeat, send_heartbeat, described, next_heartbeat, internal, join, joins, later, owning, reading, tasks,
 };
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
 use ottla_wire::messages::MetadataRequest;
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;

@@ -3,7 +3,7 @@
 
 use super::streams_requests::{self as streams, reading};
 use super::{share_members as share, share_offsets};
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use ottla_wire::messages::offset_commit_request::{

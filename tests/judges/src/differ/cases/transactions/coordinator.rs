@@ -1,11 +1,11 @@
 //! InitProducerId with transactional IDs, and EndTxn: epochs, fencing and errors.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::batches::{Producer, transactional};
 use crate::differ::cases::groups::alone;
 use crate::differ::cases::terms::text;
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::{FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest};
 
 pub fn cases() -> Vec<Case> {

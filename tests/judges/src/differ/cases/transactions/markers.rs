@@ -1,9 +1,9 @@
 //! WriteTxnMarkers, as a coordinator on another broker would send it.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::text;
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::WriteTxnMarkersRequest;
 use ottla_wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 

@@ -11,10 +11,10 @@ pub mod terms;
 pub mod unstable;
 mod worn;
 
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 
 pub use coordinator::before_groups;
-pub use worn::cases as worn_out;
+pub use exhausted_epochs::cases as worn_out;
 
 /// Returns all transaction cases, in execution order.
 pub fn cases() -> Vec<Case> {

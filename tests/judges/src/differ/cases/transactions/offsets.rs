@@ -1,10 +1,10 @@
 //! TxnOffsetCommit, and what a group sees before and after the end of the transaction.
 
 use super::terms::*;
-use crate::differ::book::{Case, unknown_id};
+use crate::differ::case::{Case, unknown_id};
 use crate::differ::cases::groups::alone;
 use crate::differ::cases::terms::{some, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,

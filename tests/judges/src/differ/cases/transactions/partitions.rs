@@ -1,8 +1,8 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn: what may be added, and by whom.
 
 use super::terms::*;
-use crate::differ::book::Case;
-use crate::differ::known::Variables;
+use crate::differ::case::Case;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 
 pub fn cases() -> Vec<Case> {

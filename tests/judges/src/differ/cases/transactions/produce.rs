@@ -2,9 +2,9 @@
 //! type.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::batches::{Producer, changed, plain, sequenced, transactional};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::messages::produce_request::PartitionProduceData;
 use ottla_wire::{

@@ -2,7 +2,7 @@
 //! isolation levels.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::batches::{TIME, plain};
 use crate::differ::cases::terms::text;
 use ottla_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};

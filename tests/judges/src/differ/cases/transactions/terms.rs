@@ -1,10 +1,10 @@
 //! Request builders for a transactional producer. For the transactional ID `t`, the producer ID is
 //! remembered as `t.id` and the epoch as `t.epoch`.
 
-use crate::differ::book::{Case, Step};
+use crate::differ::case::{Case, Step};
 use crate::differ::cases::batches::{Producer, transactional};
 use crate::differ::cases::terms::some;
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use bytes::Bytes;
 use ottla_wire::Records;
 use ottla_wire::messages::add_partitions_to_txn_request::{

@@ -1,9 +1,9 @@
 //! Unstable API versions for two-phase commit (KIP-939), and transaction timeouts.
 
 use super::terms::*;
-use crate::differ::book::Case;
+use crate::differ::case::Case;
 use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
-use crate::differ::known::Variables;
+use crate::differ::variables::Variables;
 use ottla_wire::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };

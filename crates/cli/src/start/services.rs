@@ -1,0 +1,117 @@
+//! The services that are embedded in a node's process and connect to it as clients: the schema
+//! registry, SQL, the console and Iceberg tables.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use ottla_cluster_view::services::ServiceKind;
+use ottla_metadata::config::ServerConfig;
+use ottla_node::Node;
+use ottla_registry_server::RegistryServer;
+use ottla_sql_server::SqlServer;
+use ottla_supervision::panics::Scope;
+use ottla_web_console::ConsoleServer;
+use tokio::runtime::{Builder, Runtime};
+
+use super::embedded::{self, HostNode};
+use super::tables::{self, Tables};
+use super::{console, registry, sql};
+
+/// The settings that enable a service.
+const ENABLING_SETTINGS: [&str; 5] =
+    [registry::LISTENER, sql::LISTENER, console::LISTENER, tables::LISTENER, tables::FILE];
+
+/// The runtime of the embedded services, if any is enabled. It is separate from the node's runtime,
+/// so that a panic in a service task, such as a SQL statement, does not terminate the node.
+pub(super) struct ServicesRuntime(Option<Runtime>);
+
+impl ServicesRuntime {
+    pub(super) fn new(config: &ServerConfig) -> io::Result<Self> {
+        let is_set = |key: &&str| config.text(key).is_some_and(|text| !text.trim().is_empty());
+        if !ENABLING_SETTINGS.iter().any(is_set) {
+            return Ok(Self(None));
+        }
+        let runtime = Builder::new_multi_thread()
+            .thread_name("services")
+            .on_thread_start(|| Scope::Service.adopt_thread())
+            .enable_all()
+            .build()?;
+        Ok(Self(Some(runtime)))
+    }
+
+    /// Polls a future on the calling thread. The tasks, sockets and timers that it creates belong to this runtime.
+    pub(super) async fn enter<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        poll_fn(|context| {
+            let _entered = self.0.as_ref().map(Runtime::enter);
+            future.as_mut().poll(context)
+        })
+        .await
+    }
+
+    pub(super) fn shut_down(self, timeout: Duration) {
+        if let Some(runtime) = self.0 {
+            runtime.shutdown_timeout(timeout);
+        }
+    }
+}
+
+/// The services embedded in a node.
+#[derive(Default)]
+pub(super) struct EmbeddedServices {
+    registry: Option<RegistryServer>,
+    sql: Option<SqlServer>,
+    console: Option<ConsoleServer>,
+    tables: Tables,
+}
+
+impl EmbeddedServices {
+    /// Starts the enabled services, passing each the addresses of the services started before it.
+    pub(super) async fn start(&mut self, node: &Node, config: &ServerConfig, uses_defaults: bool) {
+        let host = HostNode { config, listening: &node.listening };
+        self.registry = embedded::start(host, BTreeMap::new()).await;
+        self.sql = sql::start_embedded(host, self.registry.as_ref(), uses_defaults).await;
+        let servers = [
+            (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
+            (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),
+        ];
+        self.console = console::start_embedded(host, servers).await;
+        self.tables = Tables::start_embedded(node, host, self.registry.as_ref()).await;
+        sql::start_queries(self.sql.as_ref(), config, node.topics());
+    }
+
+    /// Formats the services' addresses for the startup message.
+    pub(super) fn addresses(&self) -> String {
+        let catalog = self.tables.catalog.as_ref();
+        let console = self.console.as_ref();
+        let annotate = |url: String, requires_authentication: bool| {
+            vec![if requires_authentication { format!("{url} (login required)") } else { url }]
+        };
+        let services = [
+            ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
+            ("SQL", self.sql.as_ref().map(SqlServer::urls)),
+            ("tables", catalog.map(|catalog| annotate(catalog.url(), catalog.requires_authentication()))),
+            ("console", console.map(|console| annotate(console.url(), console.requires_login()))),
+        ];
+        let describe = |(name, urls): (&str, Option<Vec<String>>)| {
+            Some(format!(", {name} on {}", urls?.join(", ")))
+        };
+        services.into_iter().filter_map(describe).collect()
+    }
+
+    pub(super) async fn stop(self) {
+        self.tables.stop().await;
+        if let Some(console) = self.console {
+            console.stop().await;
+        }
+        if let Some(sql) = self.sql {
+            sql.stop().await;
+        }
+        if let Some(registry) = self.registry {
+            registry.stop().await;
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Moves of logs between log directories. Records are copied to a future log, whose name ends in
+//! `-future`. Once it has caught up, the future log is renamed to replace the original.
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ottla_wire::{TopicPartition, Uuid};
+
+use super::log_directory::{LogDirectory, NAME_BYTES_MAX};
+use crate::config::LogConfig;
+use crate::error::{Error, Result};
+use crate::log::{Log, OpenLogOptions, topic_id_in};
+use crate::names::FUTURE_SUFFIX;
+
+/// A future log left by an earlier process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FutureLog {
+    /// The partition being moved.
+    pub partition: TopicPartition,
+    /// The directory of the future log.
+    pub path: PathBuf,
+}
+
+/// Offsets of a cleanly closed log.
+#[derive(Clone, Copy, Debug, Default)]
+struct ClosedOffsets {
+    /// End of the synced records.
+    end: i64,
+    log_start: i64,
+}
+
+/// Returns true if the name of the partition's future log, including its 32-digit unique ID, fits
+/// in a file name.
+pub fn can_move(partition: &TopicPartition) -> bool {
+    const UNIQUE_BYTES: usize = 32;
+    let suffix_bytes = 1 + UNIQUE_BYTES + FUTURE_SUFFIX.len();
+    partition.to_string().len() + suffix_bytes <= NAME_BYTES_MAX
+}
+
+impl LogDirectory {
+    /// Creates an empty future log in this directory. `unique` is 32 hexadecimal digits, as in
+    /// Kafka.
+    pub fn create_future(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        unique: &str,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+    ) -> Result<Log> {
+        self.free_log_path(partition)?;
+        self.remove_from_checkpoints(partition)?;
+        let path = self.path.join(format!("{partition}.{unique}{FUTURE_SUFFIX}"));
+        let mut log = self.open_moved(path, config, now_ms, None)?;
+        log.assign_topic_id(topic_id)?;
+        Ok(log)
+    }
+
+    /// Reads the topic ID of an unopened future log. Returns `None` if its `partition.metadata` is
+    /// missing or corrupt.
+    pub fn read_future_topic_id(&self, future: &FutureLog) -> Result<Option<Uuid>> {
+        topic_id_in(self.disk.as_ref(), &future.path)
+    }
+
+    /// Opens a future log left by an earlier process, recovering it after an unclean shutdown.
+    pub fn open_future(
+        &self,
+        future: &FutureLog,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+    ) -> Result<Log> {
+        let closed = self.clean_shutdown.map(|_| ClosedOffsets::default());
+        self.open_moved(future.path.clone(), config, now_ms, closed)
+    }
+
+    /// Promotes a future log to the current log. It is synced and closed, renamed, and then
+    /// reopened.
+    pub fn promote(&self, mut future: Log, now_ms: i64) -> Result<Log> {
+        let high_watermark = future.high_watermark();
+        let log_start = future.log_start_offset();
+        let recovered_to = future.close(now_ms)?;
+        let path = self.free_log_path(future.partition())?;
+        self.disk
+            .rename(future.directory(), &path)
+            .map_err(Error::io("rename", future.directory()))?;
+        self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
+        let config = Arc::clone(future.config());
+        drop(future);
+        let closed = ClosedOffsets { end: recovered_to, log_start };
+        let mut log = self.open_moved(path, config, now_ms, Some(closed))?;
+        log.update_high_watermark(high_watermark)?;
+        self.attach(&mut log);
+        Ok(log)
+    }
+
+    /// Returns the path that a future log gets on promotion, or an error if that path exists.
+    fn free_log_path(&self, partition: &TopicPartition) -> Result<PathBuf> {
+        let path = self.log_path(partition);
+        if self.disk.exists(&path).map_err(Error::io("stat", &path))? {
+            return Err(Error::Occupied { path });
+        }
+        Ok(path)
+    }
+
+    /// Opens a log in this directory, recovering it if `closed` is `None`.
+    fn open_moved(
+        &self,
+        path: PathBuf,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+        closed: Option<ClosedOffsets>,
+    ) -> Result<Log> {
+        let mut options = OpenLogOptions::new(path, config, now_ms);
+        options.descriptors = Arc::clone(&self.descriptors);
+        options.clean = closed.is_some();
+        let ClosedOffsets { end, log_start } = closed.unwrap_or_default();
+        options.recovery_point = end;
+        options.log_start_offset = log_start;
+        Log::open(Arc::clone(&self.disk), options)
+    }
+}

@@ -1,0 +1,177 @@
+//! The SASL configuration of a listener: its mechanisms, their users, and the lookup of tokens and
+//! stored credentials.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_broker::Accounts as StoredAccounts;
+use ottla_metadata::config::{ListenerValues, list_items};
+use ottla_security::jaas::{LoginFile, LoginModule, server_modules};
+use ottla_security::oauth::{Token, TokenError};
+use ottla_security::sasl::accounts::plain_password;
+use ottla_security::sasl::{Accounts, Mechanism, SessionSettings};
+use ottla_security::scram::server::Account;
+use ottla_security::scram::{ScramCredential, ScramMechanism};
+use ottla_supervision::JobMonitor;
+use ottla_world::{Clock, Disk, Random};
+
+use super::counters::AuthCounters;
+use super::token_keys::TokenValidator;
+use crate::error::StartError;
+
+/// Maximum number of characters logged of the reason for rejecting a token.
+const REASON_CHARS_MAX: usize = 200;
+
+const MECHANISMS: &str = "sasl.enabled.mechanisms";
+
+/// Returns the accounts in the current cluster metadata, or `None` if this node has no metadata
+/// yet.
+pub(crate) type StoredAccountsSource = Arc<dyn Fn() -> Option<StoredAccounts> + Send + Sync>;
+
+/// Dependencies of SASL authentication.
+#[derive(Clone)]
+pub(crate) struct SaslParts {
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
+    pub disk: Arc<dyn Disk>,
+    pub jobs: JobMonitor,
+    pub stored: StoredAccountsSource,
+    /// The JAAS file specified by `java.security.auth.login.config`.
+    pub file: Option<Arc<LoginFile>>,
+}
+
+/// The SASL configuration of one listener.
+pub(crate) struct SaslListener {
+    pub(crate) settings: SessionSettings,
+    /// `sasl.server.max.receive.size`
+    pub(crate) request_bytes_max: usize,
+    /// `connection.failed.authentication.delay.ms`
+    pub(crate) failure_delay: Duration,
+    pub(crate) counts: Arc<AuthCounters>,
+    /// The PLAIN login modules, which define the users.
+    users: Vec<LoginModule>,
+    /// The token validator, if OAUTHBEARER is enabled.
+    tokens: Option<TokenValidator>,
+    parts: SaslParts,
+}
+
+impl std::fmt::Debug for SaslListener {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Logins").field("settings", &self.settings).finish_non_exhaustive()
+    }
+}
+
+impl SaslListener {
+    /// Reads the settings of a listener.
+    ///
+    /// # Errors
+    /// A mechanism is not supported, or its login module is absent or malformed.
+    pub(crate) fn load(
+        listener: &str,
+        values: &ListenerValues<'_>,
+        parts: &SaslParts,
+    ) -> Result<Self, StartError> {
+        let key = format!("listener.name.{}.{MECHANISMS}", listener.to_lowercase());
+        let names = values.text(MECHANISMS).unwrap_or_default();
+        let mut sasl = Self {
+            settings: SessionSettings::default(),
+            request_bytes_max: usize::try_from(number(values, "sasl.server.max.receive.size"))
+                .unwrap_or_default(),
+            failure_delay: Duration::from_millis(
+                u64::try_from(number(values, "connection.failed.authentication.delay.ms"))
+                    .unwrap_or_default(),
+            ),
+            counts: Arc::default(),
+            users: Vec::new(),
+            tokens: None,
+            parts: parts.clone(),
+        };
+        if values.text("sasl.jaas.config").is_some() {
+            tracing::warn!(
+                listener,
+                "Server config sasl.jaas.config should be prefixed with SASL mechanism name, ignoring config; hint: \
+                 write listener.name.{}.plain.sasl.jaas.config",
+                listener.to_lowercase()
+            );
+        }
+        for name in list_items(&names) {
+            let mechanism =
+                Mechanism::from_name(name).map_err(|error| StartError::config(&key, error))?;
+            let module = |error| {
+                StartError::new(format!("listener {listener} can't serve {mechanism}"), error)
+            };
+            let raw = |name: &str| values.raw(name);
+            let file = parts.file.as_deref();
+            let modules = server_modules(listener, mechanism, raw, file).map_err(module)?;
+            match mechanism {
+                Mechanism::Plain => sasl.users = modules,
+                Mechanism::OAuthBearer => {
+                    let check = TokenValidator::load(values, &modules, parts).map_err(module)?;
+                    if matches!(check, TokenValidator::Unsecured(_)) {
+                        let listener = listener.to_lowercase();
+                        tracing::warn!(
+                            "listener {listener} accepts unsigned tokens: any client can log in as any user; hint: \
+                             set listener.name.{listener}.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.\
+                             common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
+                        );
+                    }
+                    sasl.tokens = Some(check);
+                }
+                Mechanism::Scram(_) => {}
+            }
+            let lifetime = values
+                .for_mechanism(name, "connections.max.reauth.ms")
+                .and_then(|value| value.parse().ok())
+                .unwrap_or(0);
+            sasl.settings.mechanisms.push((mechanism, lifetime));
+        }
+        if sasl.settings.mechanisms.is_empty() {
+            return Err(StartError::config(&key, "No SASL mechanisms are enabled")
+                .hint("specify PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"));
+        }
+        Ok(sasl)
+    }
+
+    /// Returns the wall-clock time.
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.parts.clock.now_ms()
+    }
+
+    /// Returns a random printable nonce for one SASL exchange.
+    pub(crate) fn nonce(&self) -> String {
+        format!("{:016x}{:016x}", self.parts.random.next_u64(), self.parts.random.next_u64())
+    }
+}
+
+fn number(values: &ListenerValues<'_>, name: &str) -> i64 {
+    values.text(name).and_then(|value| value.parse().ok()).unwrap_or_default()
+}
+
+impl Accounts for SaslListener {
+    fn password(&self, user: &str) -> Option<String> {
+        plain_password(&self.users, user).map(str::to_owned)
+    }
+
+    fn scram_credential(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
+        (self.parts.stored)()?.scram_credential(mechanism, user)
+    }
+
+    fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Account> {
+        (self.parts.stored)()?.delegation_token(mechanism, token_id)
+    }
+
+    fn validate_token(&self, token: &str, now_ms: i64) -> Result<Token, TokenError> {
+        let checked = match &self.tokens {
+            Some(check) => check.validate(token, now_ms),
+            // An OAUTHBEARER exchange never starts without a validator.
+            None => Err(TokenError::Invalid("OAUTHBEARER is off".to_owned())),
+        };
+        if let Err(error) = &checked {
+            // Log the reason, which the response omits. The client controls parts of it, so limit
+            // its length.
+            let reason: String = error.to_string().chars().take(REASON_CHARS_MAX).collect();
+            tracing::info!(reason, "token rejected");
+        }
+        checked
+    }
+}

@@ -1,0 +1,135 @@
+//! Counts the records that a client's query skips and the values that it cannot compute.
+
+use std::fmt;
+use std::sync::Arc;
+
+use ottla_sql::json::Json;
+use ottla_sql::processing_errors::{ProcessingError, RecordLocation, ErrorReporter, UNKNOWN};
+use parking_lot::Mutex;
+
+use crate::json::{number, object, text};
+
+/// The problems of a query so far.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Warning {
+    unreadable_records: i64,
+    failed_values: i64,
+    /// The servers that a pull query could not search for keys from another partitioner.
+    skipped_servers: i64,
+    /// The position and the cause of the first problem.
+    first: String,
+}
+
+/// Collects the problems of one query. Clones share their state.
+#[derive(Clone, Default)]
+pub(super) struct WarningCollector(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    total: Warning,
+    has_changed: bool,
+}
+
+impl WarningCollector {
+    /// Returns a reporter that counts each problem and passes it to the processing `log` under the id of the query.
+    pub fn reporter(&self, query_id: &str, log: Option<ErrorReporter>) -> ErrorReporter {
+        let warnings = self.clone();
+        let query_id = query_id.to_owned();
+        Arc::new(move |error| {
+            warnings.add(Warning::from(&error));
+            if let Some(log) = &log {
+                log(ProcessingError { query: query_id.clone(), ..error });
+            }
+        })
+    }
+
+    /// Adds problems that have been logged already.
+    pub fn add(&self, more: Warning) {
+        let mut state = self.0.lock();
+        state.has_changed = true;
+        let total = &mut state.total;
+        total.unreadable_records = total.unreadable_records.saturating_add(more.unreadable_records);
+        total.failed_values = total.failed_values.saturating_add(more.failed_values);
+        total.skipped_servers = total.skipped_servers.saturating_add(more.skipped_servers);
+        if total.first.is_empty() {
+            total.first = more.first;
+        }
+    }
+
+    /// Returns all problems so far, if there are new ones since the last call.
+    pub fn take_update(&self) -> Option<Warning> {
+        let mut state = self.0.lock();
+        std::mem::take(&mut state.has_changed).then(|| state.total.clone())
+    }
+}
+
+impl Warning {
+    pub fn for_skipped_server(cause: String) -> Self {
+        Self { skipped_servers: 1, first: cause, ..Self::default() }
+    }
+
+    pub fn to_json(&self) -> Json {
+        object([
+            ("message", text(self.to_string())),
+            ("unreadableRecords", number(self.unreadable_records)),
+            ("failedValues", number(self.failed_values)),
+            ("first", text(&self.first)),
+        ])
+    }
+
+    pub fn from_json(json: &Json) -> Option<Self> {
+        Some(Self {
+            unreadable_records: json.get("unreadableRecords")?.as_i64()?,
+            failed_values: json.get("failedValues")?.as_i64()?,
+            skipped_servers: 0,
+            first: json.get("first")?.as_str()?.to_owned(),
+        })
+    }
+}
+
+impl From<&ProcessingError> for Warning {
+    fn from(error: &ProcessingError) -> Self {
+        let first = match &error.location {
+            Some(location) => format!("{}: {}", position(location), error.message),
+            None => error.message.clone(),
+        };
+        Self {
+            unreadable_records: i64::from(error.raw_value.is_some()),
+            failed_values: i64::from(error.raw_value.is_none()),
+            skipped_servers: 0,
+            first,
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kinds = [
+            (self.unreadable_records, "record", "could not be read"),
+            (self.failed_values, "value", "could not be computed"),
+            (
+                self.skipped_servers,
+                "server",
+                "could not be searched for keys from another partitioner",
+            ),
+        ];
+        let counts: Vec<_> = kinds
+            .into_iter()
+            .filter(|(count, ..)| *count > 0)
+            .map(|(count, noun, failure)| {
+                format!("{count} {noun}{} {failure}", if count == 1 { "" } else { "s" })
+            })
+            .collect();
+        write!(f, "{}; first: {}", counts.join(" and "), self.first)
+    }
+}
+
+fn position(location: &RecordLocation) -> String {
+    let RecordLocation { topic, partition, offset } = location;
+    match (topic, *partition) {
+        (Some(topic), UNKNOWN) => format!("{topic} offset {offset}"),
+        (Some(topic), partition) => format!("{topic}-{partition} offset {offset}"),
+        (None, UNKNOWN) => format!("offset {offset}"),
+        (None, partition) => format!("partition {partition} offset {offset}"),
+    }
+}

@@ -1,0 +1,217 @@
+//! The runtime state of one store in a task: its rows, cache, serdes and changelog.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::access::split_timestamp;
+use super::buffer::SuppressBuffer;
+use super::builder::{StoreShape, StoreSpec};
+use super::cache::Cache;
+use super::join_buffer::BufferedRecord;
+use super::layout::KeyLayout;
+use super::rows::{RowChange, Rows};
+use crate::error::Result;
+use crate::gate::GateRef;
+use crate::record::RecordMetadata;
+use crate::serde::SerdeRef;
+
+/// The node that forwards updates when a store's cache is flushed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FlushListener {
+    pub node: usize,
+    pub sends_old: bool,
+}
+
+/// Minimum number of expired rows that each disk write deletes, if that many exist.
+const EXPIRED_MIN: usize = 10_000;
+/// Number of rows that a versioned store sweeps for expired versions per changed row.
+const SWEPT_PER_CHANGE: usize = 4;
+
+/// The timestamp written by stores that discard timestamps.
+const NO_TIME: [u8; 8] = (-1_i64).to_be_bytes();
+
+/// Offsets by topic and partition.
+pub type Position = BTreeMap<(Arc<str>, i32), i64>;
+
+/// A store instance owned by a task.
+pub(crate) struct StoreInstance {
+    pub name: Arc<str>,
+    pub shape: StoreShape,
+    pub key: SerdeRef,
+    pub value: SerdeRef,
+    pub is_timestamped: bool,
+    /// True if the underlying store discards timestamps.
+    discards_timestamps: bool,
+    /// True for a global store, which all tasks can read but only its source topic updates.
+    pub is_global: bool,
+    /// The changelog topic, or `None` if logging is disabled.
+    pub changelog: Option<Arc<str>>,
+    /// Checks whether the changelog would accept a row.
+    pub gate: Option<GateRef>,
+    /// The topic name passed to the serdes.
+    pub serde_topic: Arc<str>,
+    pub cache: Option<Cache>,
+    pub listener: Option<FlushListener>,
+    pub rows: Rows,
+    /// For each input partition, the offset of the last record that updated the store.
+    pub position: Position,
+    pub buffer: SuppressBuffer,
+    /// The records in a join's grace period buffer, by store key.
+    pub join_buffer: BTreeMap<Bytes, BufferedRecord>,
+}
+
+impl StoreInstance {
+    /// Creates an empty store.
+    pub fn new(spec: &StoreSpec, key: SerdeRef, value: SerdeRef, serde_topic: Arc<str>) -> Self {
+        // A cache would collapse duplicates into one row.
+        let is_cached =
+            spec.is_cached && !matches!(spec.shape, StoreShape::Window { duplicates: true, .. });
+        Self {
+            name: spec.name[..].into(),
+            shape: spec.shape,
+            key,
+            value,
+            is_timestamped: spec.is_timestamped,
+            discards_timestamps: spec.is_timestamped && spec.discards_timestamps,
+            is_global: false,
+            changelog: None,
+            gate: None,
+            serde_topic,
+            cache: is_cached.then(Cache::default),
+            listener: None,
+            rows: Rows::new(),
+            position: Position::new(),
+            buffer: SuppressBuffer::default(),
+            join_buffer: BTreeMap::new(),
+        }
+    }
+
+    /// Advances the store's position to the record that caused a write.
+    pub fn advance_position(&mut self, record: &RecordMetadata) {
+        let Some(topic) = &record.topic else { return };
+        // A linear search is enough: there are few partitions, and the entry usually exists.
+        let mut known = self.position.iter_mut().filter(|((_, partition), _)| *partition == record.partition);
+        match known.find(|((known, _), _)| Arc::ptr_eq(known, topic) || known == topic) {
+            Some((_, offset)) => *offset = record.offset.max(*offset),
+            None => {
+                self.position.insert((topic.clone(), record.partition), record.offset);
+            }
+        }
+    }
+
+    /// Returns the layout and retention of a window or session store.
+    pub fn windows(&self) -> Option<(KeyLayout, i64)> {
+        match self.shape {
+            StoreShape::Window { retention, layout, .. } | StoreShape::Session { retention, layout } => {
+                Some((layout, retention))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns a windowed store's layout and earliest unexpired time. Time-ordered windows live one
+    /// millisecond longer, because that is when they are emitted.
+    pub fn oldest(&self) -> Option<(KeyLayout, i64)> {
+        let (layout, retention) = self.windows()?;
+        let is_sent_last =
+            matches!(self.shape, StoreShape::Window { layout: KeyLayout::TimeFirst { .. }, .. });
+        Some((layout, self.rows.observed_time - retention + i64::from(!is_sent_last)))
+    }
+
+    /// Returns the earliest time that stays readable after an entry at `time` is stored. Sessions
+    /// stay readable until their segment is dropped.
+    pub fn retained_from(&self, time: i64) -> i64 {
+        let Some((layout, retention)) = self.windows() else { return i64::MIN };
+        let oldest = time - retention;
+        match (self.shape, layout) {
+            (_, KeyLayout::Memory) => oldest + 1,
+            (
+                StoreShape::Session { .. },
+                KeyLayout::KeyFirst { segment } | KeyLayout::TimeFirst { segment },
+            ) => oldest / segment * segment,
+            _ => oldest,
+        }
+    }
+
+    /// Returns the highest record timestamp in a windowed store, or `None` if it is empty.
+    pub fn latest_record(&self) -> Result<Option<i64>> {
+        let Some((layout, _)) = self.windows() else { return Ok(None) };
+        let mut latest = None;
+        for row in self.rows.range((Bound::Unbounded, Bound::Unbounded)) {
+            let (key, value) = row?;
+            let stamp = self.is_timestamped.then(|| split_timestamp(&value).0);
+            latest = latest.max(stamp).max(Some(layout.read(&key).time));
+        }
+        Ok(latest)
+    }
+
+    /// Reads a row from the underlying store. Expired windows are treated as absent.
+    pub fn stored(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
+        if self.oldest().is_some_and(|(layout, oldest)| layout.read(key).time < oldest) {
+            return Ok(None);
+        }
+        let value = self.rows.get(key)?;
+        if let StoreShape::KeyValue { capacity: Some(capacity), .. } = self.shape {
+            self.rows.touch(key, capacity);
+        }
+        Ok(value)
+    }
+
+    /// Returns a value in its stored form, clearing the timestamp if the store discards timestamps.
+    pub fn to_stored(&self, value: Bytes) -> Bytes {
+        if self.discards_timestamps {
+            [&NO_TIME[..], &value[NO_TIME.len()..]].concat().into()
+        } else {
+            value
+        }
+    }
+
+    /// Writes a row to the underlying store. Returns false if its window has expired.
+    pub fn store(&mut self, key: &Bytes, value: Option<Bytes>) -> bool {
+        let value = value.map(|value| self.to_stored(value));
+        if let Some((layout, retention)) = self.windows() {
+            let time = layout.read(key).time;
+            self.rows.observed_time = self.rows.observed_time.max(time);
+            let oldest = layout.segment(self.rows.observed_time - retention);
+            let is_expired = match layout {
+                KeyLayout::Memory => time <= oldest,
+                _ => layout.segment(time) < oldest,
+            };
+            if is_expired {
+                return false;
+            }
+            let first = if layout == KeyLayout::Memory { oldest + 1 } else { oldest };
+            if first > 0 {
+                self.rows.drop_before(&first.to_be_bytes());
+            }
+            if time < 0 && layout == KeyLayout::Memory {
+                // Kafka Streams would delete an entry with a negative time on the next access.
+                return true;
+            }
+        }
+        self.rows.set(key, value);
+        true
+    }
+
+    /// Takes the changes to write to disk, including deletions of expired rows.
+    pub fn take_changes(&mut self) -> Result<Vec<RowChange>> {
+        if let (StoreShape::Versioned { retention }, Some(unwritten)) =
+            (self.shape, self.rows.unwritten())
+        {
+            let oldest = self.rows.observed_time - retention;
+            self.rows.sweep_versions(oldest, unwritten * SWEPT_PER_CHANGE)?;
+        }
+        self.rows.take_changes(EXPIRED_MIN)
+    }
+
+    /// Returns the segment ID of the first stored or cached row at or after `start`.
+    pub fn segment_from(&self, start: Bytes) -> Result<Option<i64>> {
+        let stored = self.rows.first((Bound::Included(start.clone()), Bound::Unbounded))?;
+        let cached = self.cache.as_ref().and_then(|cache| cache.range(start..).next());
+        let found = [stored.as_ref().map(|(key, _)| key), cached.map(|(key, _)| key)];
+        Ok(found.into_iter().flatten().min().map(KeyLayout::segment_of))
+    }
+}
