@@ -1,4 +1,4 @@
-//! Records of internal topics, which an operator may have copied from anywhere.
+//! Internal topic records, which an operator may have copied from anywhere.
 #![no_main]
 
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use ottla_wire::messages::{
 fuzz_target!(|data: &[u8]| {
     let bytes = Bytes::copy_from_slice(data);
     if let Ok((record, version)) = MetadataRecord::decode(&bytes) {
-        record.encode(version).expect("what was read can be written");
+        record.encode(version).expect("a decoded value should re-encode");
     }
     let _ = RemoteLogMetadataRecord::decode(&bytes);
     let _ = GroupRecordKey::decode(&bytes);

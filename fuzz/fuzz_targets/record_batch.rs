@@ -33,7 +33,7 @@ fn read_everything(data: &[u8]) {
     if let Ok((view, summary)) = &verdict
         && summary.records_bytes <= BYTES_MAX
     {
-        // Every record of an accepted batch must be readable.
+        // Every record in an accepted batch must be readable.
         let records = view.records(BYTES_MAX).expect("accepted batches can be read");
         let read = records.views().map(|record| record.expect("accepted records can be read"));
         assert_eq!(read.count(), summary.count as usize);
@@ -46,8 +46,8 @@ fn read_everything(data: &[u8]) {
     }
     for batch in BatchViews::new(data).flatten() {
         if let Ok(again) = rebuild(&batch, Compression::NONE, BYTES_MAX) {
-            let again = BatchView::first(&again).expect("what is built can be read");
-            again.check_crc().expect("what is built has a good checksum");
+            let again = BatchView::first(&again).expect("a rebuilt batch should parse");
+            again.check_crc().expect("a rebuilt batch should have a valid checksum");
         }
     }
 }

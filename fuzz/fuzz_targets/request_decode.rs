@@ -17,14 +17,14 @@ fuzz_target!(|data: &[u8]| {
     if let Ok(body) = RequestBody::decode(start.api_key, &mut reader, version) {
         let written = encoded(&body, version);
         let again = RequestBody::decode(start.api_key, &mut Reader::new(&written), version);
-        let again = again.expect("what was written can be read");
+        let again = again.expect("an encoded message should decode");
         // Compare bytes instead of values, because a NaN quota is not equal to itself.
-        assert_eq!(encoded(&again, version), written, "what was written reads as the same");
+        assert_eq!(encoded(&again, version), written, "the message should round-trip");
     }
 });
 
 fn encoded(body: &RequestBody, version: i16) -> Bytes {
     let mut writer = Writer::contiguous(0);
-    body.encode(&mut writer, version).expect("what was read can be written");
+    body.encode(&mut writer, version).expect("a decoded value should re-encode");
     writer.into_bytes()
 }

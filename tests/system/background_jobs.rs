@@ -10,7 +10,7 @@ use crate::harness::wait::{until, until_true};
 
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
 
-/// The settings of a listener `TOKENS` whose key set is the file `keys.json`, which does not exist yet.
+/// Settings for a `TOKENS` listener whose key set file, `keys.json`, does not exist yet.
 pub fn listener_without_keys(setup: &Setup) -> Vec<(String, String)> {
     let url = format!("file:{}", setup.directory().join("keys.json").display());
     let settings = [
@@ -61,7 +61,7 @@ fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
 
     let text = failing_status(&setup);
     assert!(text.contains("broker 1 has a failing background job"), "{text}");
-    assert!(text.contains("No such file"), "the last error is missing in {text}");
+    assert!(text.contains("No such file"), "the last error is missing from {text}");
     repair(&setup, &setup);
 }
 

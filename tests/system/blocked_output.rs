@@ -8,7 +8,7 @@ use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 
-/// A consumer that is killed when it is dropped.
+/// A consumer that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {

@@ -73,7 +73,7 @@ fn clients_are_on_the_page_until_they_close_and_again_after_a_crash() {
         let mut consumer =
             Consumer::new(config.expect("the config is valid")).expect("the input is valid");
         let partitions = consumer.partitions_of("measured").await.expect("a topic");
-        consumer.assign(&partitions).await.expect("not subscribed");
+        consumer.assign(&partitions).await.expect("the consumer has no subscription");
         for _ in 0..6 {
             consumer.recv().await.expect("a record");
         }
@@ -123,7 +123,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     produce(&runtime, &producer, 1);
     runtime.block_on(producer.close(WAIT_TIMEOUT)).expect("close succeeds");
 
-    let collector = TcpListener::bind(address).expect("the test's own address");
+    let collector = TcpListener::bind(address).expect("the test's address should be free");
     collector.set_nonblocking(true).expect("a socket");
     let (mut stream, _) = until("the node connects", || collector.accept().ok());
     let (head, body) = request(&stream);
@@ -133,7 +133,7 @@ fn collector_gets_the_pushes_from_before_it_was_there_and_holds_up_no_client() {
     for part in [name, "writer", &id.to_string(), "ottla", "User:ANONYMOUS"] {
         assert!(body.contains(part), "{part} is not in {body:?}");
     }
-    // The collector has not answered yet.
+    // The collector has not responded yet.
     produce(&runtime, &self::producer(&runtime, &node), 1);
     stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("the send succeeds");
     node.wait_for_output("is accepting client metrics again");
@@ -146,7 +146,7 @@ fn node_without_an_exporter_does_not_serve_the_apis_and_an_invalid_one_is_reject
     let node = start(&setup);
     let runtime = Runtime::new().expect("the runtime starts");
     let error = runtime.block_on(producer(&runtime, &node).client_instance_id(WAIT_TIMEOUT));
-    assert_eq!(error.expect_err("not listed").kind(), ErrorKind::Unsupported);
+    assert_eq!(error.expect_err("the API should not be advertised").kind(), ErrorKind::Unsupported);
     let request = GetTelemetrySubscriptionsRequest::default();
     assert!(Client::connect(node.address).call(&request, 0).is_err());
     node.stop();

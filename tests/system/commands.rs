@@ -94,7 +94,7 @@ fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
         text(&stopped.stdout).contains(&format!("stopping node {id}, process ")),
         "{stopped:?}"
     );
-    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command has not waited");
+    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command should wait for the shutdown");
     assert!(!run(OTTLA, &format!("stop --node-id {id}")).status.success());
 
     // A busy machine may take longer than the command waits.
@@ -123,7 +123,7 @@ fn records_that_are_not_written_fail_the_console_producer() {
     let long = format!("short\n{}\nshort\n", "long".repeat(100));
     assert_eq!(code("short\n", "ottla"), Some(0));
     assert_eq!(code(&long, "ottla"), Some(1));
-    assert_eq!(code(&long, "apache"), Some(0), "scripts rely on it");
+    assert_eq!(code(&long, "apache"), Some(0), "scripts rely on this exit code");
 }
 
 #[test]

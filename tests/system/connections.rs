@@ -67,7 +67,7 @@ fn response_does_not_wait_for_a_partial_request() {
     let mut client = Client::connect(node.address);
     let first = framed(&ApiVersionsRequest::default(), 0, 0);
     client.stream.write_all(&[&first, &first[..5]].concat()).expect("the send succeeds");
-    client.receive_frame().expect("answered before the rest of the second is there");
+    client.receive_frame().expect("expected a response before the second request is complete");
     client.stream.write_all(&first[5..]).expect("the send succeeds");
     client.receive_frame().expect("the server responds");
     node.stop();
@@ -83,11 +83,11 @@ fn over_max_connections_new_ones_wait_for_room() {
     let mut waiting = Client::connect(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
-    assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
-    assert!(clients.iter_mut().all(Client::is_responsive), "those within the limit are served");
+    assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "a connection over the limit should get no response");
+    assert!(clients.iter_mut().all(Client::is_responsive), "connections within the limit should be served");
     clients.pop();
     waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
-    waiting.receive::<ApiVersionsRequest>(0).expect("answered once there is room");
+    waiting.receive::<ApiVersionsRequest>(0).expect("expected a response once a connection slot is free");
     node.stop();
 }
 
@@ -172,10 +172,10 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
     let mut offsets = std::collections::BTreeMap::from([("other", 0), ("in-flight", 0)]);
     for number in 0..COUNT {
         let mut frame = client.receive_frame().expect("the server responds");
-        assert_eq!(frame.split_to(4)[..], number.to_be_bytes(), "not in order");
+        assert_eq!(frame.split_to(4)[..], number.to_be_bytes(), "responses are out of order");
         let reply = response::<ProduceRequest>(&frame, 8);
         let partition = &reply.responses[0].partition_responses[0];
-        let next = offsets.get_mut(topic(number)).expect("one of two");
+        let next = offsets.get_mut(topic(number)).expect("a known topic");
         assert_eq!((partition.error_code, partition.base_offset), (0, *next), "{number}");
         *next += 1;
     }
@@ -190,7 +190,7 @@ fn requests_in_flight_share_syncs_and_are_answered_in_order() {
 
 fn response<R: ottla_wire::api::Request>(body: &bytes::Bytes, version: i16) -> R::Response {
     let mut reader = ottla_wire::codec::Reader::new(body);
-    ottla_wire::Message::decode(&mut reader, version).expect("a whole answer")
+    ottla_wire::Message::decode(&mut reader, version).expect("a complete response")
 }
 
 /// Returns the sum of a metric's values.

@@ -105,7 +105,7 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
         let mut deliveries = Vec::new();
         for (number, value) in values.iter().enumerate() {
             if number % (COUNT / 4) == COUNT / 8 {
-                node.take().expect("it is running").kill();
+                node.take().expect("the process is running").kill();
                 node = Some(setup.start());
             }
             let record = ProducerRecord::new("exactly", value.clone());
@@ -117,11 +117,11 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
             assert!([-1, number as i64].contains(&written.offset), "{number}: {written:?}");
         }
         producer.close(Duration::from_secs(30)).await.expect("close succeeds");
-        node.expect("it is running")
+        node.expect("the process is running")
     });
-    assert!(Client::connect(node.address).read_all("exactly") == values, "not what was sent");
+    assert!(Client::connect(node.address).read_all("exactly") == values, "the records differ from those sent");
     node.kill();
     let node = setup.start();
-    assert!(Client::connect(node.address).read_all("exactly") == values, "not what was there");
+    assert!(Client::connect(node.address).read_all("exactly") == values, "the records differ after the restart");
     node.stop();
 }

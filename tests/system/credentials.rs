@@ -1,4 +1,4 @@
-//! Users and delegation tokens that are created on one node work on all nodes.
+//! Users and delegation tokens created on one node work on all nodes.
 
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
@@ -48,7 +48,7 @@ fn change(client: &Tools<'_>, hmac: &str, action: [&str; 3]) -> Result<String, S
 #[test]
 fn tokens_that_one_node_makes_are_known_on_all() {
     let cluster = start();
-    // Neither is the active controller: requests are forwarded.
+    // Neither node is the active controller, so requests are forwarded.
     let active = cluster.active_controller();
     let first = 1 + active % 3;
     let second = 1 + (active + 1) % 3;
@@ -93,7 +93,7 @@ fn tokens_that_one_node_makes_are_known_on_all() {
         until_true("the token has expired everywhere", || !can_authenticate(client));
     }
     until_true("expired tokens are removed", || {
-        let left = alice.run("delegation-tokens", &["--describe"]).expect("described");
+        let left = alice.run("delegation-tokens", &["--describe"]).expect("the describe request succeeds");
         !left.contains(&id)
     });
 }

@@ -67,7 +67,7 @@ impl DamagedLog {
         let node = self.setup.start();
         let mut client = Client::connect(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
-        assert!(client.read_all("spoiled") == self.values[..count], "not the first {count}");
+        assert!(client.read_all("spoiled") == self.values[..count], "expected exactly the first {count} records");
         let next = client.produce("spoiled", &[b"next"]).expect("the server responds");
         assert_eq!(next, Ok(count as i64));
         assert!(!node.output().contains("panicked"), "{}", node.output());
@@ -87,7 +87,7 @@ impl DamagedLog {
         let mut client = Client::connect(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
         let found = client.read_all("spoiled");
-        assert!(found[..count] == self.values[..count], "not the first {count}");
+        assert!(found[..count] == self.values[..count], "expected exactly the first {count} records");
         assert_eq!(found[count..], ["next"]);
         assert!(!node.output().contains("panicked"), "{}", node.output());
         node
@@ -269,7 +269,7 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     let mut bytes = Vec::new();
     fs::File::open(&log).expect("a file").read_to_end(&mut bytes).expect("the read succeeds");
     let name = b"spoiled";
-    let at = bytes.windows(name.len()).position(|window| window == name).expect("its name");
+    let at = bytes.windows(name.len()).position(|window| window == name).expect("the name should be present");
     overwrite(&log, at as u64, b"SPOILED");
     let records: u64 =
         damaged.files(".log").iter().map(|path| fs::metadata(path).expect("a file").len()).sum();

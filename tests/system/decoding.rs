@@ -21,7 +21,7 @@ const MIB: usize = 1 << 20;
 const GROWTH_MAX: u64 = 200 << 20;
 const RECORDS: usize = 300;
 
-/// About 13 KB that hold 300 records of 1 MiB, each with its own key.
+/// A batch of about 13 KB that holds 300 records of 1 MiB, each with its own key.
 static LARGE_BATCH: LazyLock<Bytes> = LazyLock::new(|| compressed(&[MIB; RECORDS]));
 
 fn compressed(value_sizes: &[usize]) -> Bytes {
@@ -53,7 +53,7 @@ fn write_large_batch(node: &Node, configs: &[(&str, &str)]) -> Client {
 #[track_caller]
 fn assert_bounded(node: &Node, peak_before: u64) {
     let growth = node.memory_peak().saturating_sub(peak_before);
-    assert!(growth < GROWTH_MAX, "the node grew by {} MiB", growth >> 20);
+    assert!(growth < GROWTH_MAX, "the node's memory grew by {} MiB", growth >> 20);
 }
 
 fn on_port(setup: &Setup, port: u16) -> SocketAddrV4 {
@@ -77,9 +77,9 @@ fn large_batch_is_compacted_and_recovered() {
     let first_batch = |client: &mut Client| {
         let response = client.call(&fetch_request("large", 0, 0), 12).expect("the server responds");
         let records = response.responses[0].partitions[0].records.as_ref()?.bytes()?.clone();
-        Some(Batches::new(records).next()?.expect("a whole batch"))
+        Some(Batches::new(records).next()?.expect("a complete batch"))
     };
-    // The second write closes the segment of the first, because its timestamp is later.
+    // The second write rolls the first write's segment, because its timestamp is later.
     for delay_ms in [1000, 2000] {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         builder.append(now_ms() + delay_ms, Some(b"key-0"), Some(b"new"), &[]).expect("a record");

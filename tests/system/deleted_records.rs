@@ -7,7 +7,7 @@ use crate::harness::wait::until;
 
 const TOPIC: &str = "cut";
 
-/// Creates a topic that is replicated to all nodes, and writes these records.
+/// Creates a topic replicated to all nodes, and writes these records.
 fn topic(cluster: &Cluster, values: &[&str]) {
     cluster.client(1).create_replicated(TOPIC, 1, 3, &[]);
     cluster.wait_for_isr_size(TOPIC, 0, 3);

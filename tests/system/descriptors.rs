@@ -48,7 +48,7 @@ fn connections_leave_descriptors_for_the_logs() {
         assert_eq!(client.read_all(topic), ["value"]);
     }
     let complaints = node.output().matches("cannot accept a connection").count();
-    assert!(complaints < 5, "{complaints} complaints");
+    assert!(complaints < 5, "the error was logged {complaints} times");
     drop(crowd);
     until_true("there is room again", || {
         Client::open(node.address).is_ok_and(|mut client| client.is_responsive())
@@ -81,7 +81,8 @@ fn more_partitions_than_descriptors() {
     node.stop();
 }
 
-/// A response holds its files open until it is sent. That must leave descriptors for other logs.
+/// A response holds its files open until it is sent, but must leave enough descriptors for other
+/// logs.
 #[test]
 fn fetch_of_more_partitions_than_descriptors() {
     const PARTITIONS: i32 = 200;
@@ -122,7 +123,7 @@ fn fetch_of_more_partitions_than_descriptors() {
 
 fn segments_per_topic() -> usize {
     let requested = std::env::var("OTTLA_TEST_SEGMENTS").ok();
-    requested.map_or(SEGMENTS, |number| number.parse().expect("a number of segments")) / TOPICS
+    requested.map_or(SEGMENTS, |number| number.parse().expect("a segment count")) / TOPICS
 }
 
 fn topic(number: usize) -> String {
@@ -141,8 +142,8 @@ fn multiply_segments(directory: &Path, segments: usize) {
     for offset in 1..segments {
         batch[..8].copy_from_slice(&(offset as i64).to_be_bytes());
         fs::write(file(directory, offset, "log"), &batch).expect("the write is accepted");
-        fs::hard_link(&index, file(directory, offset, "index")).expect("a free name");
-        fs::hard_link(&times, file(directory, offset, "timeindex")).expect("a free name");
+        fs::hard_link(&index, file(directory, offset, "index")).expect("the path should be unused");
+        fs::hard_link(&times, file(directory, offset, "timeindex")).expect("the path should be unused");
     }
     // Add producer snapshots at the start of the active segment, as after a roll, and at the end,
     // as after a clean shutdown. Otherwise the node would read the whole log to rebuild producer
@@ -208,7 +209,7 @@ fn many_segments_with_a_thousand_descriptors() {
     serves_every_segment(&node, segments, 0);
     let per_segment = node.written_memory().saturating_sub(idle) / (TOPICS * segments) as u64;
     println!("{per_segment} bytes of memory a segment");
-    assert!(per_segment < BYTES_PER_SEGMENT_MAX, "{per_segment} bytes a segment");
+    assert!(per_segment < BYTES_PER_SEGMENT_MAX, "{per_segment} bytes per segment");
 
     // Deletion covers all of these segments.
     let directory = setup.data.join(format!("{}-0", topic(0)));

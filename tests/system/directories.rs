@@ -20,7 +20,7 @@ use crate::harness::suspended_thread::SuspendedThread;
 use crate::harness::node::Setup;
 use crate::harness::wait::until;
 
-/// Kafka's code for a partition whose disk has failed.
+/// Kafka's error code for a partition whose disk has failed.
 const KAFKA_STORAGE_ERROR: i16 = 56;
 const LEADER_NOT_AVAILABLE: i16 = 5;
 
@@ -80,7 +80,7 @@ fn described(client: &mut Client) -> BTreeMap<String, (i16, Vec<String>)> {
     directories.collect()
 }
 
-/// Returns the leader and error code of partition 0.
+/// Returns the leader and error code for partition 0.
 fn leader(client: &mut Client, topic: &str) -> (i32, i16) {
     let request = MetadataRequest {
         topics: Some(vec![ottla_wire::messages::metadata_request::MetadataRequestTopic {
@@ -107,7 +107,7 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
             .expect("the write succeeds");
     }
     let placements = described(&mut client);
-    assert_eq!(placements["b"], (0, vec!["on-b-0".to_owned()]), "fewest partitions first");
+    assert_eq!(placements["b"], (0, vec!["on-b-0".to_owned()]), "the directory with the fewest partitions should be chosen");
 
     disks.pull(1);
     until("the controller has taken the leader away", || {
@@ -284,12 +284,13 @@ fn directories_may_be_added_and_an_exchanged_metadata_directory_is_noticed() {
     let mut client = Client::connect(node.address);
     client.create_topic("kept", 1, &[]);
     node.stop();
-    // An empty replacement for a disk without the metadata log is formatted and used.
+    // If a disk that did not hold the metadata log is replaced with an empty one, the new disk is
+    // formatted and used.
     fs::remove_dir_all(&disks.paths[2]).expect("the removal succeeds");
     let node = disks.setup.start();
     assert!(disks.paths[2].join("meta.properties").exists());
     node.stop();
-    // Replacing the disk with the metadata log would orphan all records.
+    // Replacing the disk that holds the metadata log would orphan all records.
     fs::rename(&disks.paths[0], away(&disks.paths[0])).expect("renamed");
     let ended = disks.setup.fail();
     assert!(ended.output.contains("it should contain the metadata log"), "{}", ended.output);

@@ -20,7 +20,7 @@ fn write(cluster: &Cluster, values: &[&str]) {
     }
 }
 
-/// Waits until a partition has this leader, −1 for none.
+/// Waits until a partition has this leader (−1 for no leader).
 #[track_caller]
 fn wait_for_leader(cluster: &Cluster, leader: i32) {
     until("the partition has another leader", || {
@@ -46,8 +46,8 @@ fn preferred_leader_leads_again_when_asked() {
 }
 
 /// Nothing is committed while the ISR is below `min.insync.replicas`, so replicas that leave it
-/// then stay eligible. A replica that was killed may have lost records, so it becomes leader only
-/// if an operator elects it.
+/// during that time stay eligible. A replica that was killed may have lost records, so it becomes
+/// leader only if an operator elects it.
 #[test]
 fn partition_waits_for_a_replica_that_has_all_records() {
     // The first two nodes are a majority of the controllers.

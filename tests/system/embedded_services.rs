@@ -43,14 +43,14 @@ fn admin(setup: &Setup) -> Tools<'_> {
     Tools::at(setup, setup.address().port(), login("admin", ""))
 }
 
-/// Writes the configuration file of an embedded server.
+/// Writes an embedded server's configuration file.
 fn write_service_config(setup: &mut Setup, part: &str, lines: &str) {
     let path = setup.directory().join(format!("{part}.properties"));
     fs::write(&path, lines).expect("the write succeeds");
     setup.change(&format!("ottla.{part}.config"), path.display());
 }
 
-/// Returns the address of an embedded server.
+/// Returns an embedded server's address.
 fn service_address(setup: &Setup, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), port)
 }
@@ -60,7 +60,7 @@ fn sql(setup: &Setup, statements: &str) -> Result<String, String> {
     let url = format!("http://{}", service_address(setup, 8088));
     let mut command = setup.command();
     command.args(["sql", &url, "-o", "csv", "-u", "alice", "-p", "secret", "-e", statements]);
-    let Output { status, stdout, stderr } = command.output().expect("the prompt starts");
+    let Output { status, stdout, stderr } = command.output().expect("the SQL shell starts");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     if status.success() { Ok(text(&stdout)) } else { Err(text(&stdout) + &text(&stderr)) }
 }
@@ -74,11 +74,11 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
     let is_off = |setup: &Setup, node: &Node, reason: &str| {
         for (title, port) in [("SQL", 8088), ("its schema registry", 8081)] {
             node.wait_for_output(&format!("the node runs without {title}"));
-            assert!(TcpStream::connect(service_address(setup, port)).is_err(), "{title} is served");
+            assert!(TcpStream::connect(service_address(setup, port)).is_err(), "{title} should not be listening");
         }
         node.wait_for_output(reason);
         assert!(node.output().contains("; hint: set") && !node.output().contains("\\n"));
-        admin(setup).run("topics", &["--list"]).expect("the node serves");
+        admin(setup).run("topics", &["--list"]).expect("the node serves requests");
     };
     let node = setup.start();
     is_off(&setup, &node, "ottla.sql.config");
@@ -119,11 +119,11 @@ fn certificates_of_callers_are_a_login_at_every_address() {
         let mut command = std::process::Command::new("curl");
         // No certificate includes the node's address.
         command.args(["-s", "-k", &format!("https://{secure}/info")]).args(certificate);
-        let response = command.output().expect("curl");
+        let response = command.output().expect("curl runs");
         String::from_utf8_lossy(&response.stdout).contains("KsqlServerInfo")
     };
     assert!(ask(&["--cert", &format!("{CERTIFICATES}/client.pem")]));
-    assert!(!ask(&[]), "a caller without a certificate is answered");
+    assert!(!ask(&[]), "a caller without a certificate should be rejected");
 }
 
 #[test]
@@ -134,13 +134,13 @@ fn unauthenticated_use_of_server_credentials_is_logged() {
     setup.change("listeners", format!("SASL_PLAINTEXT://{closed},PLAINTEXT://{open}"));
     setup.change("ottla.sql.listener", service_address(&setup, 8088));
     let node = setup.start();
-    sql(&setup, "SHOW TOPICS;").expect("by the open listener, as any client");
+    sql(&setup, "SHOW TOPICS;").expect("SQL should use the unauthenticated listener, like any client");
     assert!(!node.output().contains("callers of SQL"), "{}", node.output());
     node.stop();
     write_service_config(&mut setup, "sql", &login("sql", ""));
     let node = setup.start();
     node.wait_for_output("need no login, and access Kafka with its credentials");
-    sql(&setup, "SHOW TOPICS;").expect("a listener without login exists");
+    sql(&setup, "SHOW TOPICS;").expect("an unauthenticated listener exists");
 }
 
 #[test]
@@ -178,12 +178,12 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     admin.run("acls", &[&describe[..], &["--topic", "salaries"]].concat()).expect("added");
 
     let url = format!("http://{}/info", service_address(&setup, 8088));
-    let stranger = std::process::Command::new("curl").args(["-s", &url]).output().expect("curl");
+    let stranger = std::process::Command::new("curl").args(["-s", &url]).output().expect("curl runs");
     assert!(String::from_utf8_lossy(&stranger.stdout).contains("40100"), "{stranger:?}");
     sql(&setup, "CREATE STREAM orders (a INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');")
         .expect("access to the topic is allowed");
     sql(&setup, "INSERT INTO orders VALUES (7);").expect("access to the topic is allowed");
-    let properties = sql(&setup, "SHOW PROPERTIES;").expect("shown");
+    let properties = sql(&setup, "SHOW PROPERTIES;").expect("the command succeeds");
     assert!(properties.contains("key.passphrase") && !properties.contains("opensesame"));
     assert!(properties.contains("http://[hidden]@"), "{properties}");
     for statement in [

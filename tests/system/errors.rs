@@ -32,8 +32,8 @@ const COMPLETE: [&str; 20] = [
     "transactions @ list",
 ];
 
-/// An invalid command line, Ottla's error message, and the exit code and start of the output of
-/// Kafka's tool. A leading `!` means standard error.
+/// Each entry has an invalid command line, Ottla's error message, and the Kafka tool's exit code
+/// and output prefix. A leading `!` means standard error.
 const INVALID_COMMANDS: [(&str, &str, i32, &str); 14] = [
     (
         "topics @ --create",

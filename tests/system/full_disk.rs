@@ -8,12 +8,12 @@ use crate::harness::disk::PrivateDisk;
 use crate::harness::node::{Node, Setup};
 use crate::harness::wait::until;
 
-/// Kafka's code for a partition whose disk has failed.
+/// Kafka's error code for a partition whose disk has failed.
 const KAFKA_STORAGE_ERROR: i16 = 56;
 
 const VALUE_BYTES: usize = 500_000;
 
-/// Returns a value that is identified by its first bytes.
+/// Returns a value identified by its first bytes.
 fn value(number: usize) -> Vec<u8> {
     let mut value = format!("{number} ").into_bytes();
     value.resize(VALUE_BYTES, b'v');
@@ -50,7 +50,7 @@ fn recovered(node: &Node, topic: &str, acknowledged: usize) {
 
 #[test]
 fn a_file_that_may_not_grow_stops_its_partition_alone() {
-    // In blocks of 512 bytes: 24 MB.
+    // 24 MB, in 512-byte blocks.
     let setup = Setup::new().shell("trap '' XFSZ; ulimit -f 49152");
     let node = setup.start();
     let mut client = Client::connect(node.address);
@@ -132,7 +132,7 @@ fn a_full_disk_does_not_end_the_node() {
     client.create_topic("kept", 1, &[]);
     client.produce("kept", &[b"value"]).expect("the server responds").expect("the write succeeds");
     let ballast = fs::write(disk.path("ballast"), vec![0; 64 << 20]);
-    assert!(ballast.is_err(), "64 MB fit into 32");
+    assert!(ballast.is_err(), "64 MB should not fit on a 32 MB disk");
     let mut is_rejected = false;
     for number in 0..400 {
         let name = format!("{}-{number}", "t".repeat(200));

@@ -45,7 +45,7 @@ impl Victim {
     /// Checks that the well-behaved client can still produce.
     #[track_caller]
     fn assert_still_serving(&mut self) {
-        let response = self.neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
+        let response = self.neighbour.produce("kept", &[b"value"]).expect("the well-behaved client should be served");
         assert_eq!(response, Ok(self.written));
         self.written += 1;
     }
@@ -127,7 +127,7 @@ fn invalid_lengths_are_rejected() {
         assert!(sent(victim.address(), &bytes).is_empty(), "{length}");
         victim.assert_still_serving();
     }
-    // A client id and a topic longer than the frame.
+    // A client ID and a topic name longer than the frame.
     for body in [&[0x7f, 0xff][..], &[0, 0, 0, 1, 0x7f, 0xff, b'x']] {
         assert!(sent(victim.address(), &frame(ApiKey::Metadata, 0, body)).is_empty());
         victim.assert_still_serving();
@@ -154,7 +154,7 @@ fn unknown_apis_and_versions() {
     client.stream.write_all(&frame(ApiKey::ApiVersions, 99, &[1, 1])).expect("the send succeeds");
     let response = client.receive_frame().expect("the server responds");
     assert_eq!(&response[..6], [0, 0, 0, 7, 0, 35]);
-    assert!(client.is_responsive(), "the connection goes on");
+    assert!(client.is_responsive(), "the connection should stay open");
     victim.verify_and_stop();
 }
 
@@ -178,7 +178,7 @@ fn invalid_counts_are_rejected() {
         victim.assert_still_serving();
     }
     let grown = victim.node.memory_peak().saturating_sub(before);
-    assert!(grown < 32 * MEGABYTE, "{grown} bytes for frames of a few");
+    assert!(grown < 32 * MEGABYTE, "memory grew by {grown} bytes for tiny frames");
     victim.verify_and_stop();
 }
 
@@ -199,7 +199,7 @@ fn a_frame_of_many_small_things_costs_no_more_than_is_bounded() {
     drop(client);
     victim.assert_still_serving();
     let peak = victim.node.memory_peak();
-    assert!(peak < 600 * MEGABYTE, "{peak} bytes at most");
+    assert!(peak < 600 * MEGABYTE, "peak memory was {peak} bytes");
     victim.verify_and_stop();
 }
 
@@ -211,7 +211,7 @@ fn frames_that_end_too_early() {
     for end in (0..whole.len()).step_by(7).chain([1, 3, 4, 5]) {
         let mut client = Client::connect(victim.address());
         client.stream.write_all(&whole[..end]).expect("the send succeeds");
-        client.stream.shutdown(Shutdown::Write).expect("half closed");
+        client.stream.shutdown(Shutdown::Write).expect("the half-close succeeds");
         assert!(client.read_to_end().expect("the connection closes").is_empty());
     }
     // A truncated body in a frame with a correct length.
@@ -220,7 +220,7 @@ fn frames_that_end_too_early() {
         cut[..4].copy_from_slice(&((end - 4) as u32).to_be_bytes());
         let mut client = Client::connect(victim.address());
         client.stream.write_all(&cut).expect("the send succeeds");
-        client.stream.shutdown(Shutdown::Write).expect("half closed");
+        client.stream.shutdown(Shutdown::Write).expect("the half-close succeeds");
         client.read_to_end().expect("the connection closes");
     }
     until_true("connections are closed", || victim.node.descriptors() <= before);
@@ -307,7 +307,7 @@ fn good(random: &mut Random) -> Vec<u8> {
     bytes.to_vec()
 }
 
-/// A batch of a few kilobytes that holds gigabytes when it is decompressed.
+/// A batch of a few kilobytes that decompresses to gigabytes.
 #[test]
 fn decompression_bombs_use_bounded_memory() {
     let mut victim = Victim::new(Setup::new());
@@ -319,7 +319,7 @@ fn decompression_bombs_use_bounded_memory() {
         });
         let value = vec![0; 1 << 20];
         for _ in 0..100 {
-            builder.append(now_ms(), None, Some(&value), &[]).expect("a good record");
+            builder.append(now_ms(), None, Some(&value), &[]).expect("a valid record");
         }
         let bomb = builder.build().expect("a batch").freeze();
         assert!(bomb.len() < 1_000_000, "{} bytes of {kind}", bomb.len());
@@ -329,7 +329,7 @@ fn decompression_bombs_use_bounded_memory() {
         victim.assert_still_serving();
     }
     let peak = victim.node.memory_peak();
-    assert!(peak < 400 * MEGABYTE, "{peak} bytes at most");
+    assert!(peak < 400 * MEGABYTE, "peak memory was {peak} bytes");
     victim.verify_and_stop();
 }
 
@@ -370,7 +370,7 @@ fn repeated_entries_use_bounded_memory() {
         let _ = client.receive_frame();
         victim.assert_still_serving();
         let grown = victim.node.memory_peak().saturating_sub(before);
-        assert!(grown < 250 * MEGABYTE, "{api}: {grown} bytes for a request of {}", body.len());
+        assert!(grown < 250 * MEGABYTE, "{api}: memory grew by {grown} bytes for a {}-byte request", body.len());
     }
     victim.verify_and_stop();
 }
@@ -403,7 +403,7 @@ fn as_many_names_as_fit() {
         (ApiKey::JoinGroup, 0, join),
     ] {
         let mut client = Client::connect(victim.address());
-        // Other tests share the cores, so the limit that matters is the one on CPU time.
+        // Other tests share the cores, so the CPU time limit is the one that matters.
         client.stream.set_read_timeout(Some(5 * WAIT_TIMEOUT)).expect("an open connection");
         let before = victim.node.cpu_time();
         client.stream.write_all(&frame(api, version, &body)).expect("the send succeeds");
@@ -451,12 +451,12 @@ fn clients_cannot_flood_or_forge_log_lines() {
     let output = victim.node.output();
     assert!(output.lines().count() < 2_500, "{} lines", output.lines().count());
     assert!(output.len() < 15 << 20, "{} bytes", output.len());
-    assert!(!output.lines().any(|line| line.starts_with("2026-01-01")), "a forged line");
+    assert!(!output.lines().any(|line| line.starts_with("2026-01-01")), "the log contains a forged line");
 
     victim.verify_and_stop();
 }
 
-/// Checks that the node reads the frames that these tests build.
+/// Checks that the node can parse the frames built by these tests.
 #[test]
 fn the_frames_of_these_tests_are_good() {
     let victim = Victim::new(Setup::new());

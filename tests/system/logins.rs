@@ -121,10 +121,10 @@ fn clients_that_do_not_log_in_leave_room_for_others() {
     let mut waiting = Client::connect(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
-    assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "answered over the limit");
+    assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "a connection over the limit should get no response");
     drop(idle);
     waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
-    waiting.receive::<ApiVersionsRequest>(0).expect("answered once there is room");
+    waiting.receive::<ApiVersionsRequest>(0).expect("expected a response once a connection slot is free");
     node.stop();
 }
 
@@ -177,7 +177,7 @@ fn producer(address: std::net::SocketAddr, password: &str) -> Producer {
 async fn producers_keep_their_records_while_a_password_is_being_changed() {
     let (mut setup, node) = start(&[]);
     let error = producer(node.address, "wrong").send(ProducerRecord::new("t", "x")).await;
-    assert!(error.is_err(), "it was never let in");
+    assert!(error.is_err(), "the client should never have been authenticated");
     let running = producer(node.address, "secret");
     let written =
         running.send(ProducerRecord::new("t", "one")).await.expect("the record is queued").await;

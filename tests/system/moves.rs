@@ -1,4 +1,4 @@
-//! Moving logs to another directory while they are written and read, and interruptions of such
+//! Moving logs to another directory while they are being written and read, and interrupting those
 //! moves.
 
 use std::fs;
@@ -163,7 +163,7 @@ fn moves_under_load(disks: &Disks) {
         while !flag.load(Ordering::Acquire) {
             let value = format!("{count} while it moves");
             let offset = client.produce("moved", &[value.as_bytes()]).expect("the server responds");
-            assert_eq!(offset, Ok(count), "nothing is refused and nothing is lost");
+            assert_eq!(offset, Ok(count), "no record should be rejected or lost");
             count += 1;
         }
         count as usize
@@ -245,10 +245,10 @@ fn move_is_cancelled_by_topic_deletion_or_another_request() {
     let from = disks.disk_index("moved");
     let here = disks.paths[from].clone();
     let there = disks.paths[1 - from].clone();
-    assert_eq!(move_to(&mut client, "moved", &here), 0, "it is there");
+    assert_eq!(move_to(&mut client, "moved", &here), 0, "the log is already in that directory");
     assert_eq!(described(&mut client, "moved").len(), 1);
     assert_eq!(move_to(&mut client, "moved", &there), 0);
-    assert_eq!(move_to(&mut client, "moved", &there), 0, "asked for again");
+    assert_eq!(move_to(&mut client, "moved", &there), 0, "repeating the request should succeed");
     assert_eq!(described(&mut client, "moved").len(), 2);
     // Requesting the current directory cancels the move.
     assert_eq!(move_to(&mut client, "moved", &here), 0);
@@ -287,7 +287,7 @@ fn a_failing_destination_leaves_the_log_where_it_is() {
     assert_has_records(&mut client, "moved", 30);
     assert_eq!(move_to(&mut client, "moved", &there), KAFKA_STORAGE_ERROR);
     let here = disks.paths[from].clone();
-    assert_eq!(move_to(&mut client, "moved", &here), 0, "where it is");
+    assert_eq!(move_to(&mut client, "moved", &here), 0, "a move to the current directory should succeed");
     node.stop();
     // The partial copy still exists when the disk returns, and the move resumes.
     fs::remove_file(&there).expect("the removal succeeds");

@@ -1,4 +1,4 @@
-//! Randomly corrupts valid requests of every API and version. The node must keep serving other
+//! Randomly corrupts valid requests for every API and version. The node must keep serving other
 //! clients, must not panic, and must stay within its memory limit.
 
 use std::io::{ErrorKind, Read, Write};
@@ -21,7 +21,7 @@ const FRAMES: usize = 20_000;
 /// Maximum number of frames per connection.
 const FRAMES_PER_CONNECTION: usize = 40;
 
-/// Valid requests for each version of each API.
+/// Number of valid requests per API version.
 const REQUESTS_PER_VERSION: usize = 3;
 
 /// The maximum size of a generated body, and the number of attempts to generate a valid one.
@@ -68,7 +68,7 @@ fn spoiled_requests_of_every_api() {
             }
         }
         if sent % 500 < FRAMES_PER_CONNECTION {
-            let response = neighbour.produce("kept", &[b"value"]).expect("the neighbour is served");
+            let response = neighbour.produce("kept", &[b"value"]).expect("the well-behaved client should be served");
             assert_eq!(response, Ok(written), "after {sent} frames");
             written += 1;
         }
@@ -130,7 +130,7 @@ fn valid_frames(client: &mut Client, random: &mut Random) -> Vec<Bytes> {
         ),
     ];
     for served in &listed.api_keys {
-        let api = ApiKey::try_from(served.api_key).expect("an API of Kafka");
+        let api = ApiKey::try_from(served.api_key).expect("a known API key");
         if DEADLY.contains(&api) {
             continue;
         }

@@ -67,6 +67,6 @@ fn new_streams_are_read_at_once() {
             "CREATE STREAM s{attempt} (v INT) WITH (kafka_topic='t{attempt}', value_format='JSON', partitions=3); \
              SELECT * FROM s{attempt};"
         );
-        sql.run(&statements).expect("the topic is there");
+        sql.run(&statements).expect("the topic should exist");
     }
 }

@@ -198,7 +198,7 @@ fn controllers_authorize_forwarded_requests() {
     }
     // At most one of the brokers is on the same node as the active controller.
     for (topic, (id, address)) in topics.iter().zip((1..).zip(cluster.addresses())) {
-        assert_eq!(add_partition(&mut connect_from(suspect, address), topic), DENIED, "by broker {id}");
+        assert_eq!(add_partition(&mut connect_from(suspect, address), topic), DENIED, "via broker {id}");
     }
     // A restarted node loads the ACLs.
     let address = cluster.addresses()[2];
@@ -206,6 +206,6 @@ fn controllers_authorize_forwarded_requests() {
     cluster.restart(3);
     assert_eq!(add_partition(&mut connect_from(suspect, address), "third"), DENIED);
     for (topic, id) in topics.iter().zip(1..) {
-        assert_eq!(add_partition(&mut cluster.client(id), topic), 0, "by broker {id}");
+        assert_eq!(add_partition(&mut cluster.client(id), topic), 0, "via broker {id}");
     }
 }

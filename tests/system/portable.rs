@@ -9,7 +9,7 @@ const PORTABLE: &str = "export OTTLA_PORTABLE_IO=1";
 const STARTUP_LINE: &str = "using portable I/O";
 const TOPIC: &str = "portable";
 
-/// Values that are smaller and larger than the 64 KiB that a node copies to a socket at a time.
+/// Values both smaller and larger than the 64 KiB that a node copies to a socket at a time.
 fn values() -> Vec<Vec<u8>> {
     let sizes = [1, 900_000, 100, 65_536, 700_001, 7, 900_000];
     let value = |size: usize| (0..=250_u8).cycle().skip(size % 251).take(size).collect::<Vec<u8>>();
@@ -24,7 +24,7 @@ fn produce(client: &mut Client, values: &[Vec<u8>]) {
 
 #[test]
 fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
-    // No other node has this id, so no other node is stopped.
+    // No other node has this ID, so no other node is stopped.
     let id = 1_100_000_000 + std::process::id();
     // The write-ahead log and preallocated segments both reserve disk space.
     let setup = Setup::new()
@@ -58,7 +58,7 @@ fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
     assert!(stopped.status.success(), "{stopped:?}");
     let expected = format!("stopping node {id}, process {},", node.id());
     assert!(String::from_utf8_lossy(&stopped.stdout).contains(&expected), "{stopped:?}");
-    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command has not waited");
+    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command should wait for the shutdown");
     assert!(node.wait().status.success());
 }
 

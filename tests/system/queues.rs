@@ -88,25 +88,25 @@ async fn order_and_dead_letters_survive_a_leader_and_letters_go_back_once() {
     let mut cluster = cluster_with_jobs().await;
     let mut member = member(&cluster.bootstrap(), &[]).await;
     let bad: BTreeSet<usize> = (0..JOBS).filter(|job| is_bad(*job)).collect();
-    // The last job of each key.
+    // The last job for each key.
     let mut last: BTreeMap<usize, usize> = BTreeMap::new();
     let mut seen = BTreeSet::new();
     let mut is_killed = false;
     let started_at = Instant::now();
     while seen.len() < JOBS || dead_letters(&cluster).await != bad {
-        assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "only these jobs have come: {seen:?}");
+        assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "only these jobs arrived: {seen:?}");
         let records = member.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
         let keys: BTreeSet<_> = records.iter().map(|record| record.key.clone()).collect();
-        assert_eq!(keys.len(), records.len(), "a key has one record out");
+        assert_eq!(keys.len(), records.len(), "each key should have at most one record in flight");
         for record in &records {
             let job = job_of(record);
             // A job is redelivered if its acknowledgment was lost with the leader.
             let expected =
                 last.insert(job % KEYS, job).map_or([job % KEYS; 2], |it| [it, it + KEYS]);
-            assert!(expected.contains(&job), "job {job} has come instead of {expected:?}");
+            assert!(expected.contains(&job), "got job {job} instead of {expected:?}");
             seen.insert(job);
             let kind = if is_bad(job) { AcknowledgeType::Reject } else { AcknowledgeType::Accept };
-            member.acknowledge(record, kind).expect("a record of the last poll");
+            member.acknowledge(record, kind).expect("a record from the last poll");
         }
         if seen.len() >= JOBS / 2 && !is_killed {
             cluster.kill(2);

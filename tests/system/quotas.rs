@@ -51,13 +51,13 @@ fn rate(mut call: impl FnMut() -> usize) -> f64 {
             Some(_) => bytes += moved,
         }
     }
-    bytes as f64 / from.expect("calls return").elapsed().as_secs_f64()
+    bytes as f64 / from.expect("at least one call should have completed").elapsed().as_secs_f64()
 }
 
 #[test]
 fn clients_that_ignore_their_delays_keep_to_their_rates() {
     const QUOTA: f64 = 200_000.0;
-    // Use few quota windows, so that they fill up quickly.
+    // Use only a few quota windows, so that they fill up quickly.
     let setup = Setup::new().set("quota.window.num", 2);
     let node = setup.start();
     let mut client = Client::connect(node.address);
@@ -93,8 +93,8 @@ fn clients_that_ignore_their_delays_keep_to_their_rates() {
     });
     let written = writing.join().expect("a rate");
     println!("{written:.0} bytes written and {read:.0} read a second, of {QUOTA:.0}");
-    assert!((0.8 * QUOTA..=1.2 * QUOTA).contains(&written), "{written} bytes a second written");
-    assert!((0.5 * QUOTA..=1.2 * QUOTA).contains(&read), "{read} bytes a second read");
+    assert!((0.8 * QUOTA..=1.2 * QUOTA).contains(&written), "wrote {written} bytes per second");
+    assert!((0.5 * QUOTA..=1.2 * QUOTA).contains(&read), "read {read} bytes per second");
     node.stop();
 }
 

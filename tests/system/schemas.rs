@@ -22,7 +22,7 @@ use crate::harness::wait::{until, until_true};
 
 /// Longer than any registry timeout.
 const OUTAGE: Duration = Duration::from_secs(32);
-/// Number of successful registrations that show recovery from a fault.
+/// Number of successful registrations needed to confirm recovery from a fault.
 const PROGRESS: usize = 5;
 
 /// Changes that write every kind of record to the topic.
@@ -200,7 +200,7 @@ impl Registrations {
         let ends = Arc::clone(&should_stop);
         let client = thread::spawn(move || {
             let runtime = Runtime::new().expect("the runtime starts");
-            let client = RegistryClient::new(config).expect("addresses");
+            let client = RegistryClient::new(config).expect("valid addresses");
             let mut ids = BTreeMap::new();
             while !ends.load(Ordering::Relaxed) {
                 let name = format!("live-{}", ids.len());
@@ -234,7 +234,7 @@ impl Registrations {
     /// Stops the client and returns the IDs by subject.
     fn end(self) -> BTreeMap<String, i32> {
         self.should_stop.store(true, Ordering::Relaxed);
-        self.client.join().expect("the client has not failed")
+        self.client.join().expect("the client should not fail")
     }
 }
 
@@ -254,7 +254,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
         let response = registries.parts[0].request_ok(method, path, body);
         let response: Value = serde_json::from_str(&response).expect("valid JSON");
         if let Some(id) = response["id"].as_i64().filter(|_| !path.starts_with("/contexts")) {
-            assert!(assigned_ids.insert(id), "{id} is given twice");
+            assert!(assigned_ids.insert(id), "{id} was assigned twice");
         }
     }
     let expected = registries.inventory();
@@ -289,7 +289,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     restart(&mut registries, |part| part.process.stop());
     check(&registries, "unreadable records");
 
-    registries.node.take().expect("it is running").kill();
+    registries.node.take().expect("the process is running").kill();
     let started_at = Instant::now();
     for part in &registries.parts {
         assert_eq!(part.request_ok("GET", "/schemas/ids/1/schema", ""), "\"int\"");
@@ -307,7 +307,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
 
     let ids = registrations.end();
     for id in ids.values() {
-        assert!(assigned_ids.insert(i64::from(*id)), "{id} is given twice");
+        assert!(assigned_ids.insert(i64::from(*id)), "{id} was assigned twice");
     }
     let version =
         registries.parts[1].request_ok("POST", "/subjects/kept-a/versions", r#"{"schema":"\"float\""}"#);

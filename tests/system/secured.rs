@@ -22,7 +22,7 @@ const MODULES: &str = "org.apache.kafka.common.security";
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// Listeners of one node: name, protocol, port.
+/// A node's listeners: name, protocol, port.
 type Listeners<'a> = &'a [(&'a str, &'a str, u16)];
 
 /// Starts a node with a plaintext listener in addition to `listeners`.
@@ -43,7 +43,7 @@ fn start(listeners: Listeners<'_>, settings: &[(&str, &str)]) -> (Setup, Node) {
     (setup, node)
 }
 
-/// Returns the properties of a client that trusts a CA. Hostname verification is off, because no
+/// Returns the properties for a client that trusts a CA. Hostname verification is off, because no
 /// certificate includes the nodes' addresses.
 fn trusting(protocol: &str, authority: &str) -> String {
     format!(
@@ -184,7 +184,7 @@ fn certificates_of_clients_name_their_principals() {
     for (port, topic) in [(9093, "strict"), (9094, "open")] {
         Tools::at(&setup, port, alice.as_str()).create_topic(topic).expect(topic);
     }
-    let output = Tools::at(&setup, 9093, stranger.as_str()).create_topic("x").expect_err("required");
+    let output = Tools::at(&setup, 9093, stranger.as_str()).create_topic("x").expect_err("a client certificate is required");
     assert!(output.contains("certificate_required"), "{output}");
     Tools::at(&setup, 9094, stranger).create_topic("x").expect_err("not authorized");
     node.wait_for_output("Principal = User:ANONYMOUS is Denied operation = CREATE");
@@ -198,7 +198,7 @@ fn new_certificates_are_served_while_the_node_runs() {
     let install = |file: &str| {
         // Rename a new file over the old one, as certificate rotation tools do.
         let new = directory.path().join("new");
-        fs::copy(Path::new(CERTIFICATES).join(file), &new).expect("a copy");
+        fs::copy(Path::new(CERTIFICATES).join(file), &new).expect("the copy succeeds");
         fs::rename(new, &path).expect("a new file");
     };
     install("server.pem");
@@ -211,7 +211,7 @@ fn new_certificates_are_served_while_the_node_runs() {
     // The client trusts a CA that did not issue the first certificate.
     let authority = format!("{CERTIFICATES}/below-authority.pem");
     let client = Tools::at(&setup, 9093, trusting("SSL", &authority));
-    client.run("topics", &["--list"]).expect_err("not trusted");
+    client.run("topics", &["--list"]).expect_err("an untrusted certificate should be rejected");
     install("below-authority.pem");
     until("the changed file is served", || client.run("topics", &["--list"]).ok());
 
@@ -220,11 +220,11 @@ fn new_certificates_are_served_while_the_node_runs() {
         let entity = ["--entity-type", "brokers", "--entity-name", "1", "--alter", "--add-config"];
         Tools::at(&setup, 9092, "").run("configs", &[&entity[..], &[&change]].concat())
     };
-    let output = alter(&format!("{CERTIFICATES}/version-1.pem")).expect_err("another subject");
+    let output = alter(&format!("{CERTIFICATES}/version-1.pem")).expect_err("a different subject should be rejected");
     assert!(output.contains("DistinguishedName does not match"), "{output}");
     alter(&format!("{CERTIFICATES}/absent.pem")).expect_err("no such file");
-    client.run("topics", &["--list"]).expect("as before");
-    alter(&format!("{CERTIFICATES}/server.pem")).expect("the same subject");
+    client.run("topics", &["--list"]).expect("should succeed as before");
+    alter(&format!("{CERTIFICATES}/server.pem")).expect("the same subject should be accepted");
     until_true("the other store is served", || client.run("topics", &["--list"]).is_err());
     node.stop();
 }

@@ -8,7 +8,7 @@ use crate::harness::load::Load;
 use crate::harness::node::Setup;
 use crate::harness::wait::until_true;
 
-/// Kafka's name for the file that a clean shutdown leaves.
+/// Kafka's name for the clean shutdown marker file.
 const MARKER: &str = ".kafka_cleanshutdown";
 
 #[test]

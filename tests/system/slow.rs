@@ -43,7 +43,7 @@ fn half_closed_connection_gets_its_response() {
     let node = setup.start();
     let mut client = Client::connect(node.address);
     client.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
-    client.stream.shutdown(Shutdown::Write).expect("half closed");
+    client.stream.shutdown(Shutdown::Write).expect("the half-close succeeds");
     let response = client.receive::<ApiVersionsRequest>(0).expect("the server responds");
     assert_eq!(response.error_code, 0);
     assert!(client.read_to_end().expect("the connection closes").is_empty());
@@ -71,7 +71,7 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
         .collect();
     let small = client.produce("served", &[b"value"]).expect("the server responds");
     assert_eq!(small, Ok(0));
-    assert!(!node.output().contains("waiting for memory"), "small requests wait for nobody");
+    assert!(!node.output().contains("waiting for memory"), "small requests should never wait for memory");
     let value = vec![b'x'; 900_000];
     assert_eq!(client.produce("served", &[&value]).expect("the server responds"), Ok(1));
     node.wait_for_output("while other requests were waiting for memory");
@@ -82,7 +82,7 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
 /// A long poll holds a connection, but no request memory.
 #[test]
 fn long_polls_do_not_keep_others_out_of_memory() {
-    // The polls and the produced record do not fit together.
+    // The polls and the produced record do not fit in the memory budget at the same time.
     let setup = Setup::new()
         .set("queued.max.request.bytes", 32 << 10)
         .set("socket.request.max.bytes", 32 << 10);

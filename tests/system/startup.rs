@@ -30,11 +30,11 @@ fn a_taken_port_is_found_before_anything_is_written() {
     let _taken = TcpListener::bind(setup.address()).expect("a free address");
     let address = setup.address().to_string();
     assert_startup_error(&setup.fail(), &["cannot listen on", &address, "in use"]);
-    assert!(!setup.data.exists(), "the directory was made");
+    assert!(!setup.data.exists(), "the directory should not have been created");
 
     let setup = Setup::new().set("ottla.http.listener", &address);
     assert_startup_error(&setup.fail(), &["cannot listen on", &address, "for HTTP"]);
-    assert!(!setup.data.exists(), "the directory was made");
+    assert!(!setup.data.exists(), "the directory should not have been created");
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn a_directory_that_cannot_be_written_to() {
     let setup = Setup::new();
     fs::write(&setup.data, "not a directory").expect("the directory is writable");
     assert_startup_error(&setup.fail(), &["cannot open log directory"]);
-    assert_eq!(fs::read_to_string(&setup.data).expect("still there"), "not a directory");
+    assert_eq!(fs::read_to_string(&setup.data).expect("the file should still exist"), "not a directory");
 
     // A directory in place of a file that must be written.
     let setup = Setup::new();
@@ -118,7 +118,7 @@ fn all_invalid_values_are_reported() {
     );
 }
 
-/// Settings that the three files of Apache's distribution share.
+/// Settings common to the three files in the Apache distribution.
 const SHIPPED: &str = "controller.listener.names=CONTROLLER\n\
      listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n\
      num.network.threads=3\nnum.io.threads=8\nsocket.send.buffer.bytes=102400\n\
@@ -147,7 +147,8 @@ fn broker_on_a_directory_of_no_cluster_says_how_to_format_it() {
     assert_startup_error(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
 }
 
-/// A file of Apache's distribution with the settings `own`, and the address that replaces its `HOST`.
+/// A file from the Apache distribution with the settings `own`, and the address that replaces its
+/// `HOST`.
 fn shipped(own: &str) -> (Setup, String) {
     let setup = Setup::new();
     let host = setup.address().ip().to_string();
@@ -159,7 +160,7 @@ fn shipped(own: &str) -> (Setup, String) {
 #[test]
 fn a_configuration_file_that_is_not_there() {
     let setup = Setup::new().file("");
-    fs::remove_file(setup.directory().join("server.properties")).expect("it was written");
+    fs::remove_file(setup.directory().join("server.properties")).expect("the file should exist");
     assert_startup_error(&setup.fail(), &["server.properties"]);
 }
 
@@ -177,7 +178,7 @@ fn a_file_of_zookeeper_days_starts_and_each_old_key_is_explained() {
     ));
     let node = setup.start();
     for text in ["broker.id", "zookeeper.connect", "host.name", "log.retention.hours"] {
-        assert!(node.output().contains(text), "nothing of {text}:\n{}", node.output());
+        assert!(node.output().contains(text), "no mention of {text}:\n{}", node.output());
     }
     assert!(node.output().contains("node 7"), "{}", node.output());
     let mut client = Client::connect(node.address);
@@ -252,7 +253,7 @@ fn run(launcher: &str, arguments: &[&str], input: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the launcher starts");
     let mut typed = child.stdin.take().expect("stdio is piped");
-    typed.write_all(input.as_bytes()).expect("it reads");
+    typed.write_all(input.as_bytes()).expect("the process reads its input");
     drop(typed);
     child.wait_with_output().expect("the process exits")
 }

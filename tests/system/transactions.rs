@@ -1,4 +1,4 @@
-//! Transactions from several producers keep making progress while one node of the cluster hangs.
+//! Transactions from several producers keep making progress while one node in the cluster hangs.
 
 use std::time::{Duration, Instant};
 
@@ -150,7 +150,7 @@ fn others(cluster: &Cluster, coordinator: i32) -> (i32, i32) {
     match (1..=3).filter(|id| *id != coordinator).collect::<Vec<i32>>()[..] {
         [one, other] if other != controller => (one, other),
         [one, other] => (other, one),
-        _ => panic!("three nodes, one of which coordinates"),
+        _ => panic!("expected three nodes, one of them the coordinator"),
     }
 }
 

@@ -35,7 +35,7 @@ fn runs(worker: &Service, connector: &str) -> bool {
     status.is_some_and(|(_, body)| body.matches("RUNNING").count() == 2)
 }
 
-/// Returns the statuses of task 0 of the connector `views`, oldest first.
+/// Returns the statuses for task 0 of the `views` connector, oldest first.
 fn task_statuses(setup: &Setup) -> Vec<String> {
     let runtime = Runtime::new().expect("the runtime starts");
     let settings = at(&setup.address().to_string());
@@ -66,8 +66,8 @@ fn workers_whose_group_does_not_respond_stop_their_tasks_and_continue_with_it() 
         .set("group.initial.rebalance.delay.ms", 0)
         .set("group.min.session.timeout.ms", 100);
     let node = setup.start();
-    // Tasks that a worker stopped on its own restart without waiting for the scheduled rebalance
-    // delay.
+    // If a worker stopped tasks on its own, they restart without waiting for the scheduled
+    // rebalance delay.
     let settings = "session.timeout.ms=1000\nheartbeat.interval.ms=200\n\
                     scheduled.rebalance.max.delay.ms=300000\n";
     let mut worker = worker(&setup, settings);

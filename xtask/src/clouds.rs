@@ -1,5 +1,5 @@
-//! `cargo xtask clouds`: nodes on emulators of Azure Blob Storage and Google Cloud Storage. The tests are in
-//! `tests/conformance/clouds`.
+//! `cargo xtask clouds`: runs nodes against Azure Blob Storage and Google Cloud Storage emulators.
+//! The tests are in `tests/conformance/clouds`.
 
 use std::path::Path;
 use std::process::Command;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Time limit for one step. It is generous because an emulator runs unoptimized builds.
+/// Time limit per step. It is generous because unoptimized builds may run under an emulator.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs a command that must succeed, with its output on the terminal.
@@ -63,7 +63,7 @@ pub fn capture(command: &mut Command, input: &str) -> Result<Captured> {
     Ok(Captured { status, stdout, stderr, line })
 }
 
-/// Calls `poll` until it returns a value. The error for a timeout names `event`.
+/// Calls `poll` until it returns a value. The timeout error mentions `event`.
 pub fn wait_until<T>(event: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     let deadline = Instant::now() + TIMEOUT;
     loop {

@@ -1,4 +1,4 @@
-//! `cargo xtask docs`: regenerates the pages and sections that are derived from the code.
+//! `cargo xtask docs`: regenerates the pages and sections derived from the code.
 //!
 //! The tests that normally check these pages write them instead when `OTTLA_WRITE_DOCS` is set.
 

@@ -1,5 +1,6 @@
-//! `cargo xtask faults`: runs the two tests of `tests/system/faults`. The load test injects faults into three nodes
-//! under load. The cluster-shape test draws a cluster and a sequence of operations from each seed.
+//! `cargo xtask faults`: runs the two tests in `tests/system/faults`. The load test injects faults
+//! into three nodes under load. The cluster-shape test generates a cluster and a sequence of
+//! operations from each seed.
 
 use std::path::Path;
 
@@ -10,13 +11,13 @@ const BOTH_TESTS: &str = "faults::";
 const LOAD_TEST: &str = "faults::faults_of_one_node";
 const SHAPE_TEST: &str = "faults::shapes::clusters_of_any_shape";
 
-/// Selection and length of the tests
+/// Test selection and duration
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Minutes of the load test. Each fault happens at least once
+    /// Load test duration in minutes. Each fault is injected at least once
     #[arg(long, default_value_t = 1.0)]
     minutes: f64,
-    /// Seed of the load test, and first seed of the cluster-shape test
+    /// Seed for the load test, and first seed for the cluster-shape test
     #[arg(long)]
     seed: Option<u64>,
     /// Run only the load test, with only this fault, such as `DiskStalled`
@@ -25,7 +26,7 @@ pub struct Options {
     /// Run only the cluster-shape test, with this many consecutive seeds
     #[arg(long, conflicts_with_all = ["minutes", "only"])]
     seeds: Option<u64>,
-    /// Number of seeds of the cluster-shape test that run at the same time
+    /// Number of cluster-shape test seeds to run in parallel
     #[arg(long, conflicts_with = "only")]
     jobs: Option<u64>,
 }

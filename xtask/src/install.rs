@@ -24,7 +24,7 @@ pub fn path_with(directories: Vec<PathBuf>) -> Result<OsString> {
 
 /// A set of conda-forge packages, installed in one cache directory.
 pub struct CondaEnvironment<'a> {
-    /// Name of the directory.
+    /// The directory name.
     pub name: &'a str,
     /// Packages in the form `name=version`.
     pub packages: &'a [&'a str],
@@ -34,7 +34,7 @@ pub struct CondaEnvironment<'a> {
 }
 
 impl CondaEnvironment<'_> {
-    /// Installs the packages unless they are present, and returns the directory.
+    /// Installs the packages if they are missing, and returns the directory.
     pub fn install(&self) -> Result<PathBuf> {
         let directory = tooling::cache_directory()?.join(self.name);
         let lock = File::create(directory.with_extension("lock"))?;

@@ -19,10 +19,10 @@ const LONG_MINUTES: f64 = 30.0;
 /// Length of the run
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Minutes during which events are injected
+    /// How long to inject events, in minutes
     #[arg(long, default_value_t = 5.0)]
     minutes: f64,
-    /// Replay the events of the run that printed this seed
+    /// Replay the events from the run that printed this seed
     #[arg(long)]
     seed: Option<u64>,
     /// Inject only these events, such as `StreamsKilled,NodeCutOff`; each name is matched as a
@@ -57,7 +57,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Returns the binary of the last release, building it on first use.
+/// Returns the last release's binary, building it on first use.
 fn previous_release(root: &Path) -> Result<PathBuf> {
     let directory = target_directory(root).join("releases");
     let binary = directory.join(format!("ottla-{PREVIOUS_RELEASE}"));

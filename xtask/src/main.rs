@@ -61,7 +61,7 @@ enum Task {
     #[cfg(unix)]
     #[command(flatten)]
     Unix(UnixTask),
-    /// Run the unit tests of the libraries and tools, and start the binary; works on macOS and Windows too
+    /// Run the library and tool unit tests, and start the binary; works on macOS and Windows too
     TestPortable,
 }
 
@@ -76,18 +76,19 @@ enum UnixTask {
     Differ(ForwardedArguments),
     /// Copy a topic exactly once with each of four clients while the node is repeatedly killed
     Drill(ForwardedArguments),
-    /// Inject faults into a cluster under load, and into clusters whose shapes are drawn from seeds
+    /// Inject faults into a cluster under load, and into clusters whose shapes are generated from
+    /// seeds
     Faults(faults::Options),
     /// Inject failures and changes into a company's workload on three nodes, and verify the results
     /// after each event
     Life(life::Options),
-    /// Run nodes on emulators of Azure Blob Storage and Google Cloud Storage
+    /// Run nodes against Azure Blob Storage and Google Cloud Storage emulators
     Clouds,
     /// Run applications on ottla-streams and on Kafka Streams, and compare their results
     Streams(ForwardedArguments),
     /// Benchmark Ottla against Apache Kafka
     Bench(ForwardedArguments),
-    /// Regenerate the documentation that is derived from the code
+    /// Regenerate the documentation derived from the code
     Docs,
     /// Check crate dependencies, purity, generated files and forbidden patterns
     Tidy,
@@ -95,7 +96,7 @@ enum UnixTask {
     Nginx(ForwardedArguments),
     /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
     Pipeline(ForwardedArguments),
-    /// Write archives, Debian packages and the files of an image, with checksums
+    /// Write archives, Debian packages and container image files, with checksums
     Package(package::Options),
     /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
     Platforms(platforms::Options),
@@ -105,7 +106,7 @@ enum UnixTask {
     Sim(sim::Options),
     /// Run the long test suites with new seeds, least recently run first
     Soak(soak::Options),
-    /// Check format, lints and every Rust test, or only the tests that a change can affect
+    /// Check formatting and lints, and run every Rust test or only those that a change can affect
     Test(test::Options),
     /// Test this build against real clients and Apache Kafka itself
     Clients(clients::Options),

@@ -1,7 +1,7 @@
 //! `cargo xtask test-portable`: the checks that run on every operating system.
 //!
-//! The system tests need Linux. This command runs the unit tests of the libraries and the command-line tools, and
-//! verifies that the binary links and starts.
+//! The system tests need Linux. This command runs the unit tests for the libraries and the
+//! command-line tools, and verifies that the binary links and starts.
 
 use std::path::Path;
 

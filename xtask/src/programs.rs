@@ -19,7 +19,7 @@ pub const JUDGES: Program = Program { name: "ottla-judges", test: "judges" };
 pub const BENCH: Program = Program { name: "ottla-bench", test: "bench" };
 pub const SIMULATOR: Program = Program { name: "ottla-sim-log", test: "disk" };
 
-/// Arguments that are passed through to the program, including `--help`.
+/// Arguments passed through to the program, including `--help`.
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
 pub struct ForwardedArguments {

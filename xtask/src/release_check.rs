@@ -14,7 +14,7 @@ use tooling::{ReportEntry, Report, cargo};
 use crate::commands::{self, stdout_of};
 use crate::install::{CondaEnvironment, is_on_path, path_with};
 
-/// Options of `cargo xtask release-check`.
+/// Options for `cargo xtask release-check`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only this step; may be repeated
@@ -27,15 +27,15 @@ pub struct Options {
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Step {
-    /// Licenses, duplicate versions and sources of dependencies
+    /// Dependency licenses, duplicate versions and sources
     Deny,
     /// GitHub workflows and their shell scripts
     Workflows,
-    /// `cargo package` of the public crates
+    /// `cargo package` for the public crates
     Package,
-    /// `cargo doc` of the public crates
+    /// `cargo doc` for the public crates
     Doc,
-    /// Clippy on the public crates with no feature, and with each feature alone
+    /// Clippy on the public crates with no features, and with each feature alone
     Features,
 }
 
@@ -48,7 +48,7 @@ struct Metadata {
 #[derive(Deserialize)]
 struct Crate {
     name: String,
-    /// The registries that may receive the crate; `None` allows all.
+    /// The registries that the crate may be published to; `None` allows all.
     publish: Option<Vec<String>>,
     features: BTreeMap<String, Vec<String>>,
 }
@@ -97,7 +97,8 @@ fn check_tag(tag: &str, version: &str) -> Result<()> {
 fn run_step(root: &Path, step: Step, metadata: &str) -> Result<()> {
     match step {
         Step::Deny => {
-            // Advisories are left out: they need the network, and their result changes without a commit.
+            // Advisories are skipped: they need the network, and the results can change without a
+            // commit.
             let mut deny = tool(root, "cargo-deny", &["cargo-deny=0.19.0"])?;
             commands::run(deny.args(["--locked", "check", "licenses", "bans", "sources"]))
         }
@@ -122,7 +123,8 @@ fn run_step(root: &Path, step: Step, metadata: &str) -> Result<()> {
     }
 }
 
-/// Returns a command for `program`. Each package provides the program of its name, from `PATH` or conda-forge.
+/// Returns a command for `program`. Each package provides a program of the same name, from `PATH`
+/// or conda-forge.
 fn tool(root: &Path, program: &str, packages: &[&str]) -> Result<Command> {
     let names: Vec<&str> =
         packages.iter().filter_map(|package| package.split('=').next()).collect();
@@ -154,7 +156,7 @@ fn with_crates(mut command: Command, crates: &[Crate]) -> Command {
     command
 }
 
-/// Runs cargo and fails if it warns. Cargo has no option that makes its own warnings errors.
+/// Runs cargo and fails if it warns. Cargo has no option to treat its own warnings as errors.
 fn run_without_warnings(mut command: Command) -> Result<()> {
     let mut child = command.stderr(Stdio::piped()).spawn().context("cannot run cargo")?;
     let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));

@@ -22,7 +22,7 @@ pub use self::skips::MARKER as SKIP_MARKER;
 
 const FORMAT: [&str; 3] = ["fmt", "--all", "--check"];
 
-/// Options of `cargo xtask test`.
+/// Options for `cargo xtask test`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only the tests that changed and untracked files can affect
@@ -31,16 +31,16 @@ pub struct Options {
     /// Compare with this revision [default: the merge base with the upstream branch, or HEAD]
     #[arg(long, value_name = "REV", requires = "changed")]
     since: Option<String>,
-    /// Print the selected tests and the reasons, and run nothing
+    /// Print the selected tests and why they were selected, without running them
     #[arg(long, requires = "changed")]
     list: bool,
 }
 
 /// The part of the workspace that a run builds and tests.
 struct Scope {
-    /// Cargo's arguments that select the packages and targets.
+    /// Cargo arguments that select the packages and targets.
     targets: Vec<String>,
-    /// Cargo's arguments that select the packages whose doc tests run, if there are any.
+    /// Cargo arguments that select the packages to run doc tests for, if any.
     doc_packages: Option<Vec<String>>,
     /// Root source files of the test binaries to run. `None` runs every binary that cargo builds.
     binaries: Option<Vec<PathBuf>>,

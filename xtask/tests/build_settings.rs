@@ -1,4 +1,4 @@
-//! Checks workspace build settings whose mistakes cargo would not report.
+//! Checks the workspace build settings for mistakes that cargo would not report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ fn tests_reuse_the_dependencies_of_cargo_run() {
     }
 }
 
-/// Returns the per-package optimization levels in a table of the root manifest.
+/// Returns the per-package optimization levels from a table in the root manifest.
 fn optimization_levels(table: &str) -> BTreeMap<String, char> {
     let manifest = std::fs::read_to_string(tooling::root().join("Cargo.toml")).expect("a manifest");
     assert!(!manifest.contains(&format!("[{table}.")), "list packages inside [{table}]");

@@ -27,7 +27,7 @@ const FETCH_BYTES_MAX: i32 = 50 << 20;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 const SCRATCH_BYTES: usize = 256 * 1024;
 
-/// Options of `consume`.
+/// Options for `consume`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// host:port
@@ -41,7 +41,7 @@ pub struct Options {
     consumers: usize,
     #[arg(long, default_value_t = 10.0)]
     seconds: f64,
-    /// Initial seconds that are excluded from the latencies
+    /// Warm-up period in seconds, excluded from the latencies
     #[arg(long, default_value_t = 0.0)]
     warm_up: f64,
 }

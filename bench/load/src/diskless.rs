@@ -22,7 +22,7 @@ const PARTITIONS_PER_TOPIC: u32 = 5_000;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_BACKOFF: Duration = Duration::from_millis(5);
 
-/// Options of `diskless`.
+/// Options for `diskless`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// host:port of a node's client listener
@@ -33,15 +33,15 @@ pub struct Options {
     controller: String,
     #[arg(long)]
     cluster_id: String,
-    /// Partitions with one replica each, a multiple of 5,000
+    /// Number of single-replica partitions, a multiple of 5,000
     #[arg(long)]
     partitions: u32,
 }
 
-/// Options of `await-lost`.
+/// Options for `await-lost`.
 #[derive(Debug, clap::Args)]
 pub struct AwaitLostOptions {
-    /// Comma-separated host:port of the nodes to query
+    /// The nodes to query, as comma-separated host:port pairs
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
     /// ID of the failed node

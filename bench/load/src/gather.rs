@@ -26,7 +26,7 @@ const PRODUCE_VERSION: i16 = 11;
 /// The maximum transaction timeout that brokers allow by default.
 const TIMEOUT_MS: i32 = 900_000;
 
-/// Options of `gather`.
+/// Options for `gather`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// host:port
@@ -84,7 +84,7 @@ fn commit(peer: &mut Peer, member: &Member, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Begins a transaction with the protocol from before KIP-890, and writes one record.
+/// Begins a transaction using the pre-KIP-890 protocol and writes one record.
 fn begin(peer: &mut Peer, id: &str, options: &Options) -> Result<()> {
     find_coordinator(peer, CoordinatorType::Transaction, id)?;
     let request = InitProducerIdRequest {

@@ -17,7 +17,7 @@ const CORRELATION_ID_OFFSET: usize = 8;
 /// In both protocols, the error code follows the correlation ID, tagged fields and throttle time.
 const ERROR_CODE_OFFSET: usize = 4 + 1 + 4;
 
-/// Options of `join`.
+/// Options for `join`.
 #[derive(Debug, clap::Args)]
 pub struct JoinOptions {
     /// host:port
@@ -28,7 +28,7 @@ pub struct JoinOptions {
     topic: String,
     #[arg(long, value_enum)]
     protocol: Protocol,
-    /// Prefix of the group names
+    /// Group name prefix
     #[arg(long)]
     group: String,
     #[arg(long, default_value_t = 1000)]
@@ -37,7 +37,7 @@ pub struct JoinOptions {
     connections: usize,
 }
 
-/// Options of `beat`.
+/// Options for `beat`.
 #[derive(Debug, clap::Args)]
 pub struct HeartbeatOptions {
     /// host:port

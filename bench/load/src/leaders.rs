@@ -17,10 +17,10 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Interval between metadata requests.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Options of `await-leaders`.
+/// Options for `await-leaders`.
 #[derive(Debug, clap::Args)]
 pub struct AwaitOptions {
-    /// Comma-separated host:port of the nodes to query
+    /// The nodes to query, as comma-separated host:port pairs
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
     #[arg(long)]
@@ -42,7 +42,7 @@ pub struct Leader {
     pub address: String,
 }
 
-/// Asks a node for a topic's partitions that have a leader, and for the addresses of all nodes.
+/// Queries a node for all node addresses and for the topic's partitions that have a leader.
 pub fn fetch_metadata(
     peer: &mut Peer,
     topic: &str,

@@ -66,7 +66,7 @@ enum Operation {
     AwaitLost(diskless::AwaitLostOptions),
     /// Create many partitions on simulated brokers, then fail one of the brokers
     Diskless(diskless::Options),
-    /// Produce to a cluster and report the longest unavailability of a partition
+    /// Produce to a cluster and report the longest partition outage
     Silence(silence::Options),
     /// Produce records
     Produce(produce::Options),
@@ -80,7 +80,7 @@ enum Operation {
     ShareConsume(share_consume::Options),
     /// Join groups, one member each
     Join(heartbeat::JoinOptions),
-    /// Send the heartbeats of members that have joined
+    /// Send heartbeats for members that have joined
     Beat(heartbeat::HeartbeatOptions),
     /// Create groups and open transactions
     Gather(gather::Options),

@@ -24,7 +24,7 @@ const OFFSETS_PARTITIONS: i32 = 50;
 /// Backoff before retrying a server that is not ready.
 const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 
-/// Options of `commit`.
+/// Options for `commit`.
 #[derive(Debug, clap::Args)]
 pub struct CommitOptions {
     /// host:port
@@ -43,7 +43,7 @@ pub struct CommitOptions {
     connections: usize,
 }
 
-/// Options of `await-offsets`.
+/// Options for `await-offsets`.
 #[derive(Debug, clap::Args)]
 pub struct AwaitOptions {
     /// host:port
@@ -97,7 +97,7 @@ pub fn commit(options: &CommitOptions) -> Result<Value> {
     Ok(json!({ "last": last, "alone": alone }))
 }
 
-/// Polls until the group's committed offset is available, and returns that time.
+/// Polls until the group's committed offset is available, and returns the time it appeared.
 pub fn wait(options: &AwaitOptions) -> Result<Value> {
     let request = OffsetFetchRequest {
         group_id: options.group.clone(),
@@ -150,7 +150,7 @@ fn colocated_names(count: usize) -> Vec<String> {
     all.filter(|name| offsets_partition(name) == index).take(count).collect()
 }
 
-/// Returns the `__consumer_offsets` partition of a group, based on the Java hash code of its name.
+/// Returns a group's `__consumer_offsets` partition, based on the Java hash code of its name.
 fn offsets_partition(group: &str) -> i32 {
     // `i32::MIN` has no absolute value and maps to zero.
     group.hash_code().checked_abs().unwrap_or(0) % OFFSETS_PARTITIONS

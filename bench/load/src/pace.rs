@@ -26,7 +26,7 @@ pub struct Pace {
     pub rate: u64,
     #[arg(long, default_value_t = 10.0)]
     pub seconds: f64,
-    /// Initial seconds that are excluded from the latencies
+    /// Warm-up period in seconds, excluded from the latencies
     #[arg(long, default_value_t = 0.0)]
     pub warm_up: f64,
 }
@@ -37,7 +37,7 @@ pub trait Frames: Send {
     fn frame(&mut self, number: u64, due_ns: u64) -> Result<&[u8]>;
 }
 
-/// Latencies and counts of a run.
+/// Latencies and counts for a run.
 #[derive(Debug)]
 pub struct RunStats {
     pub requests: u64,

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// partition count and partition index.
 const ERROR_CODE_AFTER_NAME: usize = 4 + 1 + 1 + 1 + 1 + 4;
 
-/// Options of `produce`.
+/// Options for `produce`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// host:port

@@ -1,4 +1,4 @@
-//! Writes objects to object storage sequentially, as the journal of diskless topics does.
+//! Writes objects to object storage sequentially, as the diskless journal does.
 
 use crate::pace::{RunStats, histogram};
 use crate::template::now_ns;
@@ -8,13 +8,13 @@ use ottla_object_store::{Environment, StoreSettings};
 use serde_json::Value;
 use std::time::Instant;
 
-/// Options of `put`. The endpoint and credentials come from the environment.
+/// Options for `put`. The endpoint and credentials come from the environment.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// s3://BUCKET/PREFIX
     #[arg(long)]
     url: String,
-    /// Size of an object
+    /// Object size
     #[arg(long)]
     bytes: usize,
     #[arg(long)]

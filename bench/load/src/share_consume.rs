@@ -29,7 +29,7 @@ const FINAL_EPOCH: i32 = -1;
 const WAIT_MS: i32 = 500;
 const FETCH_BYTES_MAX: i32 = 50 << 20;
 
-/// Options of `share-consume`.
+/// Options for `share-consume`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// host:port
@@ -53,7 +53,7 @@ pub struct Options {
     /// record's scheduled send time
     #[arg(long)]
     commit: bool,
-    /// Initial seconds that are excluded from the latencies
+    /// Warm-up period in seconds, excluded from the latencies
     #[arg(long, default_value_t = 0.0)]
     warm_up: f64,
 }
@@ -73,7 +73,7 @@ struct Member<'a> {
     id: String,
     peer: Peer,
     epoch: i32,
-    /// Partitions whose records are acquired and not acknowledged.
+    /// Partitions with acquired but unacknowledged records.
     unacknowledged: Vec<PartitionData>,
     latencies: Histogram<u64>,
     /// Time from the start of the run until the member last received records.
@@ -177,7 +177,7 @@ impl Member<'_> {
         for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             check("an acknowledgement", data.acknowledge_error_code)?;
             if ErrorCode::from_code(data.error_code).is_retriable() {
-                // The state of the partition is being loaded.
+                // The partition state is still loading.
                 thread::sleep(POLL_INTERVAL);
                 continue;
             }

@@ -1,5 +1,5 @@
-//! Joins members to a share group that starts at the earliest offset, and waits until all
-//! partitions are assigned.
+//! Adds members to a share group that starts at the earliest offset, and waits until all partitions
+//! are assigned.
 
 use crate::leaders::POLL_INTERVAL;
 use crate::membership::{CoordinatorType, call_with_retry, find_coordinator};
@@ -19,7 +19,7 @@ use std::time::Instant;
 const HEARTBEAT_VERSION: i16 = 1;
 const FEATURE: &str = "share.version";
 
-/// Options of `share-join`.
+/// Options for `share-join`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// host:port

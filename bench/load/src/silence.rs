@@ -23,14 +23,14 @@ use std::time::{Duration, Instant};
 const SHAPE: RecordOptions = RecordOptions { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: -1 };
 /// Pause after an acknowledgment.
 const INTERVAL: Duration = Duration::from_millis(5);
-/// Interval at which a producer that is waiting for a response checks for a new leader.
+/// How often a producer checks for a new leader while waiting for a response.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Options of `silence`.
+/// Options for `silence`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Comma-separated host:port of the nodes
+    /// The nodes, as comma-separated host:port pairs
     #[arg(long, value_delimiter = ',')]
     bootstrap: Vec<String>,
     #[arg(long)]

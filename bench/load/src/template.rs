@@ -1,4 +1,4 @@
-//! A produce request for one partition that is patched instead of re-encoded.
+//! A single-partition produce request that is patched instead of re-encoded.
 //!
 //! The first eight bytes of every record's value hold the request's scheduled send time, in
 //! nanoseconds since the Unix epoch, so that consumers can compute the end-to-end latency.
@@ -28,13 +28,13 @@ const STAMP: [u8; STAMP_BYTES] = *b"\0\x01due\x02\x03\0";
 /// Shape of the records.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RecordOptions {
-    /// Size of a record's value in bytes
+    /// Record value size in bytes
     #[arg(long, default_value_t = 1024)]
     pub record_bytes: usize,
     /// Records per batch
     #[arg(long, default_value_t = 1)]
     pub batch_records: usize,
-    /// Compression of the batches
+    /// Batch compression codec
     #[arg(long, value_enum, default_value = "none")]
     pub codec: Codec,
     /// The producer's acks setting
@@ -189,11 +189,11 @@ mod tests {
             assert_eq!(data.index, 13);
             let records = data.records.as_ref().and_then(|records| records.bytes()).expect("bytes");
             let batch = BatchView::first(records).expect("a batch");
-            batch.check_crc().expect("the checksum follows the patch");
+            batch.check_crc().expect("the checksum should be valid after patching");
             assert_eq!(batch.count as usize, batch_records);
             if codec == Codec::None {
-                let mut views = batch.plain_records().expect("plain").expect("some");
-                let first = views.next().expect("a record").expect("whole");
+                let mut views = batch.plain_records().expect("readable records").expect("uncompressed records");
+                let first = views.next().expect("a record").expect("a complete record");
                 assert_eq!(first.value.expect("a value")[..8], [1, 2, 3, 4, 5, 6, 7, 8]);
             }
         }

@@ -19,7 +19,7 @@ const RETRY_BACKOFF: Duration = Duration::from_micros(300);
 /// Partitions per request, with one batch each.
 const PARTITIONS_PER_REQUEST: i32 = 500;
 
-/// Options of `first-ack`.
+/// Options for `first-ack`.
 #[derive(Debug, clap::Args)]
 pub struct FirstAck {
     /// host:port
@@ -32,7 +32,7 @@ pub struct FirstAck {
     existing: bool,
 }
 
-/// Options of `create`.
+/// Options for `create`.
 #[derive(Debug, clap::Args)]
 pub struct Create {
     /// host:port
@@ -52,7 +52,7 @@ pub struct Create {
     count: Option<u32>,
 }
 
-/// Options of `delete`.
+/// Options for `delete`.
 #[derive(Debug, clap::Args)]
 pub struct Delete {
     /// host:port
@@ -62,7 +62,7 @@ pub struct Delete {
     topic: String,
 }
 
-/// Options of `ack-all`.
+/// Options for `ack-all`.
 #[derive(Debug, clap::Args)]
 pub struct AckAll {
     /// host:port
@@ -76,7 +76,7 @@ pub struct AckAll {
     shape: RecordOptions,
 }
 
-/// Retries until a record is acknowledged, and returns that time.
+/// Retries until a record is acknowledged, and returns the time of the acknowledgment.
 pub fn first_ack(options: &FirstAck) -> Result<Value> {
     let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let mut created = options.existing;

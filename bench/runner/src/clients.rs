@@ -12,14 +12,14 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Instant;
 
 const PARTITIONS: u64 = 4;
-/// Fraction of the records, in tenths, that is not measured, to let the JVM's JIT compiler warm up.
+/// Fraction of the records, in tenths, left unmeasured while the JVM's JIT compiler warms up.
 const WARM_TENTHS: u64 = 3;
 
 /// Producer settings. They are explicit because librdkafka's defaults differ from the Java
 /// client's.
 const PRODUCER: [&str; 4] =
     ["acks=all", "enable.idempotence=true", "linger.ms=5", "batch.size=16384"];
-/// The settings of a consumer.
+/// Consumer settings.
 const CONSUMER: [&str; 5] = [
     "auto.offset.reset=earliest",
     "check.crcs=true",
@@ -28,7 +28,7 @@ const CONSUMER: [&str; 5] = [
     "max.partition.fetch.bytes=1048576",
 ];
 
-/// Client library that is measured.
+/// The client library being measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Library {
     Ottla,
@@ -82,7 +82,7 @@ pub fn libraries(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// Records of one size.
+/// A workload of equally sized records.
 #[derive(Clone, Copy)]
 struct Load {
     bytes: u64,

@@ -153,7 +153,7 @@ pub fn failover(suite: &mut Suite) -> Result<()> {
 /// Takes a node down and brings it back. Returns the longest unavailability of any partition, in
 /// milliseconds.
 fn measure_downtime(suite: &Suite, side: Side, cluster: &mut ThreeNodeCluster, end: Fault) -> Result<f64> {
-    // Apache Kafka notices after `broker.session.timeout.ms`, 9 s.
+    // Apache Kafka detects the failure after `broker.session.timeout.ms` (9 s).
     let seconds = if side == Side::Kafka { 20 } else { 10 };
     cluster.await_replicas(&suite.tools, "silence", PARTITIONS)?;
     let load = failover_load(suite, cluster, seconds)?;

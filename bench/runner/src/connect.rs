@@ -70,7 +70,7 @@ pub fn files(suite: &mut Suite) -> Result<()> {
     node.stop()
 }
 
-/// The files of one measurement. Its topic and connectors use the same name.
+/// The files for a measurement. Its topic and connectors share the same name.
 struct PipelineFiles {
     directory: PathBuf,
     name: String,

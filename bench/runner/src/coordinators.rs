@@ -19,7 +19,7 @@ const OFFSETS: &str = "10";
 /// Groups per connection. Each first join blocks its connection for
 /// `group.initial.rebalance.delay.ms`.
 const GROUPS_PER_CONNECTION: u64 = 10;
-/// Time that a server idles before its memory is read.
+/// How long a server idles before its memory usage is read.
 const IDLE: Duration = Duration::from_secs(5);
 
 /// Counter that makes group names unique.

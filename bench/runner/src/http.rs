@@ -24,14 +24,14 @@ pub fn median_us(count: u64, mut request: impl FnMut(u64) -> Result<()>) -> Resu
     times.get(times.len() / 2).copied().context("no requests were sent")
 }
 
-/// A connection that stays open.
+/// A persistent connection.
 pub struct Connection {
     address: String,
     stream: BufReader<TcpStream>,
 }
 
 impl Connection {
-    /// Connects to a server as soon as it listens.
+    /// Connects to a server as soon as it is listening.
     pub fn wait_for(server: &Process) -> Result<Connection> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -39,7 +39,7 @@ impl Connection {
                 return Ok(connection);
             }
             ensure!(Instant::now() < deadline, "the server did not start:\n{}", server.log());
-            // This fails if the process has ended.
+            // This fails if the process has exited.
             server.resident_mb()?;
             thread::sleep(POLL_INTERVAL);
         }
@@ -52,7 +52,7 @@ impl Connection {
         Ok(Connection { address: address.to_owned(), stream: BufReader::new(stream) })
     }
 
-    /// Sends a request and returns the body of the response, whose status must be 200.
+    /// Sends a request and returns the response body. The status must be 200.
     pub fn send(&mut self, method: &str, path: &str, body: &str) -> Result<String> {
         let request = format!(
             "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n{body}",

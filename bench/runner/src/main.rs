@@ -45,7 +45,7 @@ enum Task {
     Bench(Options),
 }
 
-/// Options of `cargo xtask bench`.
+/// Options for `cargo xtask bench`.
 #[derive(Debug, clap::Args)]
 struct Options {
     /// The workloads to run; S1, S2, P1 and P2 by default
@@ -57,7 +57,7 @@ struct Options {
     /// Run only the cases whose name contains this text
     #[arg(long, value_name = "TEXT")]
     case: Option<String>,
-    /// Number of pairs of measurements
+    /// Number of measurement pairs
     #[arg(long, default_value_t = 5)]
     pairs: usize,
     /// Run one short pair of each case on a development build, as a smoke test; nothing is recorded
@@ -101,8 +101,7 @@ enum Workload {
     M1,
     /// Recovery time after kill -9 with data in 1,000 partitions
     S3,
-    /// Three nodes: the longest unavailability of a partition when its leader is killed, paused or
-    /// restarted
+    /// Three nodes: the longest partition outage when a leader is killed, paused or restarted
     H3,
     /// Three nodes: P1 with three replicas
     P6,
@@ -112,7 +111,7 @@ enum Workload {
     M4,
     /// 20 members on 200 partitions: join, leave, kill
     H2,
-    /// Transactions of 100 ms, compared with no transactions
+    /// 100 ms transactions, compared with no transactions
     T1,
     /// Heartbeats in both group protocols
     H1,
@@ -122,7 +121,7 @@ enum Workload {
     G2,
     /// Share groups: draining a backlog, and tailing a producer
     Q1,
-    /// Kafka Connect: a file through a topic into another file
+    /// Kafka Connect: copying a file to another file through a topic
     K1,
     /// Kafka Connect: change data capture from MariaDB, compared with Debezium
     K2,

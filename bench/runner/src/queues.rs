@@ -89,7 +89,7 @@ fn produce(
     Ok(number(&report, "records")? as u64)
 }
 
-/// Joins the members to a group named after the topic, and returns their assignments.
+/// Adds the members to a group named after the topic, and returns their assignments.
 fn join(suite: &Suite, process: &Process, topic: &str) -> Result<String> {
     let group = ["share-join", "--bootstrap", process.bootstrap(), "--group", topic];
     let sizes = ["--topic", topic, "--partitions", &PARTITIONS.to_string(), "--members", MEMBERS];

@@ -50,7 +50,7 @@ const HEADLINES: [(&str, &str, &str, &str); 12] = [
     ),
 ];
 
-/// One measurement of one side.
+/// A single measurement of one side.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Measurement {
     workload: String,
@@ -86,7 +86,7 @@ struct Line {
     measurement: Measurement,
 }
 
-/// The measurements of this run.
+/// The measurements from this run.
 pub struct Results {
     template: Line,
     measurements: Vec<Measurement>,
@@ -220,7 +220,7 @@ fn newest(lines: Vec<Line>) -> Vec<Line> {
     lines.into_iter().filter(is_last).collect()
 }
 
-/// One metric of one case.
+/// A single metric for a case.
 struct Row {
     workload: String,
     case: String,
@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn the_new_table_replaces_the_old_one() {
         let page = format!("head\n{TABLE_BEGINS}old\n{TABLE_ENDS}foot\n");
-        let page = replace_table(&page, "| new |\n").expect("a place");
+        let page = replace_table(&page, "| new |\n").expect("the page has a section for the table");
         assert_eq!(page, format!("head\n{TABLE_BEGINS}\n| new |\n\n{TABLE_ENDS}foot\n"));
         assert_eq!(replace_table("no place", ""), None);
     }

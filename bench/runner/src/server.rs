@@ -1,5 +1,5 @@
-//! Prepares, starts and stops Ottla and Kafka servers. A prepared directory can be started
-//! repeatedly.
+//! Prepares, starts and stops Ottla and Kafka servers. A prepared directory can be reused across
+//! restarts.
 
 use super::tools::Tools;
 use super::usage;
@@ -20,7 +20,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
 /// Number of log lines to include in an error.
 const LOG_LINES: usize = 30;
 
-/// Server that is measured.
+/// The server being measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Ottla,
@@ -40,7 +40,7 @@ impl fmt::Display for Side {
     }
 }
 
-/// Ports of a server on the loopback address.
+/// A server's ports on the loopback address.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports {
     pub clients: u16,
@@ -132,7 +132,7 @@ impl ServerDirectory {
         self.command.envs(variables.iter().cloned());
     }
 
-    /// Starts the server and does not wait for it.
+    /// Starts the server without waiting for it.
     pub fn spawn(&mut self) -> Result<Process> {
         Process::spawn(&mut self.command, &self.directory, &self.bootstrap)
     }
@@ -239,7 +239,8 @@ impl Process {
         Ok(files)
     }
 
-    /// Adds the end of the log to a failed measurement, which means that the server has exited.
+    /// Adds the tail of the log to the error if a measurement fails, since that means the server
+    /// has exited.
     fn with_log_context(&self, metric: Result<f64>) -> Result<f64> {
         metric.with_context(|| format!("the server exited:\n{}", self.log()))
     }

@@ -101,7 +101,7 @@ pub fn queries(suite: &mut Suite) -> Result<()> {
     })
 }
 
-/// Starts a server that runs these statements and no others. Returns it with its address.
+/// Starts a server that runs only these statements. Returns the server and its address.
 fn serve(
     suite: &Suite,
     testbed: &Testbed,

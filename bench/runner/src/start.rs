@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 const PARTITIONS: u64 = 1000;
-/// Time that a server idles before its memory is read.
+/// How long a server idles before its memory usage is read.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// Runs benchmark S1.

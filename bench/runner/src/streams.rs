@@ -15,11 +15,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const PARTITIONS: &str = "4";
 const KEYS: u64 = 100_000;
 const MINUTES_MS: u128 = 60_000;
-/// Percentage of the input that is not measured, to let the JVM's JIT compiler warm up.
+/// Percentage of the input left unmeasured while the JVM's JIT compiler warms up.
 const WARM_PERCENT: i64 = 30;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const TIMEOUT: Duration = Duration::from_secs(900);
-/// The options of `kafka-run-class.sh`, with twice its heap size.
+/// The options from `kafka-run-class.sh`, with the heap size doubled.
 const JVM_OPTIONS: [&str; 6] = [
     "-Xmx512M",
     "-server",
@@ -49,7 +49,7 @@ pub fn applications(suite: &mut Suite) -> Result<()> {
     suite.pairs(&format!("restore of {keys} keys"), |_, side| testbed.restored(keys, side))
 }
 
-/// A node with input, and the programs of both libraries.
+/// A node holding the input, plus the programs for both libraries.
 pub(super) struct Testbed {
     node: Process,
     _server_dir: ServerDirectory,
@@ -148,7 +148,7 @@ impl Testbed {
         Ok(metrics)
     }
 
-    /// Deletes the state and the topics of an application, so that they do not fill the disk.
+    /// Deletes an application's state and topics, so that they do not fill the disk.
     fn clean_up(&self, id: &str) -> Result<()> {
         // An application without stores has no state.
         if self.state(id).exists() {

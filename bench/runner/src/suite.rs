@@ -10,10 +10,10 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-/// The named metrics of one measurement.
+/// The named metrics from a measurement.
 pub type Metrics = Vec<(&'static str, f64)>;
 
-/// A run of some workloads.
+/// A run of the selected workloads.
 pub struct Suite {
     /// Warmed-up servers. They must be dropped before `tools`, which removes their directory.
     pub warm: Option<Rc<ServerPair>>,
@@ -109,7 +109,7 @@ impl Suite {
         Ok(())
     }
 
-    /// Records what the workload has measured, so that the failure of a later workload cannot lose it.
+    /// Records the workload's measurements, so that they are not lost if a later workload fails.
     pub fn record(&mut self) -> Result<()> {
         if !self.is_recorded {
             return Ok(());

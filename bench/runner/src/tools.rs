@@ -12,7 +12,7 @@ const LOAD: &str = "ottla-load";
 /// The Ottla client program for L1.
 const CLIENT_LOAD: &str = "ottla-client-load";
 
-/// The JVM options of `kafka-server-start.sh` and `kafka-run-class.sh`.
+/// The JVM options from `kafka-server-start.sh` and `kafka-run-class.sh`.
 const SERVER_OPTIONS: [&str; 8] = [
     "-Xmx1G",
     "-Xms1G",
@@ -24,7 +24,7 @@ const SERVER_OPTIONS: [&str; 8] = [
     "-Djava.awt.headless=true",
 ];
 
-/// Paths and addresses of the run.
+/// Paths and addresses used by the run.
 pub struct Tools {
     /// The run's data directory, which is removed on drop.
     pub directory: PathBuf,
@@ -136,7 +136,7 @@ impl Tools {
         ChildProcess::spawn(command)?.report()
     }
 
-    /// Starts the members of a group, with Kafka's own consumers.
+    /// Starts the group members, using Kafka's own consumers.
     pub fn spawn_members(&self, arguments: &[&str]) -> Result<ChildProcess> {
         let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         let classpath = clients.compiled(&[self.root.join("bench/members")])?;

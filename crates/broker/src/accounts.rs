@@ -15,7 +15,7 @@ pub struct Accounts {
     image: Arc<MetadataImage>,
     tokens: Option<DelegationTokens>,
     now_ms: i64,
-    /// Random bits for the salt of a delegation token's credential.
+    /// Random bits used to salt a delegation token's credential.
     seed: [u64; 2],
 }
 
@@ -43,7 +43,7 @@ impl Accounts {
         Some(ScramCredential::from_record(record))
     }
 
-    /// Returns the account of an unexpired delegation token. This takes milliseconds of CPU time.
+    /// Returns the account for an unexpired delegation token. This takes milliseconds of CPU time.
     #[must_use]
     pub fn delegation_token(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Account> {
         let tokens = self.tokens.as_ref()?;

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use crate::authorization::{Action, Client};
 use crate::forward::Requester;
 
-/// The recent events of one broker.
+/// A broker's recent events.
 pub struct Activity {
     clock: Arc<dyn Clock>,
     started_ms: i64,

@@ -66,7 +66,7 @@ pub struct CoordinatorSnapshots {
     transactions: Vec<BTreeMap<ottla_transaction_coordinator::TxnState, usize>>,
 }
 
-/// One broker.
+/// A broker.
 pub struct Broker {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: String,
@@ -93,7 +93,7 @@ pub struct Broker {
     pub config_validator: OnceLock<ConfigValidator>,
     /// Compacts logs.
     pub cleaner: Cleaner,
-    /// Copies logs that move to other directories.
+    /// Copies logs being moved to other directories.
     pub copiers: Copiers,
     /// Request counts and latencies.
     pub requests: RequestMetrics,
@@ -279,7 +279,7 @@ impl Broker {
         })
     }
 
-    /// Retries the creation of logs that previously failed.
+    /// Retries failed log creations.
     pub fn create_missing_logs(&self, now_ms: i64) {
         let created = self.replicas.create_missing(now_ms);
         for topic in COORDINATOR_TOPICS {

@@ -1,4 +1,4 @@
-//! Tests of the broker as a whole.
+//! Tests for the broker as a whole.
 
 use bytes::Bytes;
 use ottla_group_coordinator::{Body, Caller, Request};
@@ -13,7 +13,7 @@ async fn request_future_is_small() {
     let fixture = Fixture::new();
     let connection = context(0).connection;
     let bytes = size_of_val(&fixture.broker.handle(&connection, Bytes::new()));
-    assert!(bytes < 3_000, "every connection holds {bytes} bytes for it");
+    assert!(bytes < 3_000, "the handler future costs {bytes} bytes per connection");
 }
 
 #[tokio::test]
@@ -30,5 +30,5 @@ async fn coordinators_start_once_their_log_is_open() {
     };
     assert_eq!(send().await.err(), Some(ErrorCode::NotCoordinator));
     fixture.load();
-    assert_ne!(send().await.err(), Some(ErrorCode::NotCoordinator), "it answers, or is loading");
+    assert_ne!(send().await.err(), Some(ErrorCode::NotCoordinator), "the coordinator is either serving or loading");
 }

@@ -33,7 +33,7 @@ Usage: ottla completion bash|zsh|fish
   zsh    source <(ottla completion zsh)              in ~/.zshrc, after compinit
   fish   ottla completion fish | source              in ~/.config/fish/config.fish";
 
-/// The options of subcommands that do not use the shared parsers.
+/// Options for subcommands that do not use the shared parsers.
 const OPTIONS: [(&str, &[&str]); 3] = [
     ("sql", &ottla_sql_prompt::OPTIONS),
     ("completion", &["bash", "zsh", "fish"]),

@@ -69,8 +69,8 @@ fn readable_secrets(file: &Path, properties: &[Property]) -> Option<String> {
 /// Switches to log directories that Kafka created under a misdecoded name, and returns a warning
 /// for each.
 ///
-/// Kafka reads the file as Latin-1, so `café` in UTF-8 becomes `cafÃ©`. A node that is started with
-/// Kafka's configuration file must find Kafka's logs.
+/// Kafka reads the file as Latin-1, so `café` in UTF-8 becomes `cafÃ©`. A node started with Kafka's
+/// configuration file must find Kafka's logs.
 fn use_kafka_directories(properties: &mut [Property]) -> Vec<String> {
     let mut warnings = Vec::new();
     let named = properties.iter_mut().filter(|one| DIRECTORY_KEYS.contains(&one.key.as_str()));
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn variables_are_looked_up_by_their_providers() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("server.properties");
         let secrets = directory.path().join("secrets").display().to_string();
         std::fs::write(&secrets, "keystore=s3cret\n").expect("written");
@@ -111,13 +111,13 @@ mod tests {
         let (config, notices) = read(Some(&file), &[]).expect("valid");
         assert_eq!(config.text("ssl.keystore.password"), Some("s3cret"));
         assert!(notices.is_empty(), "{notices:?}");
-        std::fs::remove_file(secrets).expect("its own file");
+        std::fs::remove_file(secrets).expect("the test owns the file");
         assert!(matches!(read(Some(&file), &[]), Err(ConfigurationError::Invalid(_))));
     }
 
     #[test]
     fn world_readable_secrets_cause_a_warning() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("server.properties");
         for (line, mode, count) in [
             ("ssl.keystore.password=x", 0o644, 1),
@@ -130,7 +130,7 @@ mod tests {
         ] {
             std::fs::write(&file, line).expect("written");
             let permissions = std::fs::Permissions::from_mode(mode);
-            std::fs::set_permissions(&file, permissions).expect("its own file");
+            std::fs::set_permissions(&file, permissions).expect("the test owns the file");
             let (_, notices) = read(Some(&file), &[]).expect("valid");
             assert_eq!(notices.len(), count, "{line} {mode:o}: {notices:?}");
         }
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn directories_that_kafka_created_from_a_utf8_file_are_used() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let data = |name: &str| directory.path().join(name).display().to_string();
         let file = directory.path().join("server.properties");
         std::fs::write(&file, format!("log.dirs={},{}\n", data("größe"), data("ä")))
@@ -148,9 +148,9 @@ mod tests {
             (config.list("log.dirs"), notices.len())
         };
         assert_eq!(directories(), (vec![data("größe"), data("ä")], 0));
-        std::fs::create_dir(data("grÃ¶Ã\u{9f}e")).expect("a writable folder");
+        std::fs::create_dir(data("grÃ¶Ã\u{9f}e")).expect("a writable directory");
         assert_eq!(directories(), (vec![data("grÃ¶Ã\u{9f}e"), data("ä")], 1));
-        std::fs::create_dir(data("größe")).expect("a writable folder");
+        std::fs::create_dir(data("größe")).expect("a writable directory");
         assert_eq!(directories(), (vec![data("größe"), data("ä")], 0));
     }
 }

@@ -107,7 +107,7 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     runtime.map_err(failed)?.block_on(serve(nodes))
 }
 
-/// Fails if any node of the cluster is already running.
+/// Fails if any node in the cluster is already running.
 fn require_stopped(directory: &Path, nodes: &[Node]) -> Result<(), EarlyExit> {
     let mut processes = Vec::new();
     for node in nodes {
@@ -125,7 +125,7 @@ fn require_stopped(directory: &Path, nodes: &[Node]) -> Result<(), EarlyExit> {
     )))
 }
 
-/// A node of the cluster.
+/// A cluster node.
 struct Node {
     id: u16,
     /// The directory with the node's configuration, data and log output.
@@ -224,7 +224,7 @@ fn create(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, EarlyEx
     created
 }
 
-/// Chooses the ports of a new cluster, and formats its nodes.
+/// Chooses ports for a new cluster and formats its nodes.
 fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, EarlyExit> {
     let failed = |error: io::Error| {
         EarlyExit::error(format!("error: cannot create {}\n  {error}", directory.display()))
@@ -458,12 +458,12 @@ mod tests {
 
     #[test]
     fn cluster_is_created_once_and_found_again() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let node = Node::new(directory.path(), 1);
-        fs::create_dir_all(&node.directory).expect("a writable folder");
+        fs::create_dir_all(&node.directory).expect("a writable directory");
         assert!(Node::discover(directory.path()).expect("readable").is_empty());
         fs::write(node.configuration(), "broker.rack=rack-1\nlisteners=PLAINTEXT://h:7,C://h:8\n")
-            .expect("a writable folder");
+            .expect("a writable directory");
         let found = Node::discover(directory.path()).expect("readable");
         assert_eq!((found.len(), found[0].address().as_str()), (1, "h:7"));
         assert_eq!(found[0].setting("broker.rack"), "rack-1");
@@ -471,18 +471,18 @@ mod tests {
 
     #[test]
     fn nodes_of_an_interrupted_creation_are_removed() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         for id in [1, 2, 3] {
             let node = Node::new(directory.path(), id);
-            fs::create_dir_all(&node.directory).expect("a writable folder");
-            fs::write(node.configuration(), "").expect("a writable folder");
+            fs::create_dir_all(&node.directory).expect("a writable directory");
+            fs::write(node.configuration(), "").expect("a writable directory");
         }
         clear_unfinished(directory.path()).expect("nothing is unfinished");
         let path = directory.path().join(UNFINISHED);
-        fs::write(&path, "1\n2\n4").expect("a writable folder");
+        fs::write(&path, "1\n2\n4").expect("a writable directory");
         let creating = File::open(&path).expect("written");
         creating.lock().expect("a lock");
-        clear_unfinished(directory.path()).expect_err("somebody creates it now");
+        clear_unfinished(directory.path()).expect_err("another process is still creating the cluster");
         drop(creating);
         clear_unfinished(directory.path()).expect("removed");
         let exists = |id| Node::new(directory.path(), id).directory.exists();
@@ -495,9 +495,9 @@ mod tests {
     fn ports_in_use_are_skipped() {
         let host = "127.86.0.9";
         assert_eq!(first_free_port(host, FIRST_PORT, 6), Some(FIRST_PORT));
-        let _taken = TcpListener::bind((host, FIRST_PORT + 5)).expect("it was free");
+        let _taken = TcpListener::bind((host, FIRST_PORT + 5)).expect("the port was free");
         assert_eq!(first_free_port(host, FIRST_PORT, 6), Some(FIRST_PORT + PORTS_PER_CLUSTER));
-        let _taken = TcpListener::bind((host, 8088)).expect("it was free");
+        let _taken = TcpListener::bind((host, 8088)).expect("the port was free");
         let own = format!(
             "ottla.registry.listener={host}:8081\nottla.sql.listener={host}:8188\nottla.console.listener={host}:9021\n"
         );

@@ -47,7 +47,7 @@ The server also accepts [Kafka client settings](configuration-clients.md) and, f
 Configure TLS for its listeners with `ssl.*`, [as for a node](security.md).
 ";
 
-/// Converts a connector setting to an entry of a settings table.
+/// Converts a connector setting to a settings table entry.
 fn key(key: ConfigKey) -> Key {
     let text = |text: Cow<'static, str>| -> &'static str { text.into_owned().leak() };
     let kind = if key.is_secret() { Kind::Password } else { key.kind.into() };

@@ -14,8 +14,9 @@ fn checkout() -> TempDir {
     root
 }
 
-/// Creates `DIRECTORY/ottla`, which prints the directory. A shell writes it, because executing a file fails while a
-/// process that another test forked holds it open for writing.
+/// Creates `DIRECTORY/ottla`, which prints the directory. A shell writes the file, because
+/// otherwise a process forked by another test could hold it open for writing, and executing it
+/// would fail.
 fn build(root: &Path, directory: &str) {
     let script = r#"mkdir -p "$1" && cd "$1" && printf '#!/bin/sh\nprintf %s\n' "$1" > ottla &&
         chmod +x ottla"#;

@@ -26,7 +26,7 @@ Usage: ottla connect-mirror-maker MM2.properties [--clusters CLUSTER...]
                         See config/connect-mirror-maker.properties for an example.
   --clusters CLUSTER... Replicate only to these clusters. List the clusters that are close to this process.";
 
-/// Exit codes of Apache's MirrorMaker.
+/// Exit codes used by Apache's MirrorMaker.
 const EXIT_INVALID: u8 = 2;
 const EXIT_NOT_STARTED: u8 = 3;
 

@@ -48,16 +48,16 @@ Example: ottla start --override listeners=PLAINTEXT://localhost:19092 --override
 /// The command-line options, for suggestions and completion.
 pub(crate) const OPTIONS: [&str; 3] = ["--override", "-daemon", "--help"];
 
-/// Defaults of a node that is started without a file.
+/// Defaults for a node started without a configuration file.
 const EMBEDDED: [(&str, &str); 3] = [
     ("listeners", "PLAINTEXT://localhost:9092"),
     ("log.dirs", "ottla-data"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
-/// The schema registry, SQL and console addresses of a node that is started without a file. A node
-/// with custom listeners is probably not the only one on the machine, so it runs these services
-/// only if they are configured.
+/// The schema registry, SQL and console addresses for a node started without a configuration file.
+/// A node with custom listeners is probably not the only one on the machine, so it runs these
+/// services only if they are configured.
 const EMBEDDED_SERVICES: [(&str, &str); 3] = [
     (registry::LISTENER, "localhost:8081"),
     (sql::LISTENER, "localhost:8088"),
@@ -67,7 +67,7 @@ const EMBEDDED_SERVICES: [(&str, &str); 3] = [
 /// How long a runtime's remaining tasks may take after the node has stopped.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Parsed command line of `ottla start`.
+/// The parsed `ottla start` command line.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Options {
     pub(crate) file: Option<String>,
@@ -94,7 +94,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     }
 }
 
-/// Runs a node until it is stopped. All that it prints goes through `output`.
+/// Runs a node until it is stopped. Everything it prints goes through `output`.
 fn run_node(options: &Options, output: &Output) -> ExitCode {
     let environment = Environment::real(Arc::new(log_levels::init(output)));
     let outcome = serve(options, environment, output);

@@ -172,7 +172,7 @@ fn running_nodes() -> Result<Vec<RunningNode>, EarlyExit> {
     Ok(nodes.collect())
 }
 
-/// Returns the arguments of `start`, if this is the command line of a node.
+/// Returns the arguments to `start` if this is a node's command line.
 fn node_arguments(words: &mut impl Iterator<Item = String>) -> Option<Vec<String>> {
     let program = words.next()?;
     let program = Path::new(&program).file_name()?.to_str()?;
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn overrides_replace_values_of_the_file() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         std::fs::write(
             directory.path().join("s.properties"),
             "node.id=7\nprocess.roles=broker,controller\n",

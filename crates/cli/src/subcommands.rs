@@ -37,13 +37,13 @@ const fn subcommand(name: &'static str, about: &'static str, run: fn(&[String]) 
 pub(crate) struct PlatformHelp {
     /// The description of `ottla` without a subcommand.
     pub(crate) without_subcommand: &'static str,
-    /// Text that follows the heading of the server commands.
+    /// Text that follows the server commands heading.
     pub(crate) servers_note: &'static str,
     /// The command that starts a node for the examples.
     pub(crate) start_example: &'static str,
 }
 
-/// Heading of the commands that run or manage a server on this machine.
+/// Heading for the commands that run or manage a server on this machine.
 const SERVERS: &str = "Run a node";
 
 /// All subcommands, grouped as in the help.
@@ -296,7 +296,7 @@ fn run_subcommand(name: &str, arguments: &[String]) -> ExitCode {
     finish(Err(EarlyExit { out: String::new(), err, code: 2 }))
 }
 
-/// Returns the names of all subcommands, in the order of the help.
+/// Returns all subcommand names, in the order they appear in the help.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     GROUPS.iter().flat_map(|(_, subcommands)| subcommands.iter()).map(|subcommand| subcommand.name)
 }

@@ -17,7 +17,7 @@ use crate::topic_partition::TopicPartition;
 /// An error code in a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiError {
-    /// The protocol's code.
+    /// The protocol error code.
     pub code: ErrorCode,
     /// The broker's error message, if it sent one.
     pub message: Option<String>,
@@ -123,7 +123,7 @@ pub enum Error {
         operation: String,
         /// The timeout in milliseconds.
         timeout_ms: u64,
-        /// The failure of the last attempt.
+        /// The error from the last attempt.
         last: Option<Box<Error>>,
     },
     /// Client and broker have no version of this API in common.
@@ -151,7 +151,7 @@ pub enum Error {
     Inexpressible {
         /// The request's name.
         api: &'static str,
-        /// The version negotiated.
+        /// The negotiated version.
         version: i16,
         /// The field.
         detail: String,

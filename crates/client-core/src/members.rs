@@ -16,7 +16,7 @@ use ottla_wire::{Message, Reader};
 
 use crate::topic_partition::{TopicPartition, by_topic};
 
-/// Identity of a consumer in its group.
+/// A consumer's identity within its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
     /// `group.id`.

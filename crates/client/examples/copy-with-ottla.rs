@@ -102,7 +102,7 @@ async fn copy(
             value: record.value.map(reversed),
             ..ProducerRecord::default()
         };
-        // The commit fails if one of the records has failed.
+        // The commit fails if any of the records has failed.
         drop(producer.send(copy).await?);
     }
     let offsets: Vec<_> = offsets.into_iter().collect();

@@ -1,4 +1,4 @@
-//! A pool of workers on one partition: each job goes to a worker that is free.
+//! A pool of workers on one partition: each job goes to an idle worker.
 //!
 //! `cargo run -p ottla-client --example queue-workers`
 

@@ -1,5 +1,5 @@
-//! Checks that a program that depends only on `ottla_client` can name the types in the signatures
-//! of all clients.
+//! Checks that a program depending only on `ottla_client` can name every type in the clients'
+//! signatures.
 
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, OffsetAndMetadata,

@@ -34,7 +34,7 @@ impl Random for OsRandom {
 }
 
 fn draw(bytes: &mut [u8]) {
-    getrandom::fill(bytes).expect("the operating system gives random bytes once it has booted");
+    getrandom::fill(bytes).expect("the operating system provides random bytes once it has booted");
 }
 
 #[cfg(test)]
@@ -54,7 +54,7 @@ mod tests {
             let mut drawn = vec![0; bytes];
             OsRandom.fill(&mut drawn);
             for piece in drawn.chunks_exact(8) {
-                assert!(seen.insert(piece.to_vec()), "{piece:?} comes again");
+                assert!(seen.insert(piece.to_vec()), "{piece:?} was repeated");
             }
         }
     }

@@ -14,7 +14,7 @@ pub trait Random: Send + Sync {
 
     /// Returns a random number below `bound`. Panics if `bound` is zero.
     fn below(&self, bound: u64) -> u64 {
-        assert!(bound > 0, "a bound of zero leaves nothing to choose");
+        assert!(bound > 0, "the bound must be greater than zero");
         // The product's high half is uniform enough: the bias is below bound / 2^64.
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }

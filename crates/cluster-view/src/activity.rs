@@ -11,18 +11,18 @@ pub use ottla_client::wire::additions::{Event, EventKind};
 
 use crate::traffic::{ReportError, query_brokers};
 
-/// The events of all brokers.
+/// The events from all brokers.
 #[derive(Clone, Debug, Default)]
 pub struct Activity {
     /// Events with the ID of the reporting broker, newest first.
     pub events: Vec<(i32, Event)>,
-    /// Time since which the events of all responding brokers are complete.
+    /// The time from which every responding broker's event history is complete.
     pub complete_since_ms: Option<i64>,
     /// Brokers that did not report their events, with the reason.
     pub failed_brokers: Vec<(i32, ReportError)>,
 }
 
-/// Asks each broker in `image`, and merges their events by time.
+/// Queries each broker in `image`, and merges their events by time.
 pub async fn activity(admin: &Admin, image: &MetadataImage) -> Activity {
     let mut all = Activity::default();
     for (broker, result) in query_brokers::<NodeActivity>(admin, image).await {

@@ -5,7 +5,7 @@ use ottla_client::admin::AclOperation;
 use ottla_client::wire::messages::DescribeClusterRequest;
 use ottla_client::{Admin, ApiError, Error, Target};
 
-/// The `authorizedOperations` bit field of one resource, or `None` if the broker did not report it.
+/// A resource's `authorizedOperations` bit field, or `None` if the broker did not report it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthorizedOperations(pub Option<i32>);
 

@@ -50,7 +50,7 @@ pub struct Neighbor {
     pub outputs: Vec<String>,
     /// A reader's positions in the topic.
     pub positions: Vec<Position>,
-    /// Failures of a connector's tasks.
+    /// A connector's task failures.
     failures: Vec<Failure>,
     /// The consumer group of a query or sink.
     group: Option<String>,

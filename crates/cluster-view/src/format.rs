@@ -1,4 +1,4 @@
-//! Human-readable formatting of numbers, sizes and times. No I/O.
+//! Human-readable formatting of numbers, sizes and times. Performs no I/O.
 
 use std::fmt::Display;
 

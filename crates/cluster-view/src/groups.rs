@@ -1,8 +1,8 @@
 //! Groups of all types, with their members and lag.
 //!
 //! Groups are described in batches per coordinator, so the number of requests scales with the
-//! number of brokers. If a broker times out, it is reported and the groups of the other brokers are
-//! still returned.
+//! number of brokers. If a broker times out, it is reported and the other brokers' groups are still
+//! returned.
 //!
 //! # Layout
 //! - `group`: a group and its position in each partition
@@ -30,7 +30,7 @@ pub use logs::time_lags;
 /// Groups that the user may describe.
 #[derive(Debug, Default)]
 pub struct Groups {
-    /// Sorted by id.
+    /// Sorted by ID.
     pub groups: Vec<Group>,
     /// Brokers whose groups are missing, with the reason.
     pub failed_brokers: Vec<(i32, Error)>,

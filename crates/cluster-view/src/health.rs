@@ -37,7 +37,7 @@ pub struct Sources<'a> {
     pub has_credentials: bool,
 }
 
-/// The result of one health check.
+/// The result of a health check.
 #[derive(Debug)]
 pub struct Health {
     pub facts: Facts,

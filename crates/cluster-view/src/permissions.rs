@@ -1,5 +1,5 @@
-//! Answers questions such as "may Bob write to this topic?" with the authorizer of Ottla's brokers,
-//! which matches Kafka's `StandardAuthorizer`.
+//! Answers questions such as "may Bob write to this topic?" using Ottla's broker authorizer, which
+//! matches Kafka's `StandardAuthorizer`.
 //!
 //! Brokers reveal whether `super.users` and `allow.everyone.if.no.acl.found` are set, but never
 //! their values. A decision is therefore based only on the ACLs, and indicates when those settings
@@ -49,7 +49,7 @@ pub struct Decision {
 }
 
 impl AccessCheck {
-    /// Evaluates the check against `acls`. No I/O.
+    /// Evaluates the check against `acls`. Performs no I/O.
     #[must_use]
     pub fn decide(&self, acls: &[Acl]) -> Decision {
         let own = self.verdict(acls, false, self.resource, &self.name);
@@ -88,7 +88,7 @@ impl AccessCheck {
         name: &str,
     ) -> Verdict {
         let mut authorizer =
-            Authorizer::new("", allows_without_acl).expect("no super user is named");
+            Authorizer::new("", allows_without_acl).expect("an empty super user list is valid");
         let filter = matching_filter(resource, name);
         for acl in acls.iter().filter(|acl| filter.matches(acl)) {
             authorizer.insert(acl.clone());

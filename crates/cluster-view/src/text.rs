@@ -1,4 +1,4 @@
-//! Sanitizes user-supplied text for display. No I/O.
+//! Sanitizes user-supplied text for display. Performs no I/O.
 
 use std::borrow::Cow;
 

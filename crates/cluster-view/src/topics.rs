@@ -1,4 +1,4 @@
-//! Record counts and sizes of topics.
+//! Topic record counts and sizes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;

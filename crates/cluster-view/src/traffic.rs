@@ -46,7 +46,7 @@ pub async fn rates(admin: &Admin, partitions: &[TopicPartition]) -> HashMap<Topi
     join_all(requests).await.into_iter().flatten().collect()
 }
 
-/// Sums rates of partitions by topic.
+/// Sums partition rates by topic.
 #[must_use]
 pub fn rates_by_topic(rates: &HashMap<TopicPartition, Rates>) -> HashMap<Arc<str>, Rates> {
     let mut sums: HashMap<Arc<str>, Rates> = HashMap::new();
@@ -56,7 +56,7 @@ pub fn rates_by_topic(rates: &HashMap<TopicPartition, Rates>) -> HashMap<Arc<str
     sums
 }
 
-/// Fetches the report of each broker in `image`, keyed by broker ID.
+/// Fetches a report from each broker in `image`, keyed by broker ID.
 pub async fn reports(
     admin: &Admin,
     image: &MetadataImage,
@@ -108,7 +108,7 @@ pub fn time_until_full_ms(report: &NodeReport) -> Option<i64> {
     is_known.then(|| (last.free_bytes as f64 / grown as f64 * span_ms as f64) as i64)
 }
 
-/// Requests an Ottla extension of DescribeCluster from each broker.
+/// Requests one of Ottla's DescribeCluster extensions from each broker.
 pub(crate) async fn query_brokers<A: Addition>(
     admin: &Admin,
     image: &MetadataImage,
@@ -216,7 +216,7 @@ mod tests {
         };
         assert_eq!(full_in(60, 200, 800), Some(240 * MINUTE_MS));
         assert_eq!(full_in(29, 200, 800), None);
-        assert_eq!(full_in(60, 0, 800), None, "another program took the room");
-        assert_eq!(full_in(60, 200, -1), None, "the room is not known");
+        assert_eq!(full_in(60, 0, 800), None, "another program used the disk space");
+        assert_eq!(full_in(60, 200, -1), None, "the free space is unknown");
     }
 }

@@ -26,7 +26,7 @@ pub const ONGOING: &str = "Ongoing";
 /// States in which a transaction blocks `read_committed` consumers.
 const OPEN: [&str; 4] = [ONGOING, "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
-/// A transaction that has begun and not ended.
+/// A transaction that has begun but not yet ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenTransaction {
     pub transactional_id: String,
@@ -40,7 +40,7 @@ pub struct OpenTransaction {
     pub partitions: Vec<TopicPartition>,
 }
 
-/// The open transactions whose ids the user may describe.
+/// The open transactions whose IDs the user may describe.
 #[derive(Debug, Default)]
 pub struct OpenTransactions {
     /// Oldest first.
@@ -88,7 +88,7 @@ impl OpenTransaction {
     }
 }
 
-/// Lists the open transactions of all brokers concurrently, with at most two requests per broker.
+/// Lists the open transactions on all brokers concurrently, with at most two requests per broker.
 ///
 /// # Errors
 /// Fails if no broker responds.

@@ -1,4 +1,4 @@
-//! Definitions of settings, and validation with Kafka's error messages.
+//! Setting definitions, and validation with Kafka's error messages.
 //!
 //! Connectors, transforms, predicates and converters all define their settings this way.
 //! [`ConfigDef::validate`] collects every error, while [`ConfigDef::parse`] stops at the first.
@@ -14,7 +14,7 @@ use crate::error::ConnectError;
 /// Configuration as a user wrote it.
 pub type Properties = BTreeMap<String, String>;
 
-/// The placeholder that is shown instead of a secret.
+/// The placeholder shown instead of a secret.
 pub const HIDDEN: &str = "[hidden]";
 
 /// Type of a value.
@@ -32,7 +32,7 @@ pub enum ConfigType {
     Long,
     /// A comma-separated list of strings.
     List,
-    /// Name of a plugin.
+    /// A plugin name.
     Class,
 }
 
@@ -74,7 +74,7 @@ pub enum Width {
     Long,
 }
 
-/// The value of a setting that a configuration omits.
+/// The value a setting takes when a configuration omits it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DefaultValue {
     /// The setting is required and has no default.
@@ -114,7 +114,7 @@ pub struct ConfigKey {
     pub default: DefaultValue,
     /// How important the setting is to most users.
     pub importance: Importance,
-    /// The description that is shown to users.
+    /// The description shown to users.
     pub documentation: Cow<'static, str>,
     /// The group under which a form shows the setting, if any.
     pub group: Option<Cow<'static, str>>,
@@ -220,7 +220,7 @@ impl ConfigKey {
             (None, DefaultValue::Null) => ConfigValue::Null,
             (None, DefaultValue::Text(text)) => self.read(text).unwrap_or(ConfigValue::Null),
         };
-        // Validators of a transform or predicate report the setting's name without its prefix.
+        // Transform and predicate validators report the setting's name without its prefix.
         let short_name = match &self.group {
             Some(group) => match group.split_once(": ") {
                 Some(("Transforms" | "Predicates", alias)) => {
@@ -311,10 +311,10 @@ impl ConfigValue {
     }
 }
 
-/// All settings of a plugin.
+/// All of a plugin's settings.
 #[derive(Clone, Debug, Default)]
 pub struct ConfigDef {
-    /// The definitions of the settings.
+    /// The setting definitions.
     pub keys: Vec<ConfigKey>,
 }
 

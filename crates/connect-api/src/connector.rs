@@ -25,7 +25,7 @@ pub trait Connector: Send + Sync {
     /// Returns the class name of the connector's tasks, as shown in `task.class`.
     fn task_class(&self) -> &'static str;
 
-    /// Returns the version of the connector.
+    /// Returns the connector's version.
     fn version(&self) -> &'static str;
 
     /// Returns the definitions of the connector-specific settings.
@@ -39,8 +39,7 @@ pub trait Connector: Send + Sync {
     }
 
     /// Returns whether [`config`](Self::config) and [`has_key`](Self::has_key) cover every setting
-    /// that the connector reads. If they do, the worker rejects unknown settings that are meant to
-    /// exclude data from being copied.
+    /// that the connector reads. If they do, the worker rejects unknown data-exclusion settings.
     ///
     /// `None` is treated as `false` for a connector in another process and as `true` otherwise.
     fn lists_all_keys(&self) -> Option<bool> {
@@ -122,10 +121,10 @@ pub trait SourceConnector: Connector {
     }
 }
 
-/// The committed offsets of a source, by source partition. Partitions and offsets are JSON objects
-/// that the connector defines.
+/// A source's committed offsets, by source partition. Partitions and offsets are JSON objects that
+/// the connector defines.
 pub trait SourceOffsets: Send + Sync {
-    /// Returns the committed offset of a partition, or `None` if it has none.
+    /// Returns a partition's committed offset, or `None` if it has none.
     fn offset(&self, partition: &Json) -> Option<Json>;
 
     /// Returns all of the connector's partitions with their offsets.
@@ -169,19 +168,19 @@ pub trait SourceTask: Send {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>>;
 
     /// Returns the source partitions that have ended, such as deleted files. Their offsets are
-    /// removed after the records of the last [`poll`](Self::poll) have been written.
+    /// removed after the records from the last [`poll`](Self::poll) have been written.
     fn ended_partitions(&mut self) -> Vec<Json> {
         Vec::new()
     }
 
     /// Returns partitions and offsets that no record carries, such as a log position reached by
-    /// skipping irrelevant entries. They are committed after the records of the last
+    /// skipping irrelevant entries. They are committed after the records from the last
     /// [`poll`](Self::poll).
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
         Vec::new()
     }
 
-    /// Returns the transaction boundaries within the records of the last [`poll`](Self::poll), in
+    /// Returns the transaction boundaries within the records from the last [`poll`](Self::poll), in
     /// order. Called only with `transaction.boundary=connector`.
     fn transaction_ends(&mut self) -> Vec<TransactionEnd> {
         Vec::new()
@@ -225,7 +224,7 @@ pub trait SinkConnector: Connector {
     /// Starts a task.
     ///
     /// # Errors
-    /// The task can't start.
+    /// Fails if the task cannot start.
     fn start<'a>(
         &'a self,
         config: &'a Properties,

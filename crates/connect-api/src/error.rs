@@ -1,4 +1,4 @@
-//! Errors of connectors, converters and transforms.
+//! Errors from connectors, converters and transforms.
 
 use std::borrow::Cow;
 use std::fmt;

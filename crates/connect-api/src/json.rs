@@ -1,3 +1,3 @@
-//! JSON whose objects keep the order of their members, written as Kafka Connect writes it.
+//! JSON that preserves object member order and is serialized as in Kafka Connect.
 
 pub use ottla_java::json::Json;

@@ -56,15 +56,15 @@ pub const OFFSET: &str = "offset";
 /// The argument that asks a program to run a task.
 pub const RUN: &str = "run";
 
-/// The description field that declares that `config` lists every setting the connector reads.
+/// The description field declaring that `config` lists every setting the connector reads.
 const LISTS_ALL_KEYS: &str = "lists_all_keys";
 
-/// Description of a connector.
+/// A connector's description.
 #[derive(Clone, Debug)]
 pub struct Description {
     /// The class name by which configurations select the connector.
     pub class: String,
-    /// The version of the connector.
+    /// The connector version.
     pub version: String,
     /// True for a source connector, false for a sink connector.
     pub is_source: bool,
@@ -82,9 +82,9 @@ pub struct Description {
 pub enum Request {
     /// Starts the task.
     Start {
-        /// The configuration of the task.
+        /// The task configuration.
         config: Properties,
-        /// The stored offsets of a source, as pairs of source partition and offset.
+        /// A source's stored offsets, as pairs of source partition and offset.
         offsets: Vec<(Json, Json)>,
     },
     /// Asks a source task for its next records.
@@ -98,7 +98,7 @@ pub enum Request {
 pub enum Answer {
     /// The task has started, or has accepted the records.
     Done,
-    /// The response of a source task to [`Request::Poll`].
+    /// A source task's response to [`Request::Poll`].
     Records {
         /// The records to write to Kafka.
         records: Vec<SourceRecord>,
@@ -184,7 +184,7 @@ impl Description {
     }
 
     /// Encodes the description and declares that `config` lists every setting the connector reads.
-    /// The worker then rejects unknown settings that are meant to exclude data from being copied.
+    /// The worker then rejects unknown data-exclusion settings.
     pub fn line_with_all_keys(&self) -> String {
         let all = (LISTS_ALL_KEYS, Json::Boolean(true));
         Json::object(self.members().into_iter().chain([all])).to_string()
@@ -259,7 +259,7 @@ fn parse_settings(json: Option<&Json>) -> Result<Properties, ConnectError> {
 /// A request for a program's task configurations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Division {
-    /// The configuration of the connector.
+    /// The connector configuration.
     pub config: Properties,
     /// The maximum number of tasks (`tasks.max`).
     pub tasks_max: usize,
@@ -576,7 +576,7 @@ mod tests {
         let records = vec![SourceRecord { record: record.clone(), partition, offset }];
         let line = codec.answer(&Answer::Records { records, ended: vec![Json::from("q")] });
         let response = codec.parse_answer(&line.expect("a line")).expect("a response");
-        let Answer::Records { records, ended } = response else { panic!("records") };
+        let Answer::Records { records, ended } = response else { panic!("expected records") };
         assert_eq!((&records[0].record, ended), (&record, vec![Json::from("q")]));
         let failed =
             codec.answer(&Answer::Failed(ConnectError::retriable("busy"))).expect("a line");

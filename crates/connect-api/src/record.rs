@@ -2,7 +2,7 @@
 
 use crate::data::SchemaAndValue;
 
-/// A record: from a source on its way to a topic, or from a topic on its way to a sink.
+/// A record on its way from a source to a topic, or from a topic to a sink.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConnectRecord {
     /// The topic that the record is written to or was read from.
@@ -24,9 +24,9 @@ pub struct ConnectRecord {
 /// A header; several may have the same key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Header {
-    /// The name of the header.
+    /// The header name.
     pub key: String,
-    /// The value of the header and its schema.
+    /// The header value and its schema.
     pub value: SchemaAndValue,
 }
 

@@ -37,8 +37,7 @@ const WORKER_SETTINGS: [&str; 5] = [
     "connector.plugin.version",
 ];
 
-/// Substrings that identify settings that exclude data or prevent it from being copied in clear
-/// text.
+/// Substrings identifying settings that exclude data or prevent it from being copied in clear text.
 const DATA_PROTECTION_KEYWORDS: [&str; 15] = [
     ".mask.",
     ".truncate.",

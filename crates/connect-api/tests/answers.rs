@@ -91,7 +91,7 @@ fn transformed(case: &Json, envelope: &Envelope) -> Result<Json, ConnectError> {
     record.timestamp = number("timestamp");
     if let Some(Json::Array(headers)) = case.get("headers") {
         for header in headers {
-            let Json::Array(header) = header else { panic!("a pair") };
+            let Json::Array(header) = header else { panic!("expected a pair") };
             let key = header[0].as_str().expect("a valid string").to_owned();
             record.headers.push(Header { key, value: envelope.read(Some(&header[1]))? });
         }
@@ -169,7 +169,7 @@ fn is_same(ours: &Json, theirs: &Json) -> bool {
 #[test]
 fn results_match_apache_kafka() {
     let cases = Json::parse(include_bytes!("data/answers.json")).expect("JSON");
-    let Json::Array(cases) = cases else { panic!("a list") };
+    let Json::Array(cases) = cases else { panic!("expected a list") };
     let envelope = Envelope::new();
     let mut differences = Vec::new();
     for case in &cases {

@@ -1,4 +1,4 @@
-//! Builds the configurations of the Kafka clients that tasks use, including connector overrides.
+//! Builds the configurations for the Kafka clients that tasks use, including connector overrides.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ use ottla_connect_api::config::Properties;
 
 use crate::settings::{WorkerConfig, with_prefix};
 
-/// About 24 days, the maximum of a Java int. Kafka also uses the largest possible timeouts here.
+/// About 24 days, the maximum value of a Java int. Kafka also uses the largest possible timeouts
+/// here.
 const MAX_TIMEOUT_MS: &str = "2147483647";
 
 /// `connector.client.config.override.policy`.
@@ -141,7 +142,7 @@ pub fn producer(
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
 }
 
-/// Builds the configuration of a transactional producer. As in Kafka, overrides of
+/// Builds the configuration for a transactional producer. As in Kafka, overrides of
 /// `enable.idempotence` and `transactional.id` are ignored.
 ///
 /// # Errors

@@ -12,7 +12,7 @@ use crate::client_settings::{JAAS_FILE, TOKEN_URL, TOKEN_URLS, is_file};
 use crate::plugins::Plugins;
 use crate::settings::WorkerConfig;
 
-/// Client settings that name files that are sent to the token issuer or used to authenticate to it.
+/// Client settings naming files that are sent to the token issuer or used to authenticate to it.
 const OAUTH_FILE_SETTINGS: [&str; 3] = [
     "sasl.oauthbearer.assertion.file",
     "sasl.oauthbearer.assertion.private.key.file",

@@ -1,7 +1,9 @@
-//! One HTTP server for all workers of a process, which accepts only the signed requests between workers (KIP-710).
+//! An HTTP server shared by all workers in a process. It accepts only signed requests between
+//! workers (KIP-710).
 //!
-//! MirrorMaker runs a worker for each flow and has no REST interface for users. Each worker has a namespace, which is
-//! the first two segments of its paths and a part of the URL that it advertises to its group.
+//! MirrorMaker runs a worker for each flow and has no user-facing REST API. Each worker has a
+//! namespace, which forms the first two segments of its paths and is part of the URL it advertises
+//! to its group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +20,7 @@ use crate::rest::{Handler, RestResponse, Request, RestConfig, RestServer};
 use crate::settings::Mode;
 use crate::worker_keys;
 
-/// The handlers of the workers, by namespace.
+/// The workers' handlers, by namespace.
 type Handlers = Arc<Mutex<BTreeMap<Vec<String>, Handler>>>;
 
 /// The server for requests between workers.
@@ -28,22 +30,22 @@ pub struct InternalServer {
     handlers: Handlers,
 }
 
-/// The paths of an [`InternalServer`] that belong to one worker.
+/// The paths on an [`InternalServer`] that belong to one worker.
 pub struct Namespace {
     pub(crate) protocol: &'static str,
     /// `host:port/source/target`.
     pub(crate) address: String,
-    /// The client for requests to other workers, with the TLS settings of the server.
+    /// The client for requests to other workers, using the server's TLS settings.
     pub(crate) client: HttpClient,
     segments: Vec<String>,
     handlers: Handlers,
 }
 
 impl InternalServer {
-    /// Starts a server with the REST settings of a worker, such as `listeners`.
+    /// Starts a server with a worker's REST settings, such as `listeners`.
     ///
     /// # Errors
-    /// A setting is invalid, or an address cannot be bound.
+    /// Fails if a setting is invalid or an address cannot be bound.
     pub async fn start(properties: &Properties) -> Result<InternalServer, ConnectError> {
         let providers = ConfigProviders::new(properties).map_err(ConnectError::config)?;
         let properties = providers.resolve(properties).map_err(ConnectError::config)?;
@@ -56,7 +58,7 @@ impl InternalServer {
         Ok(InternalServer { server, client: config.client, handlers })
     }
 
-    /// Returns the namespace for the worker of a flow.
+    /// Returns the namespace for a flow's worker.
     pub fn namespace(&self, source: &str, target: &str) -> Namespace {
         Namespace {
             protocol: self.server.protocol,
@@ -67,14 +69,14 @@ impl InternalServer {
         }
     }
 
-    /// Stops after the requests in progress are answered.
+    /// Stops the server once in-flight requests have completed.
     pub async fn stop(self) {
         self.server.stop().await;
     }
 }
 
 impl Namespace {
-    /// Passes the requests of this namespace to `handler`.
+    /// Routes this namespace's requests to `handler`.
     pub(crate) fn serve(&self, handler: Handler) {
         self.handlers.lock().insert(self.segments.clone(), handler);
     }
@@ -86,7 +88,7 @@ impl Drop for Namespace {
     }
 }
 
-/// Passes each request to the worker that its namespace names, without the namespace.
+/// Strips the namespace from each request and passes the request to that namespace's worker.
 fn dispatch(handlers: Handlers) -> Handler {
     Arc::new(move |mut request: Request| -> BoxFuture<'static, RestResponse> {
         let namespace: Vec<String> = request.path.drain(..request.path.len().min(2)).collect();

@@ -1,4 +1,4 @@
-//! Syntax errors in the JSON that users write, with line and column.
+//! Reports syntax errors in user-written JSON, with line and column numbers.
 
 use ottla_connect_api::json::Json;
 use ottla_text_files::Mistake;
@@ -9,7 +9,8 @@ pub type Parser = fn(&[u8]) -> Result<Json, String>;
 /// Parses `text`.
 ///
 /// # Errors
-/// The text is not JSON. The message is worded like that of the command-line tools.
+/// Fails if the text is not valid JSON. The message uses the same wording as the command-line
+/// tools.
 pub fn parse(text: &[u8], parser: Parser) -> Result<Json, String> {
     parser(text).map_err(|message| match locate(text) {
         Some(error) => format!("Invalid JSON at {error}"),
@@ -20,7 +21,7 @@ pub fn parse(text: &[u8], parser: Parser) -> Result<Json, String> {
 fn locate(text: &[u8]) -> Option<Mistake> {
     let error = serde_json::from_slice::<serde_json::Value>(text).err()?;
     let line = text.split(|byte| *byte == b'\n').nth(error.line().checked_sub(1)?)?;
-    // The library counts bytes, and editors count characters.
+    // The library counts bytes, but editors count characters.
     let before = String::from_utf8_lossy(line.get(..error.column()).unwrap_or(line));
     let message = error.to_string();
     let cause = message.split(" at line ").next()?.to_owned();

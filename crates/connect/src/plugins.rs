@@ -63,8 +63,8 @@ impl Plugins {
         self
     }
 
-    /// Adds the connectors of `others` as fallbacks, which never shadow a regular connector, even
-    /// one that is added later. As in Kafka, an alias that matches several fallbacks is rejected.
+    /// Adds the connectors in `others` as fallbacks, which never shadow a regular connector, even
+    /// one added later. As in Kafka, an alias that matches several fallbacks is rejected.
     pub fn with_fallbacks(mut self, others: Plugins) -> Self {
         self.fallbacks.extend(others.connectors.into_iter().chain(others.fallbacks));
         self

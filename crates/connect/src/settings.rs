@@ -68,11 +68,11 @@ pub enum ExactlyOnce {
     /// Only the leader's config writes are transactional. All workers must reach this stage before
     /// exactly-once is enabled.
     Preparing,
-    /// Records of sources and their offsets are committed together.
+    /// Source records and their offsets are committed together.
     Enabled,
 }
 
-/// Settings that the workers of a group share.
+/// Settings shared by all workers in a group.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
     pub group_id: String,

@@ -28,7 +28,7 @@ use crate::store::{OffsetStore, StatusStore};
 /// How long a health check waits for the worker to finish starting.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Attempts to write a connector's configuration, and the pause between them.
+/// The number of attempts to write a connector's configuration, and the pause between them.
 const WRITE_ATTEMPTS: u32 = 10;
 const WRITE_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
@@ -114,7 +114,7 @@ impl Worker {
     /// Starts a distributed worker without a REST interface. Other workers reach it through `namespace`.
     ///
     /// # Errors
-    /// The properties are invalid, or the cluster can't be reached.
+    /// Fails if the properties are invalid or the cluster is unreachable.
     pub fn start_in<'a>(
         namespace: Namespace,
         properties: &'a Properties,
@@ -180,7 +180,8 @@ impl Worker {
     /// Fails if the configuration is invalid.
     pub fn create(&self, connector: ConnectorFile) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
-            // Workers of a group that start together fence each other's writes to the config topic.
+            // When a group's workers start together, they fence each other's writes to the config
+            // topic.
             let mut attempts_left = if self.group.is_some() { WRITE_ATTEMPTS } else { 1 };
             loop {
                 attempts_left -= 1;
@@ -264,7 +265,7 @@ fn start_standalone(base: Base, admin: Admin) -> Result<Arc<Herder>, ConnectErro
     Ok(Arc::new(Herder::new(context, admin, Arc::default(), None)))
 }
 
-/// Reads the group's topics and joins.
+/// Reads the group's topics and joins the group.
 async fn start_distributed(
     base: Base,
     admin: Admin,

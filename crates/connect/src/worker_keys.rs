@@ -280,7 +280,7 @@ pub static DISTRIBUTED_KEYS: &[Key] = &[
     Key::unused("worker.unsync.backoff.ms", Int, "300000", READS_ON),
 ];
 
-/// Returns the settings that are required in the given mode.
+/// Returns the settings required in the given mode.
 pub fn required(mode: Mode) -> &'static [&'static str] {
     match mode {
         Mode::Standalone => &["key.converter", "value.converter", "offset.storage.file.filename"],

@@ -44,7 +44,7 @@ impl<M: Message> Body for M {
     }
 }
 
-/// Maximum number of requests per connection that are waiting to be written.
+/// Maximum number of requests waiting to be written on a connection.
 pub const REQUESTS_QUEUED_MAX: usize = 128;
 
 /// An open connection; clones share it. It closes when the last clone is dropped.
@@ -65,7 +65,7 @@ pub(crate) struct Shared {
     client_id: String,
     next_correlation_id: AtomicI32,
     pub(crate) in_flight: AtomicUsize,
-    /// End of the throttle time of the latest response that had one.
+    /// When the most recently received throttle time ends.
     pub(crate) throttled_until: Mutex<Option<Instant>>,
     /// Set if the SASL session has a limited lifetime.
     renewal: OnceLock<Reauthenticator>,

@@ -28,7 +28,7 @@ impl fmt::Debug for Stream {
     }
 }
 
-/// An attempt to connect.
+/// A connection attempt.
 pub type Connecting<'a> = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
 
 /// A pending address lookup.
@@ -197,6 +197,6 @@ mod tests {
     async fn sockets_have_keepalive() {
         let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let socket = socket(address, &ConnectionOptions::default()).expect("a socket");
-        assert!(socket.keepalive().expect("the option"));
+        assert!(socket.keepalive().expect("the socket option is readable"));
     }
 }

@@ -19,7 +19,7 @@ pub enum Error {
         /// The underlying I/O error.
         source: Arc<io::Error>,
     },
-    /// The attempt to connect took longer than `connect_timeout`.
+    /// The connection attempt took longer than `connect_timeout`.
     #[error("could not connect to {address}: no answer within {timeout_ms} ms")]
     ConnectTimeout {
         /// `host:port`.

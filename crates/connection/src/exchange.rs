@@ -46,7 +46,7 @@ pub(crate) struct QueuedRequest {
     pub(crate) reply_to: ReplyTo,
 }
 
-/// The channel that notifies the caller of a request.
+/// The channel that notifies a request's caller.
 #[derive(Debug)]
 pub(crate) enum ReplyTo {
     /// Receives the response, including its header.
@@ -55,7 +55,8 @@ pub(crate) enum ReplyTo {
     Written(oneshot::Sender<()>),
 }
 
-/// Correlation ids and callers of the requests that were written, in the order of their responses.
+/// Correlation IDs and callers for the requests already written, in the order their responses will
+/// arrive.
 type PendingRequests = Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>;
 
 /// The owner of a socket.
@@ -235,7 +236,7 @@ impl ResponseReader<'_> {
                 "received a response with correlation id {correlation_id}, expected {expected}"
             ));
         }
-        // Fails if the caller was dropped before its response came.
+        // Fails if the caller was dropped before its response arrived.
         let _ = caller.send(frame);
         Ok(())
     }

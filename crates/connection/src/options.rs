@@ -13,10 +13,10 @@ pub struct ExpectedPeer {
     pub node_id: i32,
 }
 
-/// Settings of one connection. The defaults are those of Kafka's admin client.
+/// Connection settings. The defaults match Kafka's admin client.
 #[derive(Clone, Debug)]
 pub struct ConnectionOptions {
-    /// Client id in the header of each request, for the peer's logs, metrics and quotas.
+    /// The client ID sent in each request header, for the peer's logs, metrics and quotas.
     pub client_id: String,
     /// The TLS and SASL configuration.
     pub security: Security,
@@ -29,7 +29,7 @@ pub struct ConnectionOptions {
     /// The timeout for version negotiation and for each authentication step. Later requests specify
     /// their own timeouts.
     pub request_timeout: Duration,
-    /// A connection without traffic for this long closes; `None` keeps it open.
+    /// How long a connection may be idle before it closes; `None` keeps it open.
     pub idle_timeout: Option<Duration>,
     /// The maximum response size in bytes. A larger response closes the connection.
     pub response_bytes_max: usize,

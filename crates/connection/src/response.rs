@@ -29,7 +29,7 @@ impl<T> PendingResponse<T> {
     }
 }
 
-/// A request that is awaiting its response.
+/// A request awaiting its response.
 #[derive(Debug)]
 pub(crate) struct InFlightRequest {
     pub(crate) api: ApiKey,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_wire::messages::*;
 
-/// Returns the throttle time of the response if it is one of these types.
+/// Returns the response's throttle time if the response is one of these types.
 macro_rules! throttle_time_of {
     ($response:expr; $($kind:ident),* $(,)?) => {
         $(if let Some(response) = $response.downcast_ref::<$kind>() {
@@ -110,7 +110,7 @@ mod tests {
         let messages = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/src/messages");
         let listed = include_str!("throttle.rs");
         for entry in std::fs::read_dir(messages).expect("the messages") {
-            let text = std::fs::read_to_string(entry.expect("a file").path()).expect("its text");
+            let text = std::fs::read_to_string(entry.expect("a file").path()).expect("the file's text");
             let name =
                 text.lines().find_map(|line| line.strip_prefix("pub struct ")?.strip_suffix(" {"));
             let name = name.filter(|name| name.ends_with("Response"));

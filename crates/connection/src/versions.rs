@@ -56,8 +56,8 @@ fn newest_common(
     Ok(newest)
 }
 
-/// Builds the first request of every connection. Since version 5, the peer verifies that it is the
-/// expected node.
+/// Builds the first request sent on every connection. Since version 5, the peer verifies that it is
+/// the expected node.
 pub(crate) fn request(expected: Option<&ExpectedPeer>) -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "ottla".to_owned(),

@@ -31,7 +31,7 @@ struct Script {
 
 impl Network for Script {
     fn connect<'a>(&'a self, address: &'a str, _: &'a ConnectionOptions) -> Connecting<'a> {
-        self.attempts.send(address.to_owned()).expect("the test listens");
+        self.attempts.send(address.to_owned()).expect("the test is listening");
         Box::pin(async move {
             match address {
                 "silent" => std::future::pending().await,
@@ -56,7 +56,7 @@ impl Network for Script {
 async fn serve(mut stream: DuplexStream) {
     while let Ok(length) = stream.read_i32().await {
         let mut bytes = vec![0; usize::try_from(length).expect("a length")];
-        stream.read_exact(&mut bytes).await.expect("a whole request");
+        stream.read_exact(&mut bytes).await.expect("a complete request");
         let bytes = bytes.into();
         let mut reader = Reader::new(&bytes);
         let header = decode_request_header(&mut reader).expect("a header").header;
@@ -95,7 +95,7 @@ fn response_frame<R: Request>(response: &R::Response, version: i16, id: i32) -> 
     let mut header = Writer::contiguous(64);
     encode_response_header(&mut header, R::API_KEY, version, id).expect("a header");
     let parts = [header.into_bytes(), response.encode_to_bytes(version).expect("a response")];
-    let length = u32::try_from(parts[0].len() + parts[1].len()).expect("small");
+    let length = u32::try_from(parts[0].len() + parts[1].len()).expect("the length fits in a u32");
     [&length.to_be_bytes()[..], &parts[0], &parts[1]].concat()
 }
 
@@ -115,14 +115,14 @@ async fn each_resolved_address_has_its_own_timeout() {
     let mut dialer = Dialer::new("name:9092");
     let started_at = Instant::now();
     for tried in [&["closed", "silent"][..], &["silent"]] {
-        let error = dialer.open(&*network, &options).await.expect_err("silence");
+        let error = dialer.open(&*network, &options).await.expect_err("the peer never responds");
         assert!(matches!(error, Error::ConnectTimeout { .. }), "{error}");
         assert_eq!(drain(&mut attempted), tried);
     }
-    dialer.open(&*network, &options).await.expect("the last one accepts");
+    dialer.open(&*network, &options).await.expect("the last address accepts the connection");
     assert_eq!(drain(&mut attempted), ["open"]);
     assert_eq!(started_at.elapsed().as_secs(), 20);
-    Connection::open(&*network, "name:9092", &options).await.expect("one call tries them all");
+    Connection::open(&*network, "name:9092", &options).await.expect("a single call tries every address");
     assert_eq!(drain(&mut attempted), ["closed", "silent", "silent", "open"]);
 }
 
@@ -132,8 +132,8 @@ async fn an_attempt_that_is_cancelled_uses_up_its_address() {
     let options = ConnectionOptions::default();
     let mut dialer = Dialer::new("name:9092");
     let limit = Duration::from_secs(1);
-    tokio::time::timeout(limit, dialer.open(&*network, &options)).await.expect_err("silence");
-    dialer.open(&*network, &options).await.expect("the second one accepts");
+    tokio::time::timeout(limit, dialer.open(&*network, &options)).await.expect_err("the peer never responds");
+    dialer.open(&*network, &options).await.expect("the second address accepts the connection");
 }
 
 #[tokio::test(start_paused = true)]
@@ -146,11 +146,11 @@ async fn a_throttled_connection_holds_back_every_request() {
         async || connection.call(&HeartbeatRequest::default(), 4, Duration::from_secs(1)).await;
     heartbeat().await.expect("a response");
     assert!(connection.is_throttled());
-    heartbeat().await.expect("waiting does not count as the peer's time");
+    heartbeat().await.expect("throttle time does not count toward the request timeout");
     assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs());
     connection.close(Error::Refused { code: ErrorCode::None });
     heartbeat().await.expect_err("closed");
-    assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs(), "a closed one fails at once");
+    assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs(), "a closed connection fails immediately");
 }
 
 #[tokio::test(start_paused = true)]

@@ -97,7 +97,7 @@ impl Broker {
         let mut session = SaslSession::default();
         while let Ok(length) = stream.read_i32().await {
             let mut bytes = vec![0; usize::try_from(length).expect("a length")];
-            stream.read_exact(&mut bytes).await.expect("a whole request");
+            stream.read_exact(&mut bytes).await.expect("a complete request");
             let Some(response) = self.response(&mut session, bytes) else { return };
             stream.write_all(&response).await.expect("room in the pipe");
             stream.flush().await.expect("room in the pipe");
@@ -162,7 +162,7 @@ fn frame<R: Request>(response: &R::Response, version: i16, id: i32) -> Vec<u8> {
     let mut header = Writer::contiguous(64);
     encode_response_header(&mut header, R::API_KEY, version, id).expect("a header");
     let parts = [header.into_bytes(), response.encode_to_bytes(version).expect("a response")];
-    let length = u32::try_from(parts[0].len() + parts[1].len()).expect("small");
+    let length = u32::try_from(parts[0].len() + parts[1].len()).expect("the length fits in a u32");
     [&length.to_be_bytes()[..], &parts[0], &parts[1]].concat()
 }
 
@@ -238,7 +238,7 @@ async fn every_mechanism_authenticates_or_reports_the_failure() {
     let pairs = [SASL, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", &jaas)];
     let expected = "Client SASL mechanism 'OAUTHBEARER' not enabled in the server, enabled mechanisms are \
                     [PLAIN, SCRAM-SHA-256, SCRAM-SHA-512]";
-    assert_eq!(connect_and_send(&broker, &pairs).await.expect_err("not enabled").to_string(), expected);
+    assert_eq!(connect_and_send(&broker, &pairs).await.expect_err("the mechanism is not enabled").to_string(), expected);
     assert_eq!(connect_and_send(&Broker::new(&[], &[Mechanism::OAuthBearer], 0), &pairs).await, Ok(()));
 }
 
@@ -270,7 +270,7 @@ async fn sasl_works_over_tls_and_failures_are_reported() {
     let expected =
         "SSL handshake with localhost:9092 failed: Received fatal alert: certificate_required";
     assert!(error.starts_with(expected), "{error}");
-    let error = connect_and_send(&broker, &all[2..]).await.expect_err("no trust").to_string();
+    let error = connect_and_send(&broker, &all[2..]).await.expect_err("the server's certificate is not trusted").to_string();
     assert!(error.contains("was not issued by a trusted authority"), "{error}");
 }
 
@@ -281,7 +281,7 @@ async fn plaintext_client_reports_that_the_peer_expects_tls() {
     let broker = Broker::new(&pairs, &[], 0);
     let opened = Connection::open(&broker, "localhost:9092", &ConnectionOptions::default()).await;
     let error = opened.expect_err("TLS");
-    let rejection = error.authentication().expect("no other attempt will do").to_string();
+    let rejection = error.authentication().expect("a non-retriable authentication error").to_string();
     assert!(rejection.contains("it expects TLS"), "{rejection}");
 }
 
@@ -363,7 +363,7 @@ async fn tokens_are_fetched_from_the_issuer_and_cached() {
     let (url, _served) =
         issuer(vec![http("401 Unauthorized", r#"{"error":"invalid_client"}"#)]).await;
     let pairs = [&pairs[..3], &[("sasl.oauthbearer.token.endpoint.url", url.as_str())]].concat();
-    let error = connect_and_send(&broker, &pairs).await.expect_err("refused for good").to_string();
+    let error = connect_and_send(&broker, &pairs).await.expect_err("permanently rejected").to_string();
     assert!(error.contains("invalid_client") && !error.contains("hush"), "{error}");
 }
 

@@ -72,7 +72,7 @@ pub struct SnapshotFailures {
 }
 
 impl SnapshotFailures {
-    /// Returns the outcome of a snapshot, with an error that is no longer retriable once it has occurred too often.
+    /// Returns a snapshot's outcome, making its error non-retriable once it has occurred too often.
     pub fn check(&mut self, outcome: Result<(), ConnectError>) -> Result<(), ConnectError> {
         let Err(error) = outcome else {
             *self = SnapshotFailures::default();

@@ -1,4 +1,4 @@
-//! Settings shared by the PostgreSQL and MySQL sources. Pure.
+//! Settings shared by the PostgreSQL and MySQL sources. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

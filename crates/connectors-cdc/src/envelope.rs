@@ -1,4 +1,5 @@
-//! Heartbeats and the parts common to all Debezium events: operation, envelope and `source`. Pure.
+//! Heartbeats and the parts common to all Debezium events: operation, envelope and `source`.
+//! Performs no I/O.
 
 use std::sync::Arc;
 
@@ -47,7 +48,7 @@ impl Operation {
     }
 }
 
-/// Fields of `source` that are common to all databases.
+/// The `source` fields common to all databases.
 pub struct Origin<'a> {
     pub connector: &'static str,
     /// `topic.prefix`.

@@ -1,4 +1,4 @@
-//! Converts row changes to Debezium events. Pure.
+//! Converts row changes to Debezium events. Performs no I/O.
 //!
 //! A row holds the unmasked values of the table's [`EventColumn`]s, in column order. Masks are
 //! applied when the event is built.
@@ -18,7 +18,7 @@ use crate::masks::Mask;
 pub struct EventColumn {
     pub name: String,
     pub schema: Arc<Schema>,
-    /// Maximum string length of the column.
+    /// The column's maximum string length.
     pub length: Option<usize>,
     /// Placeholder for a value that the server did not send.
     pub placeholder: Option<Value>,

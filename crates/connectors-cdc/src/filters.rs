@@ -1,4 +1,4 @@
-//! Filters that select the captured tables and columns, and custom key columns. Pure.
+//! Filters that select the captured tables and columns, and custom key columns. Performs no I/O.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
@@ -16,7 +16,7 @@ impl NamePatterns {
     /// Parses the comma-separated value of the setting `key`.
     ///
     /// # Errors
-    /// An expression is invalid.
+    /// Fails if an expression is invalid.
     pub fn new(key: &str, list: &str) -> Result<NamePatterns, ConnectError> {
         let regex = |item: &str| {
             Regex::new(&format!("(?i)\\A(?:{item})\\z"))
@@ -62,7 +62,7 @@ impl NameFilter {
     /// Reads both settings.
     ///
     /// # Errors
-    /// An expression is invalid.
+    /// Fails if an expression is invalid.
     pub fn new(settings: &Settings, part: &'static str) -> Result<NameFilter, ConnectError> {
         let names = |side: &str| {
             let key = format!("{part}.{side}.list");
@@ -94,7 +94,7 @@ impl Filter {
     /// schemas: `schema` or `database`.
     ///
     /// # Errors
-    /// An expression is invalid.
+    /// Fails if an expression is invalid.
     pub fn new(settings: &Settings, schemas: &'static str) -> Result<Filter, ConnectError> {
         Ok(Filter {
             schemas: NameFilter::new(settings, schemas)?,
@@ -135,7 +135,7 @@ impl KeyColumns {
     /// Parses `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where `TABLES` is a regular expression.
     ///
     /// # Errors
-    /// The value is malformed.
+    /// Fails if the value is malformed.
     pub fn new(text: &str) -> Result<KeyColumns, ConnectError> {
         let to_error = || {
             let reason = "expected the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
@@ -154,7 +154,7 @@ impl KeyColumns {
         Ok(KeyColumns(names))
     }
 
-    /// Returns the custom key columns of a table, or `None` if its key is not overridden.
+    /// Returns a table's custom key columns, or `None` if its key is not overridden.
     pub fn for_table<'a>(
         &self,
         schema: &str,

@@ -1,5 +1,5 @@
-//! Definitions and validators of the settings shared by both sources, with Debezium's names and
-//! defaults. Pure.
+//! Definitions and validators for the settings shared by both sources, with Debezium's names and
+//! defaults. Performs no I/O.
 
 use fancy_regex::Regex;
 use ottla_connect_api::config::{ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid};

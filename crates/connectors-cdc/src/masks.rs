@@ -1,5 +1,5 @@
 //! Column masking and truncation, configured by Debezium's `column.mask.*` and `column.truncate.*`
-//! settings. Pure.
+//! settings. Performs no I/O.
 
 use md5::{Digest as _, Md5};
 use ottla_connect_api::ConnectError;
@@ -187,7 +187,7 @@ impl Masks {
     /// Reads all masking and truncation settings.
     ///
     /// # Errors
-    /// A setting is invalid.
+    /// Fails if a setting is invalid.
     pub fn new(properties: &Properties) -> Result<Masks, ConnectError> {
         let mut masks = Vec::new();
         for (key, columns) in properties {
@@ -203,7 +203,7 @@ impl Masks {
     /// Returns the mask for a column whose values have this schema.
     ///
     /// # Errors
-    /// A mask is configured for the column, but its values are not strings.
+    /// Fails if a mask is configured for the column but its values are not strings.
     pub fn for_column(&self, column: &str, schema: &Schema) -> Result<Option<&Mask>, ConnectError> {
         let Some((mask, _)) = self.0.iter().find(|(_, names)| names.matches(column)) else {
             return Ok(None);
@@ -244,7 +244,7 @@ mod tests {
         .expect("valid");
         let text = Schema::new(SchemaType::String);
         let masked = |column: &str, value: &str| {
-            let mask = masks.for_column(&format!("public.users.{column}"), &text).expect("a text");
+            let mask = masks.for_column(&format!("public.users.{column}"), &text).expect("a text column");
             match mask.expect("a mask").apply(&Value::String(value.to_owned()), Some(20)) {
                 Value::String(text) => text,
                 other => panic!("{other}"),

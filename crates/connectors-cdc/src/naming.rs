@@ -1,4 +1,4 @@
-//! Names of topics, schemas and fields. Pure.
+//! Names of topics, schemas and fields. Performs no I/O.
 
 /// Names of a connector's topics and schemas.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ impl Adjustment {
                 Adjustment::None => adjusted.push(character),
                 Adjustment::Avro => {
                     adjusted.push('_');
-                    // Keep a leading digit so that names that differ only in that digit stay
+                    // Keep a leading digit, so that names differing only in that digit stay
                     // distinct.
                     if character.is_ascii_digit() {
                         adjusted.push(character);

@@ -1,5 +1,5 @@
 //! Representations of numbers, times, binary data and geometries in Debezium events, and the
-//! settings that select them. Pure.
+//! settings that select them. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -166,12 +166,12 @@ pub fn optional(name: &str, kind: SchemaType) -> Field {
     Field::new(name, Schema::optional(kind))
 }
 
-/// Returns the schema of a Debezium semantic type.
+/// Returns the schema for a Debezium semantic type.
 pub fn named(kind: SchemaType, name: &str) -> Schema {
     Schema { version: Some(1), ..Schema::new(kind).named(name) }
 }
 
-/// Returns the schema of exact decimals.
+/// Returns the schema for exact decimals.
 pub fn decimal_schema(scale: i32, precision: Option<i32>) -> Schema {
     let mut schema = Schema::logical(logical::DECIMAL, scale);
     if let Some(precision) = precision {
@@ -180,14 +180,14 @@ pub fn decimal_schema(scale: i32, precision: Option<i32>) -> Schema {
     schema
 }
 
-/// Returns the schema of a string of `len` bits, stored as little-endian bytes.
+/// Returns the schema for a string of `len` bits, stored as little-endian bytes.
 pub fn bits_schema(len: i32) -> Schema {
     let mut schema = named(SchemaType::Bytes, "io.debezium.data.Bits");
     schema.parameters.push(("length".to_owned(), len.to_string()));
     schema
 }
 
-/// Returns the schema of a Debezium geometry type.
+/// Returns the schema for a Debezium geometry type.
 pub fn shape_schema(fields: Vec<Field>, name: &str, version: i32, doc: &str) -> Schema {
     Schema {
         version: Some(version),
@@ -196,7 +196,7 @@ pub fn shape_schema(fields: Vec<Field>, name: &str, version: i32, doc: &str) -> 
     }
 }
 
-/// Returns the schema of a point.
+/// Returns the schema for a point.
 pub fn point_schema() -> Schema {
     let fields = vec![
         required("x", SchemaType::Float64),
@@ -207,7 +207,7 @@ pub fn point_schema() -> Schema {
     shape_schema(fields, "Point", 1, "Geometry (POINT)")
 }
 
-/// Returns the schema of an arbitrary geometry in well-known binary (WKB).
+/// Returns the schema for an arbitrary geometry in well-known binary (WKB).
 pub fn geometry_schema() -> Schema {
     let text = || Arc::new(Schema::new(SchemaType::String));
     let extensions = Schema { optional: true, ..Schema::map(text(), text()) };

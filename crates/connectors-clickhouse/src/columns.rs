@@ -1,4 +1,4 @@
-//! Pure. Table columns, with their types parsed as far as needed to write values.
+//! Table columns, with their types parsed as far as needed to write values. Performs no I/O.
 
 use std::ops::RangeInclusive;
 

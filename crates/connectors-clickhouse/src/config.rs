@@ -1,4 +1,5 @@
-//! Pure. The sink's settings, with the names and defaults of ClickHouse's official connector.
+//! The sink's settings, with the names and defaults of ClickHouse's official connector. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 
@@ -88,7 +89,7 @@ pub fn definition() -> ConfigDef {
     ])
 }
 
-/// Database and name of a table.
+/// A table's database and name.
 pub type Table = (String, String);
 
 /// Task settings.

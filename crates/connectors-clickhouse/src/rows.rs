@@ -1,4 +1,4 @@
-//! Pure. Encodes a record as a row in the `JSONEachRow` format.
+//! Encodes a record as a row in the `JSONEachRow` format. Performs no I/O.
 //!
 //! The server silently wraps integers and clamps times that are out of range, so ranges are checked
 //! here. Server versions interpret a number for `DateTime64` differently, so a value with a schema
@@ -17,7 +17,7 @@ pub const JSON: &str = "JSONEachRow";
 /// The range of `DateTime64` in seconds since 1970: the years 1900 to 2299.
 const WIDE_SECONDS: RangeInclusive<i64> = -2_208_988_800..=10_413_791_999;
 
-/// Field of a struct or entry of a map.
+/// A struct field or map entry.
 type Member<'a> = (String, Option<&'a Schema>, &'a Value);
 
 /// Encodes a struct or map as a row. If `validates` is set, a struct must have a value for every
@@ -49,7 +49,7 @@ pub fn row(
     Ok(out)
 }
 
-/// Returns the fields of a value that have no matching column.
+/// Returns the value's fields that have no matching column.
 pub fn unknown_fields(columns: &[Column], value: &Value) -> Vec<String> {
     let names = members(None, value).into_iter().flatten().map(|member| member.0);
     names.filter(|name| columns.iter().all(|column| column.name != *name)).collect()

@@ -22,7 +22,7 @@ const TRANSIENT_CODES: [u32; 22] = [
     3, 107, 159, 164, 202, 203, 209, 210, 225, 236, 241, 242, 243, 252, 279, 285, 286, 319, 394,
     425, 473, 999,
 ];
-/// Codes for a table or a database that does not exist.
+/// Error codes for a missing table or database.
 const MISSING: [u32; 2] = [60, 81];
 /// Codes for rows that can't be parsed, do not fit their columns, or violate a constraint.
 const ROW_ERROR_CODES: [u32; 28] = [
@@ -45,11 +45,11 @@ const DEFAULT_INSERT_SETTINGS: [(&str, &str); 5] = [
     (TOKEN, ""),
 ];
 
-/// Failure of a statement.
+/// The error from a failed statement.
 pub enum StatementError {
     /// At least one row is bad.
     Rows(ConnectError),
-    /// The table does not exist. That is retriable, as a migration may be replacing it.
+    /// The table does not exist. This is retriable because a migration may be replacing the table.
     Missing(AttemptError),
     Other(AttemptError),
 }
@@ -155,7 +155,7 @@ impl Server {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Response<Bytes>, StatementError> {
-        // Without this parameter an error may follow the status 200.
+        // Without this parameter, the server can report an error after sending status 200.
         let mut url = format!("{}/?wait_end_of_query=1", self.url);
         url.extend(
             parameters.iter().map(|(name, value)| format!("&{}={}", escaped(name), escaped(value))),
@@ -185,7 +185,7 @@ fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
     let Some(code) = code else { return StatementError::Other(failure) };
     let message = failure.error.message;
     let is_transient = TRANSIENT_CODES.contains(&code);
-    // A server that runs out of memory or time names the row that it was reading.
+    // Out-of-memory and timeout errors also mention the row that the server was reading.
     let is_row_error = ROW_ERROR_PHRASES.iter().any(|words| text.contains(words)) && !is_transient;
     if ROW_ERROR_CODES.contains(&code) || is_row_error || text.contains(TOO_WIDE) {
         StatementError::Rows(ConnectError::data(message))

@@ -93,7 +93,7 @@ struct ClickHouseTask {
     /// Empty between batches.
     queue: VecDeque<Insert>,
     rejected: Vec<(usize, ConnectError)>,
-    /// The unmatched fields that have been logged, as topic and field name.
+    /// The unmatched fields already logged, as (topic, field name) pairs.
     logged_fields: BTreeSet<(String, String)>,
 }
 
@@ -221,8 +221,8 @@ impl ClickHouseTask {
     }
 }
 
-/// Builds a deduplication token from the rows' position and hash. With offsets only, records from a
-/// recreated topic would be dropped as duplicates.
+/// Builds a deduplication token from the rows' position and hash. If it used only offsets, records
+/// from a recreated topic would be dropped as duplicates.
 fn token(records: &[ConnectRecord], insert: &Insert, body: &[u8]) -> String {
     let first = &records[insert.rows[0].0];
     let partition = first.partition.unwrap_or(0);

@@ -1,4 +1,4 @@
-//! Pure. Parses and formats ISO 8601 timestamps.
+//! Parses and formats ISO 8601 timestamps. Performs no I/O.
 
 use ottla_java::date_pattern::{Pattern, ZonedTime};
 
@@ -19,7 +19,7 @@ pub fn format_instant(ms: i64) -> String {
         0 => "uuuu-MM-dd'T'HH:mm:ss'Z'",
         _ => "uuuu-MM-dd'T'HH:mm:ss.SSS'Z'",
     };
-    Pattern::new(pattern).expect("both are patterns").format(&ZonedTime::utc(ms))
+    Pattern::new(pattern).expect("both patterns are valid").format(&ZonedTime::utc(ms))
 }
 
 #[cfg(test)]

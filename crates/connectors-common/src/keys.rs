@@ -1,4 +1,4 @@
-//! Pure. Helpers for defining and reading connector settings.
+//! Helpers for defining and reading connector settings. Performs no I/O.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ pub fn flag(name: &'static str, documentation: &'static str) -> ConfigKey {
     ConfigKey::new(name, ConfigType::Boolean, documentation).or("false")
 }
 
-/// Defines an unsupported setting of the upstream connector, which is rejected unless it is empty
-/// or false. The reason also serves as its documentation.
+/// Defines an upstream connector setting that is not supported here. It is rejected unless it is
+/// empty or false. The reason also serves as its documentation.
 #[macro_export]
 macro_rules! unsupported {
     ($name:literal, $reason:literal) => {

@@ -1,5 +1,5 @@
 //! Placeholders for large (TOAST) values, which PostgreSQL does not send when an update leaves them
-//! unchanged. Pure.
+//! unchanged. Performs no I/O.
 //!
 //! Debezium defines placeholders for strings, bytes and integer arrays. Placeholders for other
 //! types are derived from the placeholder string in the same way, so that "not sent" is never
@@ -165,7 +165,7 @@ mod tests {
         }
         let part = |kind| Schema::new(kind).into();
         let entries = Schema::map(part(SchemaType::Int16), part(SchemaType::Float64));
-        let placeholder = placeholders.for_schema(&entries).expect("a mark");
+        let placeholder = placeholders.for_schema(&entries).expect("a placeholder");
         assert_eq!(placeholder.to_string(), "{1=97.0, 2=98.0, 3=99.0}");
         let numbers = array(SchemaType::Int32);
         for value in [vec![], vec![Value::Int32(97)], [97, 98, 98].map(Value::Int32).into()] {

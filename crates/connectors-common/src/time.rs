@@ -1,5 +1,5 @@
 //! Converts SQL dates, times and intervals between numbers and ISO strings in UTC, including
-//! PostgreSQL's extensions. Pure.
+//! PostgreSQL's extensions. Performs no I/O.
 
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 

@@ -11,12 +11,14 @@ use ottla_java::date_pattern::{self, read_zone};
 
 const SECOND_US: i64 = 1_000_000;
 
-/// A time zone. Times outside the years -9999 to 9999, such as infinity, have the offset zero in every zone.
+/// A time zone. Times outside the years -9999 to 9999, such as infinity, have a zero offset in
+/// every zone.
 #[derive(Clone, Debug)]
 pub struct Zone(TimeZone);
 
 impl Zone {
-    /// Finds the zone with a name such as `Europe/Berlin`, or an offset such as `+01:00`. An empty name is UTC.
+    /// Looks up a zone by name, such as `Europe/Berlin`, or by offset, such as `+01:00`. An empty
+    /// name means UTC.
     pub fn from_name(name: &str) -> Option<Zone> {
         let zone = match read_zone(name) {
             _ if name.is_empty() => TimeZone::UTC,
@@ -28,7 +30,7 @@ impl Zone {
         Some(Zone(zone))
     }
 
-    /// Reads the value of a setting.
+    /// Parses a setting's value as a time zone.
     ///
     /// # Errors
     /// There is no such zone.
@@ -37,7 +39,7 @@ impl Zone {
         Zone::from_name(name).ok_or_else(|| invalid(key, name, reason))
     }
 
-    /// Reads a setting.
+    /// Reads a time zone setting.
     ///
     /// # Errors
     /// There is no such zone.
@@ -70,12 +72,14 @@ impl Zone {
         instant_us + self.offset_us(instant_us)
     }
 
-    /// Converts a local time to an instant. A time that occurs twice, or is skipped, gets the offset from before the change.
+    /// Converts a local time to an instant. A repeated or skipped time uses the offset in effect
+    /// before the transition.
     pub fn instant_us(&self, local_us: i64) -> i64 {
         local_us - self.offsets_us(local_us).0
     }
 
-    /// Converts a local time to the earliest instant that it can stand for, so that converting it back never gives a later time.
+    /// Converts a local time to the earliest instant it can represent, so that converting it back
+    /// never gives a later time.
     pub fn earliest_instant_us(&self, local_us: i64) -> i64 {
         let (before, after) = self.offsets_us(local_us);
         local_us - before.max(after)
@@ -120,7 +124,7 @@ impl Zone {
     }
 }
 
-/// Offsets change at whole seconds.
+/// Offsets change only on whole-second boundaries.
 fn timestamp(us: i64) -> Option<Timestamp> {
     Timestamp::from_second(us.div_euclid(SECOND_US)).ok()
 }

@@ -1,5 +1,5 @@
 //! The database that a connector is configured for, and the settings shared by the sink and the
-//! source. Pure.
+//! source. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
@@ -121,7 +121,7 @@ mod tests {
         assert!(matches!(read("jdbc:mariadb://h/d", ""), Ok(Database::MySql(_))));
         assert!(read("jdbc:mysql://h/d", POSTGRES).is_err());
         let error =
-            read("jdbc:sqlserver://h;password=secret", "").expect_err("not served").message;
+            read("jdbc:sqlserver://h;password=secret", "").expect_err("the database is not supported").message;
         assert!(error.contains("only PostgreSQL, MySQL and MariaDB"), "{error}");
         assert!(!error.contains("secret"), "{error}");
     }

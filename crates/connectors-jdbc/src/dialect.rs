@@ -12,8 +12,8 @@ pub trait Dialect: Sized + Send + 'static {
     /// The identifier quote character.
     const QUOTE: char;
 
-    /// Connects and logs in. The session keeps the server's time zone, so that queries, views, defaults and triggers mean the
-    /// same as for the database's other clients.
+    /// Connects and logs in. The session keeps the server's time zone, so that queries, views,
+    /// defaults and triggers behave as they do for the database's other clients.
     fn open(server: &Self::Server) -> impl Future<Output = Result<Self, ConnectError>> + Send;
 
     /// Runs a statement that takes no parameters and returns no rows.
@@ -23,7 +23,7 @@ pub trait Dialect: Sized + Send + 'static {
     fn close(self) -> impl Future<Output = ()> + Send;
 }
 
-/// A failure of a connection or statement.
+/// A connection or statement error.
 pub trait DatabaseError: Display + Send + Sized {
     /// Returns true if a row's values caused the error, so the statement may succeed with other
     /// rows.

@@ -1,9 +1,9 @@
-//! Arithmetic on the milliseconds of Kafka Connect's timestamps and times. Pure.
+//! Millisecond arithmetic for Kafka Connect timestamps and times. Performs no I/O.
 
 use ottla_connect_api::data::calendar::DAY_MS;
 
-/// Applies a function on microseconds to a value in milliseconds. A value that would overflow, such
-/// as infinity, is unchanged.
+/// Applies a microsecond-based function to a value in milliseconds. A value that would overflow,
+/// such as infinity, is unchanged.
 pub fn convert_ms(ms: i64, convert_us: impl Fn(i64) -> i64) -> i64 {
     ms.checked_mul(1000).map_or(ms, |us| convert_us(us) / 1000)
 }

@@ -40,7 +40,7 @@ fn source(settings: &str, events: &[Document]) -> Vec<String> {
         }
     };
     let records = RecordBuilder::new(&properties, &settings).expect("valid");
-    let records = events.iter().filter_map(|event| records.build(event).expect("fits"));
+    let records = events.iter().filter_map(|event| records.build(event).expect("the event should match the schema"));
     let line = |ConnectRecord { topic, key, value, .. }| {
         format!("{partition} | {topic} | {} | {}", shown(&key), shown(&value))
     };
@@ -81,8 +81,8 @@ fn records_and_writes_match_the_java_connector() {
             ["source", settings] => source(settings, &events),
             ["sink", settings, key, value] => vec![sink(settings, key, value)],
             ["event", json] => {
-                let bytes = Document::parse(json).expect(json).encode().expect("no zero bytes");
-                events.push(Document::decode(&bytes).expect("its own bytes"));
+                let bytes = Document::parse(json).expect(json).encode().expect("the document has no NUL bytes");
+                events.push(Document::decode(&bytes).expect("the encoded bytes should decode"));
                 continue;
             }
             _ => {

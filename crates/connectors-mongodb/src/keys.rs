@@ -1,4 +1,4 @@
-//! Pure. Setting helpers shared by the source and the sink.
+//! Configuration helpers shared by the source and the sink. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigValue, Settings, invalid};

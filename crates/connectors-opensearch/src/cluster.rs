@@ -16,7 +16,7 @@ use crate::config::SinkConfig;
 /// configured timeout would never complete.
 const DOUBLINGS_MAX: u32 = 3;
 
-/// Client of a cluster.
+/// A cluster client.
 pub struct Cluster {
     client: HttpClient,
     urls: Vec<String>,

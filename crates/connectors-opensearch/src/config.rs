@@ -1,4 +1,4 @@
-//! Pure. The task configuration, built from either vendor's settings.
+//! The task configuration, built from either vendor's settings. Performs no I/O.
 //!
 //! A setting that the vendor does not define reads as empty or false.
 
@@ -12,7 +12,7 @@ use ottla_http_client::Request;
 use crate::keys::Vendor;
 use crate::targets::Targets;
 
-/// Source of a document's id.
+/// The source of a document's ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdStrategy {
     Key,
@@ -52,7 +52,7 @@ pub enum Routing {
 #[derive(Clone, Debug)]
 pub struct SinkConfig {
     pub vendor: Vendor,
-    /// All settings, including the ones that are read only where they are used.
+    /// All settings, including those read only at the point of use.
     pub settings: Settings,
     pub connector: String,
     /// The server URLs, with a scheme and no trailing slash.

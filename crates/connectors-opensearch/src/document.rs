@@ -1,4 +1,4 @@
-//! Pure. Converts a record's value to a document.
+//! Converts a record's value to a document. Performs no I/O.
 //!
 //! The output matches JsonConverter's, except that decimals become doubles and maps may become
 //! lists of entries.

@@ -24,7 +24,7 @@ const KNOWN_TARGETS_MAX: usize = 1000;
 /// The priority of the templates that Aiven's sink creates.
 const TEMPLATE_PRIORITY: i64 = 200;
 
-/// Targets that are known to exist.
+/// Targets known to exist.
 #[derive(Debug, Default)]
 pub struct Indices {
     /// For each target, whether its mapping has been checked too.
@@ -105,7 +105,7 @@ async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Resul
         return Ok(true);
     }
     match error_in(&json_of(&response)) {
-        // Another task was faster.
+        // Another task created it first.
         Some(("resource_already_exists_exception", _)) => Ok(false),
         _ => Err(response_error(cluster, &response)),
     }
@@ -131,8 +131,8 @@ async fn create_template(
             ("priority", TEMPLATE_PRIORITY.into()),
             ("data_stream", Json::object([("timestamp_field", field)])),
         ]);
-        // A starting server can report an existing template as missing, and it must not be
-        // overwritten.
+        // During startup, a server can report an existing template as missing. That template must
+        // not be overwritten.
         let path = format!("{path}?create=true");
         response = cluster.send(Method::PUT, &path, template.to_string()).await?;
     }

@@ -1,4 +1,4 @@
-//! Pure. The sink's settings, with each vendor's names and defaults.
+//! The sink's settings, with each vendor's names and defaults. Performs no I/O.
 //!
 //! Settings that only tune the Java connectors' buffers and connections are omitted, so the worker
 //! logs that they have no effect.

@@ -56,7 +56,7 @@ impl SearchSink {
         vendor: Vendor::Aiven,
     };
 
-    /// Aiven's `OpensearchSinkConnector`, as it is spelled before version 4.
+    /// Aiven's `OpensearchSinkConnector`, as it was spelled before version 4.
     pub const OPENSEARCH_3: SearchSink = SearchSink {
         class: "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
         task_class: "io.aiven.kafka.connect.opensearch.OpensearchSinkTask",

@@ -1,4 +1,4 @@
-//! Pure. Derives an index mapping from a record's schema.
+//! Derives an index mapping from a record's schema. Performs no I/O.
 
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};
 use ottla_connect_api::json::Json;

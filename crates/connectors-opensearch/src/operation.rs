@@ -1,4 +1,4 @@
-//! Pure. Encodes a record as an operation for `POST /_bulk`.
+//! Encodes a record as an operation for `POST /_bulk`. Performs no I/O.
 
 use ottla_connect_api::data::Value;
 use ottla_connect_api::data::text::to_text;
@@ -12,7 +12,7 @@ use crate::document::DocumentBuilder;
 /// How many times the server retries an upsert if another writer changes the document concurrently.
 const UPSERT_RETRIES: i64 = 3;
 
-/// One item of a request.
+/// An item in a bulk request.
 #[derive(Clone, Debug)]
 pub struct Operation {
     pub target: String,

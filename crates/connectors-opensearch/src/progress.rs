@@ -1,5 +1,5 @@
-//! Pure. Tracks which records in the current batch are settled, and which version conflicts are
-//! explained by redelivery.
+//! Tracks which records in the current batch are settled, and which version conflicts are explained
+//! by redelivery. Performs no I/O.
 //!
 //! After a failure, the worker redelivers the whole batch except for partitions that were revoked
 //! in the meantime. Records are therefore identified by position rather than by index.
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 
-/// Progress of all partitions of a task.
+/// A task's progress on all its partitions.
 #[derive(Debug, Default)]
 pub struct TaskProgress {
     partitions: BTreeMap<SinkPartition, Partition>,

@@ -1,5 +1,5 @@
-//! Pure. Parses the per-operation results of a bulk request, which has status 200 even if
-//! operations failed.
+//! Parses the per-operation results of a bulk request, which has status 200 even if operations
+//! failed. Performs no I/O.
 
 use std::collections::BTreeSet;
 
@@ -107,7 +107,7 @@ mod tests {
             let error = format!(r#"{{"type":"{kind}","reason":"a","caused_by":{{"reason":"b"}}}}"#);
             let item = format!(r#"{{"{action}":{{"status":{status},"error":{error}}}}}"#);
             let read = outcomes(format!(r#"{{"items":[{item}]}}"#).as_bytes(), &[&on("1")]);
-            format!("{:?}", read.expect("an answer")[0]).replace(kind, "KIND")
+            format!("{:?}", read.expect("a valid response")[0]).replace(kind, "KIND")
         };
         for (action, status, kind, expected) in [
             ("index", 409, "version_conflict_engine_exception", "Conflict"),

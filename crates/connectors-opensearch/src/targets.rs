@@ -1,4 +1,4 @@
-//! Pure. Maps a topic to its index or data stream.
+//! Maps a topic to its index or data stream. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ enum Naming {
     Topic(Vendor, String),
     /// `TYPE-DATASET-` and a namespace that may hold `${topic}`.
     Namespace(String, String),
-    /// Targets that exist already, by topic.
+    /// Existing targets, by topic.
     Existing(BTreeMap<String, String>),
 }
 

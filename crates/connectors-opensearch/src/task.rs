@@ -14,7 +14,7 @@ use crate::indices::{Indices, json_of, response_error};
 use crate::operation::{Operation, operation};
 use crate::progress::TaskProgress;
 
-/// A record that is still to be written.
+/// A record waiting to be written.
 struct PendingRecord<'a> {
     record: &'a ConnectRecord,
     position: &'a RecordPosition,
@@ -28,7 +28,7 @@ pub struct SearchTask {
     indices: Indices,
     progress: TaskProgress,
     backoff: Backoff,
-    /// The rejected records of the last batch, to be reported to the worker.
+    /// Rejected records from the last batch, to be reported to the worker.
     rejected: Vec<(usize, ConnectError)>,
 }
 
@@ -114,7 +114,7 @@ impl SearchTask {
         pending
     }
 
-    /// Returns how many records go into the next request, which is at least one.
+    /// Returns how many records go into the next request (always at least one).
     fn request_length(&self, pending: &[PendingRecord<'_>]) -> usize {
         let mut bytes = 0;
         let fitting = pending.iter().take(self.config.request_records_max).take_while(|item| {
@@ -138,7 +138,7 @@ impl SearchTask {
                 self.settle(part, outcomes(response.body(), &operations)?)?;
                 continue;
             }
-            // A 400 that names no error comes from a proxy, and says nothing about records.
+            // A 400 without an error type comes from a proxy and says nothing about the records.
             let is_record_error = status == StatusCode::PAYLOAD_TOO_LARGE
                 || (status == StatusCode::BAD_REQUEST && error_in(&json_of(&response)).is_some());
             let failure = response_error(&self.cluster, &response);

@@ -91,7 +91,7 @@ impl Mock {
                 let request = read_request(&mut stream).await;
                 let (status, body) = if request.starts_with("POST /_bulk") {
                     seen.lock().push(request);
-                    responses.next().expect("one more answer")
+                    responses.next().expect("another scripted response")
                 } else {
                     (200, "{}".to_owned())
                 };
@@ -99,8 +99,8 @@ impl Mock {
                 let response = format!(
                     "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
                 );
-                stream.write_all(response.as_bytes()).await.expect("a client");
-                stream.flush().await.expect("a client");
+                stream.write_all(response.as_bytes()).await.expect("the client should still be connected");
+                stream.flush().await.expect("the client should still be connected");
             }
         });
         Mock { address, requests }
@@ -118,7 +118,7 @@ impl Mock {
 async fn read_request(stream: &mut Box<dyn Stream>) -> String {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
-        head.push(stream.read_u8().await.expect("a head").into());
+        head.push(stream.read_u8().await.expect("a request head").into());
     }
     let length =
         head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
@@ -160,7 +160,7 @@ async fn throttled_items_are_retried_with_later_items_for_the_same_key() {
     let mut task = task(Vendor::Confluent, &server.address, &[("write.method", "upsert")]);
     let records = numbered(&["1", "2", "3", "2", "1"]);
     for _ in 0..2 {
-        assert!(task.put(&records).await.expect_err("busy").is_retriable());
+        assert!(task.put(&records).await.expect_err("the server is busy").is_retriable());
     }
     task.put(&records).await.expect("written");
     assert_eq!(server.numbers(), ["01234", "13", "13"]);
@@ -181,7 +181,7 @@ async fn requests_respect_limits_and_are_split_when_too_large() {
     let mut by_size =
         task(Vendor::Aiven, &server.address, &[("bulk.size.bytes", "1"), ("max.retries", "1")]);
     for is_retriable in [true, false] {
-        let error = by_size.put(&numbered(&["1", "2"])).await.expect_err("busy");
+        let error = by_size.put(&numbered(&["1", "2"])).await.expect_err("the server is busy");
         assert_eq!(error.is_retriable(), is_retriable, "{error}");
     }
     assert_eq!(server.numbers(), ["0", "1", "1"]);
@@ -193,7 +193,7 @@ async fn conflicts_are_ignored_after_a_restart_but_reported_when_offsets_reset()
     let mut task =
         task(Vendor::Aiven, &server.address, &[("behavior.on.version.conflict", "report")]);
     for expected in [vec![], vec![0, 1]] {
-        task.put(&numbered(&["1", "2"])).await.expect("settled");
+        task.put(&numbered(&["1", "2"])).await.expect("the records should be settled");
         assert_eq!(rejected(&mut task), expected);
     }
 }
@@ -225,12 +225,12 @@ async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     secure.put(&records).await.expect("written");
     assert!(server.requests.lock()[0].contains("authorization: Basic dXNlcjp4eXp6eQ==\r\n"));
 
-    let untrusted = task(Vendor::Aiven, &urls, &[]).put(&records).await.expect_err("not trusted");
+    let untrusted = task(Vendor::Aiven, &urls, &[]).put(&records).await.expect_err("the certificate should not be trusted");
     assert!(!untrusted.is_retriable(), "{untrusted}");
     let mut trust_all = task(Vendor::Aiven, &urls, &[("connection.trust.all.certificates", "true")]);
     trust_all.put(&records).await.expect("written");
 
-    let denied = secure.put(&records).await.expect_err("another password");
+    let denied = secure.put(&records).await.expect_err("a wrong password should be rejected");
     assert!(!denied.is_retriable() && denied.message.contains("401"), "{denied}");
     assert!(!denied.trace().contains("xyzzy"), "{denied}");
 }

@@ -42,7 +42,7 @@ const TLS_ACCEPTED: u8 = b'S';
 /// A row's values as strings; `None` represents null.
 pub type Row = Vec<Option<String>>;
 
-/// A column of a result set.
+/// A result set column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowColumn {
     pub name: String,
@@ -72,14 +72,16 @@ impl fmt::Debug for Connection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Queries,
-    /// Queries that involve the user's SQL. The session keeps the server's time zone and its order of day and month.
+    /// Queries that involve the user's SQL. The session keeps the server's time zone and day/month
+    /// order.
     UserQueries,
     /// Queries and replication commands.
     Replication,
 }
 
 impl Connection {
-    /// Connects and logs in. Dates and times are in ISO form from then on, and in UTC except for [`Purpose::UserQueries`].
+    /// Connects and logs in. The session uses ISO dates and times, in UTC except for
+    /// [`Purpose::UserQueries`].
     pub async fn open(server: &Server, purpose: Purpose) -> Result<Connection, PgError> {
         let attempts = if server.host.starts_with('/') {
             // A Unix socket needs no encryption.

@@ -29,7 +29,7 @@ pub enum SslMode {
     VerifyFull,
 }
 
-/// The encryption used for one connection attempt.
+/// The encryption used for a connection attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
     Plain,
@@ -38,7 +38,7 @@ pub enum Attempt {
     Encrypted,
 }
 
-/// TLS settings of a connection.
+/// A connection's TLS settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Encryption {
     /// `sslmode`, which takes precedence over the older `ssl` and `sslfactory`.
@@ -49,10 +49,11 @@ pub struct Encryption {
     accepts_any_certificate: bool,
     /// `sslrootcert`: PEM file with the CA certificates.
     roots: Option<String>,
-    /// `sslcert` and `sslkey`: files with the client's certificate and its key, the latter in PEM, DER or PKCS 12.
+    /// `sslcert` and `sslkey`: the client certificate and key files. The key can be in PEM, DER or
+    /// PKCS 12 format.
     certificate: Option<String>,
     key: Option<String>,
-    /// `sslpassword`: password of the private key.
+    /// `sslpassword`: the private key password.
     password: Option<Secret>,
 }
 

@@ -6,7 +6,7 @@ use std::io;
 use ottla_connect_api::ConnectError;
 use ottla_tls::TlsFailure;
 
-/// A failure of a connection or statement.
+/// A connection or statement error.
 #[derive(Debug)]
 pub enum PgError {
     Io(io::Error),

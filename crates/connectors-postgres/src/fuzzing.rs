@@ -3,7 +3,8 @@
 use crate::source::arrays;
 use crate::source::pgoutput::{self, Cell, Message, ReplicationMessage};
 
-/// Reads a message of PostgreSQL's replication stream, and the arrays in a new row. Returns true if it is valid.
+/// Parses a PostgreSQL replication stream message, including any arrays in a new row. Returns true
+/// if the message is valid.
 pub fn pgoutput(bytes: &[u8]) -> bool {
     let message = match pgoutput::replication_message(bytes) {
         Some(ReplicationMessage::Change { message, .. }) => pgoutput::message(message),

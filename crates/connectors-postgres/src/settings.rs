@@ -1,11 +1,11 @@
-//! Connection parameters, from individual settings or a JDBC URL. Pure.
+//! Connection parameters, from individual settings or a JDBC URL. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Secret, Settings};
 
 use crate::encryption::Encryption;
 
-/// Default port of PostgreSQL.
+/// The default PostgreSQL port.
 pub const PORT: u16 = 5432;
 
 /// A database's address, credentials and connection options.

@@ -10,13 +10,13 @@ use crate::errors::{Cause, cause, error_of};
 /// Records that were not written, by their index in the batch.
 pub type RejectedRecords = Vec<(usize, ConnectError)>;
 
-/// The commands of a record, with its index in the batch.
+/// A record's commands and its index in the batch.
 pub struct Write {
     pub index: usize,
     pub commands: Commands,
 }
 
-/// Writes records as one pipeline.
+/// Writes records in a single pipeline.
 ///
 /// # Errors
 /// The connection is lost, or the server replies with an error that is not caused by a record.
@@ -29,11 +29,12 @@ pub async fn write_pipeline(
     rejected_records(connection, writes, &connection.send(&pipeline).await?)
 }
 
-/// Writes records between `MULTI` and `EXEC`. A command that the server rejects before `EXEC` discards the transaction, which is
-/// then sent again without it. A command that fails during `EXEC` does not affect the others.
+/// Writes records between `MULTI` and `EXEC`. If the server rejects a command before `EXEC`, it
+/// discards the transaction, which is then resent without that command. A command that fails during
+/// `EXEC` does not affect the others.
 ///
 /// # Errors
-/// As [`write_pipeline`].
+/// See [`write_pipeline`].
 pub async fn write_transaction(
     connection: &Connection,
     mut writes: Vec<Write>,

@@ -1,7 +1,7 @@
 //! Routes records to the primaries of a Redis Cluster.
 //!
-//! A batch is one pipeline for each primary. Records that a node redirects are sent again in another round, together with all later
-//! records for the same key, so the last record for a key is always the last to be written.
+//! A batch is sent as one pipeline per primary. Redirected records are resent in another round,
+//! along with all later records for the same key, so a key's last record is always written last.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -22,10 +22,10 @@ const ROUNDS_MAX: usize = 8;
 /// The maximum number of nodes that a task tracks, which is the design limit of Redis Cluster.
 const NODES_MAX: usize = 1000;
 
-/// The primary of each slot, and the connections that have been needed so far.
+/// The primary for each slot, and the connections opened so far.
 pub struct Cluster {
     owners: HashMap<Slot, Address>,
-    /// All nodes of the slot map, replicas included.
+    /// All nodes in the slot map, including replicas.
     pub nodes: BTreeSet<Address>,
     connections: BTreeMap<Address, Connection>,
     /// The nodes to which the last batch was sent.
@@ -63,7 +63,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Writes records, and follows redirections.
+    /// Writes records, following redirections.
     ///
     /// # Errors
     /// A connection is lost, or a node replies with an error that is not caused by a record. The cluster must be discovered again.
@@ -116,7 +116,8 @@ impl Cluster {
         self.written.iter().map(|address| &self.connections[address]).collect()
     }
 
-    /// Reads the reply to `CLUSTER SLOTS`: for each range its first and last slot, its primary, and its replicas.
+    /// Parses the `CLUSTER SLOTS` reply, which lists each range's first and last slot, primary and
+    /// replicas.
     fn read_slots(&mut self, reply: &Value, sender: &Address) -> Option<()> {
         let node = |node: &Value| {
             let [host, Value::Int(port), ..] = node.as_sequence()? else { return None };
@@ -173,7 +174,7 @@ impl Cluster {
 #[derive(Default)]
 struct Outcome {
     rejected: RejectedRecords,
-    /// The records to send again, in their order.
+    /// The records to resend, in order.
     unwritten: Vec<Write>,
     redirections: Vec<(Vec<u8>, Redirection)>,
 }

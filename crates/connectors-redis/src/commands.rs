@@ -1,4 +1,4 @@
-//! Pure. Builds the Redis commands for a record.
+//! Builds the Redis commands for a record. Performs no I/O.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use crate::config::{SinkConfig, TIME_TO_LIVE, Target};
 
 type Text<'a> = Cow<'a, [u8]>;
 
-/// The commands for one record, which all write the same key.
+/// A record's commands, which all write to the same key.
 pub struct Commands {
     pub key: Vec<u8>,
     pub list: Vec<Cmd>,
@@ -164,7 +164,7 @@ fn fields<'a>(
     }
 }
 
-/// Redis has no null, so a field that is null is removed.
+/// Redis has no null, so null fields are removed.
 fn write_hash(commands: &mut Commands, key: &[u8], fields: &[(Text<'_>, Option<Text<'_>>)]) {
     let mut written = vec![key];
     let mut removed = vec![key];
@@ -231,7 +231,7 @@ mod tests {
         match config.and_then(|config| commands(&config, &Placeholders::new(PLACEHOLDER), &record)) {
             Ok(commands) => {
                 let bytes = commands.list.iter().flat_map(Cmd::get_packed_command).collect();
-                let bytes = String::from_utf8(bytes).expect("text");
+                let bytes = String::from_utf8(bytes).expect("valid UTF-8");
                 let is_size = |line: &&str| line.len() > 1 && line.starts_with(['*', '$']);
                 bytes.lines().filter(|line| !is_size(line)).collect::<Vec<_>>().join(" ")
             }

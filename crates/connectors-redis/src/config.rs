@@ -1,4 +1,4 @@
-//! Pure. The sink's settings, with the names and defaults of Redis's official connector.
+//! The sink's settings, with the names and defaults of Redis's official connector. Performs no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! One authenticated connection to a server or sentinel. It never reconnects, so `WAIT` covers all that was written through it.
+//! An authenticated connection to a server or sentinel. It never reconnects, so `WAIT` covers
+//! everything written through it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +21,10 @@ use crate::stream::{LimitedStream, StreamState};
 /// The maximum size of the replies to a pipeline, plus [`BYTES_PER_REPLY`] for each command. The
 /// largest reply is a cluster's slot map.
 const REPLY_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Replies to the sink's writes are numbers, ids and error messages.
+/// Replies to the sink's writes are numbers, IDs and error messages.
 const BYTES_PER_REPLY: usize = 1024;
 
-/// The settings that all connections of a task share.
+/// The settings shared by all of a task's connections.
 #[derive(Clone)]
 pub struct Transport {
     pub tls: Option<ClientTls>,
@@ -31,7 +32,7 @@ pub struct Transport {
     pub timeout: Duration,
 }
 
-/// A connection that is authenticated and has selected its database.
+/// An authenticated connection with its database selected.
 pub struct Connection {
     pub address: Address,
     inner: MultiplexedConnection,
@@ -69,7 +70,8 @@ impl Connection {
         drivers.spawn(driver);
         let connection =
             Connection { address: address.clone(), inner, stream: state, _driver: drivers };
-        // The crate's own AUTH and SELECT drop the error code, which tells a temporary failure from a permanent one.
+        // The crate's own AUTH and SELECT discard the error code, which is needed to distinguish
+        // transient failures from permanent ones.
         let Credentials { user, password } = credentials;
         if !user.is_empty() {
             connection.run(cmd("AUTH").arg(user).arg(password.reveal())).await?;
@@ -89,7 +91,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Sends commands at once, and returns one reply for each, errors included.
+    /// Sends the commands together and returns one reply for each, including error replies.
     ///
     /// # Errors
     /// The connection is lost, or the server is not Redis.
@@ -107,20 +109,20 @@ impl Connection {
         if replies.len() == count { Ok(replies) } else { Err(self.malformed()) }
     }
 
-    /// Sends one command, and returns its reply, even if that is an error.
+    /// Sends a command and returns its reply, even an error reply.
     ///
     /// # Errors
-    /// As [`send`](Self::send).
+    /// See [`send`](Self::send).
     pub async fn request(&self, command: &Cmd) -> Result<Value, ConnectError> {
         self.stream.lock().allowance = REPLY_BYTES_MAX;
         let mut inner = self.inner.clone();
         inner.send_packed_command(command).await.map_err(|error| self.connection_error(&error))
     }
 
-    /// Runs a command that belongs to no record.
+    /// Runs a command that is not associated with a record.
     ///
     /// # Errors
-    /// As [`send`](Self::send), or the reply is an error.
+    /// Fails if [`send`](Self::send) would, or if the reply is an error.
     pub async fn run(&self, command: &Cmd) -> Result<Value, ConnectError> {
         let reply = self.request(command).await?;
         match error_of(&reply) {
@@ -139,7 +141,7 @@ impl Connection {
         }
     }
 
-    /// Builds the error for a reply that is not valid Redis protocol.
+    /// Builds the error for a reply that violates the Redis protocol.
     pub fn malformed(&self) -> ConnectError {
         let hint = "hint: the port may require TLS or belong to another program";
         ConnectError::connect(format!("Redis at {} sent an invalid reply; {hint}", self.address))
@@ -169,8 +171,8 @@ mod tests {
 
     const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
 
-    /// The error of a pipeline of two commands, sent to a server that sends `greeting` as its reply to the first `PING`, and `reply`
-    /// as its reply to the pipeline. The server then closes the connection.
+    /// Returns the error from a two-command pipeline. The server responds to the first `PING` with
+    /// `greeting` and to the pipeline with `reply`, then closes the connection.
     async fn error_after(greeting: Vec<u8>, reply: &'static str) -> ConnectError {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address =

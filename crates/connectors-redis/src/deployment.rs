@@ -84,7 +84,7 @@ impl Deployment {
     }
 
     /// Waits for the configured number of replicas. If too few have acknowledged the last batch,
-    /// returns their primary and their count.
+    /// returns the affected primary and the number that did.
     ///
     /// # Errors
     /// Fails if a connection is lost or a server is no longer a primary.
@@ -156,7 +156,8 @@ async fn discover(
     Cluster::discover(connection).await
 }
 
-/// Connects to the primary that the sentinel at `address` names, as Redis's specification for Sentinel clients describes.
+/// Connects to the primary reported by the sentinel at `address`, following Redis's Sentinel client
+/// specification.
 async fn primary(
     transport: &Transport,
     server: &Server,
@@ -166,7 +167,8 @@ async fn primary(
     let (sentinel_connection, address) = query_sentinel(transport, sentinel, address).await?;
     let connection =
         Connection::open(transport, &address, &server.credentials, server.database).await?;
-    // A sentinel may not know of a failover yet. If the user may not run ROLE, the first write to a replica shows it.
+    // A sentinel may not know about a failover yet. If the user is not allowed to run ROLE, the
+    // first write reveals whether the server is a replica.
     let role = connection.request(&cmd("ROLE")).await?;
     match role.as_sequence() {
         Some([Value::BulkString(role), ..]) if role != b"master" => {
@@ -176,7 +178,7 @@ async fn primary(
     }
 }
 
-/// Connects to the sentinel at `address`, and returns the connection and the address of the primary.
+/// Connects to the sentinel at `address`, and returns the connection and the primary's address.
 async fn query_sentinel(
     transport: &Transport,
     sentinel: &Sentinel,

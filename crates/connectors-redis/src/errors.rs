@@ -3,7 +3,7 @@
 use ottla_connectors_common::outbound::Address;
 use redis::Value;
 
-/// Codes of errors that clear up without any change to the record or the settings.
+/// Codes for errors that clear up without any change to the record or the settings.
 const TRANSIENT: [&str; 11] = [
     "BUSY",
     "CLUSTERDOWN",
@@ -21,7 +21,7 @@ const TRANSIENT: [&str; 11] = [
 /// The cause of an error.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// A temporary state of the server.
+    /// A temporary server condition.
     Transient,
     /// A connector or server configuration error, with a hint. Every record would get the same
     /// error.
@@ -30,7 +30,7 @@ pub enum Cause {
     Command,
 }
 
-/// A cluster node's reply that another node has a key.
+/// A cluster node's reply indicating that a key is on another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirection {
     pub address: Address,
@@ -47,7 +47,7 @@ pub fn error_of(reply: &Value) -> Option<String> {
     Some(format!("{} {}", error.code(), details.unwrap_or_default()))
 }
 
-/// Finds the cause of an error by its text.
+/// Determines an error's cause from its text.
 pub fn cause(error: &str) -> Cause {
     let (code, message) = error.split_once(' ').unwrap_or((error, ""));
     let is_transient = TRANSIENT.contains(&code)
@@ -80,7 +80,7 @@ pub fn cause(error: &str) -> Cause {
     }
 }
 
-/// Reads `MOVED SLOT HOST:PORT` or `ASK SLOT HOST:PORT`, as sent by the node at `sender`.
+/// Parses `MOVED SLOT HOST:PORT` or `ASK SLOT HOST:PORT`, as sent by the node at `sender`.
 pub fn redirection(error: &str, sender: &Address) -> Option<Redirection> {
     let mut words = error.split(' ');
     let code = words.next().filter(|code| ["MOVED", "ASK"].contains(code))?;

@@ -19,7 +19,7 @@ const FORMS: &str = "Expected redis://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE], 
 /// The servers that a task writes to.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Server {
-    /// The server, some nodes of the cluster, or the sentinels.
+    /// The server, the cluster's seed nodes, or the sentinels.
     pub addresses: Vec<Address>,
     pub topology: Topology,
     pub is_encrypted: bool,
@@ -27,7 +27,7 @@ pub struct Server {
     pub database: u32,
 }
 
-/// The way in which the server for a key is found.
+/// How to find the server for a key.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Topology {
     Standalone,
@@ -35,7 +35,7 @@ pub enum Topology {
     Cluster,
 }
 
-/// The settings for asking sentinels.
+/// The settings for querying sentinels.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Sentinel {
     pub primary_name: String,
@@ -45,16 +45,16 @@ pub struct Sentinel {
 /// A user and password. Both are empty if the server requires no authentication.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Credentials {
-    /// Empty for the user `default`.
+    /// Empty for the `default` user.
     pub user: String,
     pub password: Secret,
 }
 
 impl Server {
-    /// Reads a URI in the syntax of Lettuce, the client of Redis's own sink.
+    /// Parses a URI in the syntax of Lettuce, the client library used by Redis's own sink.
     ///
     /// # Errors
-    /// Kafka's message about an invalid value.
+    /// Returns Kafka's error message for an invalid value.
     pub fn from_uri(uri: &str) -> Result<Server, String> {
         let to_error = |reason: &str| invalid(URI, HIDDEN, reason);
         let malformed = || to_error(FORMS);
@@ -119,7 +119,8 @@ impl Server {
         })
     }
 
-    /// Reads the URI, or host and port if it is empty. The settings for credentials, database and TLS override the URI.
+    /// Parses the URI, falling back to the host and port settings if it is empty. The credential,
+    /// database and TLS settings override the URI.
     ///
     /// # Errors
     /// An address is invalid, or the URI contradicts `redis.cluster`.
@@ -175,10 +176,10 @@ impl Server {
         Ok(server)
     }
 
-    /// Reads the certificates; `None` for a connection in clear text.
+    /// Loads the certificates. Returns `None` for a plaintext connection.
     ///
     /// # Errors
-    /// A file can't be read, or one is named for a connection in clear text.
+    /// A file cannot be read, or is configured for a plaintext connection.
     pub fn tls(&self, settings: &Settings) -> Result<Option<ClientTls>, ConnectError> {
         let configured = |key: &str| Some(settings.string(key)).filter(|value| !value.is_empty());
         let read = |key: &str| {

@@ -19,7 +19,7 @@ use crate::connection::Transport;
 use crate::deployment::Deployment;
 use crate::server::URI;
 
-/// Pause after the first failure.
+/// Backoff after the first failure.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Redis's `RedisSinkConnector`.

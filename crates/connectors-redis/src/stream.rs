@@ -14,11 +14,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The state that a stream shares with the owner of its connection.
 #[derive(Debug, Default)]
 pub struct StreamState {
-    /// The bytes that may still be read.
+    /// The number of bytes that may still be read.
     pub allowance: usize,
-    /// The server has sent more than the allowance.
+    /// Whether the server has exceeded the allowance.
     pub is_exceeded: bool,
-    /// The server could not parse a request. It then closes the connection, and the crate drops the replies to the pipeline.
+    /// Whether the server failed to parse a request. The server then closes the connection, and the
+    /// crate drops the pipeline's replies.
     pub has_protocol_error: bool,
     /// In TLS 1.3 the client learns only after the handshake that the server has rejected its certificate.
     pub tls_failure: Option<TlsFailure>,
@@ -44,7 +45,7 @@ impl AsyncRead for LimitedStream {
         }
         let received = &buffer.filled()[before..];
         if read.is_ok() && received.is_empty() {
-            // The crate would report the end of the stream within a reply as an invalid reply.
+            // The crate would report a stream that ends mid-reply as an invalid reply.
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
         state.has_protocol_error |=

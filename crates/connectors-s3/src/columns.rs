@@ -1,5 +1,5 @@
-//! Pure. Converts Connect data to Parquet, with the types that Confluent's conversion through Avro
-//! produces.
+//! Converts Connect data to Parquet, with the types that Confluent's conversion through Avro
+//! produces. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical};

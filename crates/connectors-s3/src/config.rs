@@ -1,4 +1,4 @@
-//! Pure. The configuration of a task and its object storage client.
+//! The configuration of a task and its object storage client. Performs no I/O.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Pure. The output formats. A record is fully encoded before it is appended, so a rejected record
-//! leaves no partial data.
+//! The output formats. A record is fully encoded before it is appended, so a rejected record leaves
+//! no partial data. Performs no I/O.
 
 use std::io::Write as _;
 use std::mem;
@@ -22,7 +22,7 @@ const GZIP_BYTES: usize = 400 << 10;
 const COLUMN_BYTES: usize = 1 << 10;
 
 pub struct Format {
-    /// Such as `.json.gz`.
+    /// For example, `.json.gz`.
     pub extension: String,
     kind: Kind,
 }
@@ -48,7 +48,7 @@ pub enum Datum {
     Row(Vec<parquet::Value>),
 }
 
-/// Builds the contents of one object.
+/// Builds an object's contents.
 pub enum Writer {
     Plain(Vec<u8>),
     Gzip(Box<GzEncoder<Vec<u8>>>),
@@ -57,7 +57,7 @@ pub enum Writer {
 }
 
 impl Format {
-    /// Creates the format whose class the setting `key` names.
+    /// Creates the format whose class is named by the `key` setting.
     pub fn new(
         key: &str,
         properties: &Properties,
@@ -208,7 +208,7 @@ impl Writer {
             (Self::Gzip(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(encoding_error),
             (Self::Avro(writer), Datum::Bytes(bytes)) => writer.append(bytes).map_err(encoding_error),
             (Self::Parquet(writer), Datum::Row(row)) => writer.append(row).map_err(encoding_error),
-            _ => unreachable!("writer and datum are of the same encoder"),
+            _ => unreachable!("the writer and datum come from the same encoder"),
         }
     }
 

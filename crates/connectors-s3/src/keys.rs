@@ -1,4 +1,4 @@
-//! Pure. The sink's settings, with the names and defaults of Confluent's connector.
+//! The sink's settings, with the names and defaults of Confluent's connector. Performs no I/O.
 
 use std::ops::RangeInclusive;
 

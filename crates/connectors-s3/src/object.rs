@@ -1,4 +1,4 @@
-//! The upload of one object. Every call can be retried after a retriable error.
+//! Uploads a single object. Every call can be retried after a retriable error.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ const PARTS_MAX: u64 = 9_000;
 /// The estimated memory use of an empty object, including its names.
 const EMPTY_BYTES: usize = 8 << 10;
 
-/// The leftovers that a previous task may have under an object key.
+/// Leftovers from a previous task that may exist under an object key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leftover {
     Nothing,
@@ -69,7 +69,7 @@ impl Object {
     }
 
     pub fn append(&mut self, datum: &Datum) -> Result<(), ConnectError> {
-        self.writer.as_mut().expect("a round that has ended takes no record").append(datum)
+        self.writer.as_mut().expect("records are never appended after a round has ended").append(datum)
     }
 
     pub fn is_full(&self) -> bool {
@@ -86,7 +86,7 @@ impl Object {
             + self.writer.as_ref().map_or(0, Writer::memory_bytes)
     }
 
-    /// Sends the parts that are full.
+    /// Sends any full parts.
     pub async fn send_parts(&mut self) -> Result<(), ConnectError> {
         self.abort_earlier_uploads().await?;
         let finished = self.writer.as_mut().map(Writer::take).unwrap_or_default();

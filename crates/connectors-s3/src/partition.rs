@@ -1,4 +1,4 @@
-//! The rounds of one partition: chooses each record's file and decides when a round ends.
+//! Manages a partition's rounds: chooses each record's file and decides when a round ends.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ const SHAPES_MAX: usize = 100;
 pub struct Partition {
     pub existing: ExistingObjects,
     open: Option<Round>,
-    /// Ended rounds that are waiting for upload, oldest first. No records are accepted in the
-    /// meantime, so there are at most two.
+    /// Ended rounds awaiting upload, oldest first. No records are accepted in the meantime, so
+    /// there are at most two.
     ended: VecDeque<Round>,
     /// Previously seen shapes, newest first.
     shapes: VecDeque<Arc<Shape>>,
@@ -179,7 +179,7 @@ impl Partition {
         self.ended.front().or(self.open.as_ref()).map(|round| round.first_offset)
     }
 
-    /// Uploads some objects of the oldest round that has ended.
+    /// Uploads some objects from the oldest ended round.
     pub async fn finish_some(&mut self) -> Result<(), ConnectError> {
         if let Some(round) = self.ended.front_mut()
             && round.finish_some().await?

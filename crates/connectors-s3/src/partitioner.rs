@@ -1,4 +1,4 @@
-//! Pure. Computes a record's directory and object key prefix.
+//! Computes a record's directory and object key prefix. Performs no I/O.
 
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::Value;

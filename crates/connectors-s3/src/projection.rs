@@ -1,4 +1,4 @@
-//! Pure. Projects a value onto another version of its schema.
+//! Projects a value onto another version of its schema. Performs no I/O.
 
 use std::sync::Arc;
 

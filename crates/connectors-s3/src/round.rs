@@ -1,4 +1,4 @@
-//! A round: the files of a partition that are closed together.
+//! A round: a set of files from the same partition that are closed together.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::format::Datum;
 use crate::object::Object;
 use crate::shape::Shape;
 
-/// The maximum number of uploads that are completed concurrently.
+/// The maximum number of uploads to complete concurrently.
 const UPLOADS_MAX: usize = 8;
 
 /// The destination and timing of an incoming record.
@@ -26,7 +26,7 @@ pub struct Arrival {
     pub object_exists: bool,
 }
 
-/// The records of one directory and shape, stored as one object per view.
+/// Records with the same directory and shape, stored as one object per view.
 pub struct File {
     pub shape: Arc<Shape>,
     pub objects: Vec<Object>,
@@ -37,9 +37,9 @@ pub struct Round {
     /// Whether the round overwrites an object that a previous task wrote.
     pub replaces: bool,
     files: Vec<File>,
-    /// Indexes of the files, by the prefix of their keys.
+    /// File indexes by key prefix.
     directories: HashMap<String, Vec<usize>>,
-    /// Index of the file that has the last record.
+    /// Index of the file containing the last record.
     last_file: usize,
     record_count: u64,
     first_time_ms: Option<i64>,
@@ -143,7 +143,7 @@ impl Round {
         Ok(())
     }
 
-    /// Completes some uploads of an ended round. Returns `true` once all objects are stored.
+    /// Completes some of an ended round's uploads. Returns `true` once all objects are stored.
     pub async fn finish_some(&mut self) -> Result<bool, ConnectError> {
         let first = self.files.len().saturating_sub(UPLOADS_MAX);
         let objects = self.files[first..].iter_mut().flat_map(|file| &mut file.objects);

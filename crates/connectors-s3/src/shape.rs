@@ -1,5 +1,5 @@
-//! Pure. Encodes the value, key and headers of records that have the same schemas and can share a
-//! file.
+//! Encodes the value, key and headers of records that have the same schemas and can share a file.
+//! Performs no I/O.
 
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
@@ -19,7 +19,7 @@ static HEADER: LazyLock<Arc<Schema>> = LazyLock::new(|| {
 static HEADERS: LazyLock<Arc<Schema>> =
     LazyLock::new(|| Arc::new(Schema::array(Arc::clone(&HEADER))));
 
-/// The part of records that an object holds.
+/// The part of each record that an object holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     Value,
@@ -38,7 +38,7 @@ pub struct View {
     schema: Option<Arc<Schema>>,
     /// A single-field wrapper struct, if the format requires one.
     envelope: Option<Arc<Schema>>,
-    /// Such as `.keys.avro`.
+    /// For example, `.keys.avro`.
     pub extension: String,
     pub encoder: Encoder,
 }
@@ -120,7 +120,7 @@ impl View {
 
     fn fits(&self, record: &ConnectRecord) -> bool {
         match (&self.schema, schema_of(self.part, record)) {
-            // Most records share their schema.
+            // Most records share the same schema instance.
             (Some(own), Some(other)) => Arc::ptr_eq(own, other) || own == other,
             (own, other) => own.is_none() && other.is_none(),
         }

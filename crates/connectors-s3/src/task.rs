@@ -20,7 +20,8 @@ use crate::object::store_failure;
 use crate::partition::Partition;
 use crate::round::Arrival;
 
-/// Time after which a call begins no further upload, so that the task stays in its group and can be stopped.
+/// A call starts no new uploads after this much time, so that the task stays in its group and can
+/// be stopped.
 const CALL_TIME_MAX: Duration = Duration::from_secs(20);
 /// How many times memory use is recomputed as it grows from zero to the limit.
 const MEMORY_CHECKS: usize = 64;

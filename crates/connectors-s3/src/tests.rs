@@ -74,7 +74,7 @@ impl Sink {
     }
 
     async fn put(&mut self, records: impl IntoIterator<Item = ConnectRecord>) -> Vec<i64> {
-        self.attempt(&Vec::from_iter(records)).await.expect("the store is there")
+        self.attempt(&Vec::from_iter(records)).await.expect("the store should be available")
     }
 
     async fn tick(&mut self, now_ms: i64) {

@@ -1,4 +1,4 @@
-//! Pure. Parses record timestamps and formats them as directory names.
+//! Parses record timestamps and formats them as directory names. Performs no I/O.
 
 use jiff::tz::Offset;
 use jiff::{Timestamp, civil};
@@ -37,7 +37,8 @@ enum Segment {
     Week(usize),
     YearOfWeek(usize),
     Century(usize),
-    /// The first digits of the fraction of a second. `SimpleDateFormat` writes the number of milliseconds instead.
+    /// The leading digits of the fractional second. `SimpleDateFormat` writes the number of
+    /// milliseconds instead.
     Fraction(usize),
     /// `+0100` or `+01:00`.
     Offset {

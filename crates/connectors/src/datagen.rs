@@ -122,7 +122,7 @@ struct DatagenTask {
     id: u64,
     partition: Json,
     next: u64,
-    /// `next` when the task started.
+    /// The value of `next` when the task started.
     first: u64,
     started: Instant,
 }

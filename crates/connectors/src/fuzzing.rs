@@ -2,7 +2,8 @@
 
 use crate::mqtt::packet::Decoder;
 
-/// Decodes MQTT packets that arrive in pieces of this size. Returns the packets as text; `None` if one is malformed.
+/// Decodes MQTT packets that arrive in chunks of this size. Returns the packets as text, or `None`
+/// if any is malformed.
 pub fn mqtt(bytes: &[u8], piece_bytes: usize) -> Option<Vec<String>> {
     let mut decoder = Decoder::default();
     let mut packets = Vec::new();

@@ -77,7 +77,7 @@ async fn documented_settings_work_or_are_rejected_with_a_reason() {
     for line in DOCUMENTED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some((class, _)) = line.strip_prefix('[').and_then(|line| line.split_once(']')) {
             let found = kinds.iter().find(|kind| kind.connector().class() == class);
-            kind = found.unwrap_or_else(|| panic!("{class} is no connector"));
+            kind = found.unwrap_or_else(|| panic!("{class} is not a connector"));
             continue;
         }
         let (setting, expected) = line.rsplit_once(" | ").expect("a setting and its outcome");

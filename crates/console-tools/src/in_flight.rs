@@ -8,7 +8,7 @@ use ottla_client::producer::{Delivery, RecordMetadata};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-/// The records of a batch after the first, or `None` once the batch has completed.
+/// All but the first record in a batch, or `None` once the batch has completed.
 type BatchRecords<T> = Arc<Mutex<Option<Vec<(T, Delivery)>>>>;
 
 /// In-flight records, each with the context `T` that the tool needs to report its result.

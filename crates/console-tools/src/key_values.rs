@@ -14,7 +14,7 @@ pub(crate) fn collect(options: &Options<'_>, file: &str, property_option: &str) 
     Ok(properties)
 }
 
-/// Reads the properties file given by the option `file`. The result is empty if the option is
+/// Reads the properties file named by the `file` option. The result is empty if the option is
 /// absent.
 pub(crate) fn read_file(options: &Options<'_>, file: &str) -> Result<Properties, EarlyExit> {
     options.value(file)?.map_or_else(|| Ok(Properties::new()), connect::properties_file)

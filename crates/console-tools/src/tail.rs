@@ -145,7 +145,7 @@ impl Printer {
     }
 }
 
-/// Formats the UTC time, partition, offset, key and value of a record.
+/// Formats a record's UTC time, partition, offset, key and value.
 fn line(record: &Record) -> String {
     let time = format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {

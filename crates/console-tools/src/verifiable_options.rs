@@ -26,7 +26,7 @@ pub(crate) fn read(
     old: &'static str,
 ) -> Result<(Arguments, Properties), EarlyExit> {
     if arguments.is_empty() {
-        let help = command.parse(&["--help".to_owned()]).expect_err("help ends the tool");
+        let help = command.parse(&["--help".to_owned()]).expect_err("--help should exit the tool");
         return Err(EarlyExit { code: 0, ..help });
     }
     let parsed = command.parse(arguments)?;

@@ -103,7 +103,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Creates a consumer, which connects at the first poll. Must be called inside a tokio runtime.
+    /// Creates a consumer, which connects on the first poll. Must be called inside a tokio runtime.
     pub fn new(mut config: ConsumerConfig) -> Result<Consumer, Error> {
         if config.client.client_id.is_empty() {
             let group = config.group_id.as_deref().unwrap_or("null");
@@ -208,8 +208,8 @@ pub fn begin_by(
         self.cluster.client_instance_id(timeout).await
     }
 
-    /// Assigns these partitions, without group management. Partitions that were assigned before keep their position.
-    /// Fails while the consumer is subscribed.
+    /// Assigns these partitions manually, without group management. Previously assigned partitions
+    /// keep their positions. Fails while the consumer is subscribed.
     pub async fn assign(&mut self, partitions: &[TopicPartition]) -> Result<(), Error> {
         if self.subscribed.is_some() {
             return Err(mixed_subscription());

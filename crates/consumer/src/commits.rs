@@ -41,7 +41,7 @@ impl Future for Commit {
     }
 }
 
-/// Handle of the task that sends commits.
+/// A handle to the task that sends commits.
 pub(super) struct Committer(mpsc::Sender<PendingCommit>);
 
 /// A queued commit.
@@ -92,7 +92,8 @@ impl Consumer {
         self.commit().await
     }
 
-    /// Commits these offsets and waits for the result. A committed offset is that of the next record to read.
+    /// Commits these offsets and waits for the result. Each should be the offset of the next record
+    /// to read.
     pub async fn commit_offsets(
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
@@ -102,7 +103,7 @@ impl Consumer {
     }
 
     /// Like [`commit_offsets`](Self::commit_offsets), but fails immediately with
-    /// `UnknownTopicOrPartition` or `UnknownTopicId` if a topic does not exist. The offsets of the
+    /// `UnknownTopicOrPartition` or `UnknownTopicId` if a topic does not exist. Offsets for the
     /// other topics are still committed.
     pub async fn commit_existing(
         &mut self,

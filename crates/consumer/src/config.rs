@@ -18,7 +18,7 @@ pub enum OffsetReset {
     Earliest,
     /// The end of the log.
     Latest,
-    /// The first record that is not older than this duration (KIP-1106).
+    /// The first record no older than this duration (KIP-1106).
     ByDuration(Duration),
     /// No reset: the poll fails with [`Error::NoOffset`](ottla_client_core::Error::NoOffset).
     None,
@@ -27,7 +27,7 @@ pub enum OffsetReset {
 /// `group.protocol`: the rebalance protocol that assigns partitions to members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// The classic protocol: the member that leads the group assigns partitions.
+    /// The classic protocol: the group leader assigns partitions.
     Classic,
     /// The consumer protocol (KIP-848): the group coordinator assigns partitions.
     Consumer,

@@ -11,7 +11,7 @@ use ottla_wire::{Message, Uuid};
 use super::config::ConsumerConfig;
 use super::session::SessionRequest;
 
-/// First version that names topics by id (KIP-516).
+/// The first version that identifies topics by ID (KIP-516).
 const TOPIC_IDS_MIN_VERSION: i16 = 13;
 
 /// First version with sessions (KIP-227).

@@ -1,4 +1,4 @@
-//! The fetched batches of one partition, decoded lazily as polls take records. Performs no I/O.
+//! A partition's fetched batches, decoded lazily as polls consume records. Performs no I/O.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use ottla_wire::records::{
 use super::positions::Position;
 use super::record::ConsumerRecord;
 
-/// Decompressed bytes after which a poll returns, even with fewer than `max.poll.records` records. The fetch sizes
-/// bound only the compressed bytes.
+/// A poll returns after decompressing this many bytes, even with fewer than `max.poll.records`
+/// records. The fetch size limits apply only to compressed bytes.
 const POLL_BYTES_MAX: usize = 4 << 20;
 
 /// Options for reading batches.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadOptions {
     pub(super) check_crcs: bool,
-    /// Whether to skip records of aborted transactions (`read_committed`).
+    /// Whether to skip records from aborted transactions (`read_committed`).
     pub(super) committed_only: bool,
     /// Maximum decompressed size of a record in a compressed batch.
     pub(super) record_bytes_max: usize,
@@ -51,20 +51,20 @@ impl PollBudget {
     }
 }
 
-/// The buffered batches of one partition.
+/// A partition's buffered batches.
 pub(super) struct CompletedFetch {
     pub(super) partition: TopicPartition,
     /// The position version that the batches were fetched for.
     pub(super) version: u64,
     batches: Batches,
-    /// The current batch, and its records that were not taken yet.
+    /// The current batch and its remaining records.
     current: Option<(Batch, RecordReader)>,
-    /// Position after the records that were taken.
+    /// The position after the records taken so far.
     next: Position,
     /// The producer ID and first offset of each aborted transaction that begins after the current
     /// batch, sorted by offset.
     aborted: VecDeque<(i64, i64)>,
-    /// Producer ids whose current transaction was aborted.
+    /// Producer IDs whose current transaction was aborted.
     aborting: HashSet<i64>,
     options: ReadOptions,
 }
@@ -91,7 +91,8 @@ impl CompletedFetch {
         }
     }
 
-    /// Moves records into `records` until the budget is spent. Returns the position after them, and whether none are left.
+    /// Moves records into `records` until the budget is spent. Returns the position after them, and
+    /// whether the buffer is exhausted.
     pub(super) fn take(
         &mut self,
         budget: &mut PollBudget,
@@ -148,7 +149,8 @@ impl CompletedFetch {
 
     fn open(&mut self, batch: Batch) -> Result<(), Error> {
         let after = position_after(&batch);
-        // The first batch may begin before the position, and compaction may leave one that ends before it.
+        // The first batch may begin before the position and, after compaction, may even end before
+        // it.
         if after.offset <= self.next.offset {
             return Ok(());
         }
@@ -186,7 +188,7 @@ impl CompletedFetch {
     fn is_abort_marker(&self, batch: &Batch) -> Result<bool, Error> {
         let mut records = batch.reader().map_err(|error| self.unreadable(&error.to_string()))?;
         let Some(Ok(marker)) = records.next_view() else { return Ok(false) };
-        // Other kinds of control records do not concern transactions.
+        // Other kinds of control records are unrelated to transactions.
         let marker = EndTransactionMarker::read(marker.key, marker.value);
         Ok(marker.is_ok_and(|marker| !marker.is_commit))
     }
@@ -312,7 +314,7 @@ mod tests {
         let mut records = Vec::new();
         let error = fetched(&[bytes], 10, &[], false)
             .take(&mut PollBudget::new(1), &mut records)
-            .expect_err("corrupt");
+            .expect_err("corrupt data should be rejected");
         assert!(matches!(error, Error::Unreadable { offset: 10, .. }), "{error}");
         let cut = batch(10, 1, -1)[..30].to_vec();
         assert!(fetched(&[cut], 10, &[], false).is_truncated_at_start());

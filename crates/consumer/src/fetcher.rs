@@ -26,7 +26,7 @@ use super::positions::{Lookup, Position, Positions};
 use super::record::ConsumerRecord;
 use super::session::{PartitionFetch, FetchSession};
 
-/// Bounds the lease of a preferred replica, since `metadata.max.age.ms` may be too long for an `Instant`.
+/// Caps the preferred replica lease, since `metadata.max.age.ms` could overflow an `Instant`.
 const LEASE_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// A partition in an in-flight request.
@@ -37,7 +37,7 @@ struct RequestedPartition {
     version: u64,
 }
 
-/// Outcome of one fetch request.
+/// The outcome of a fetch request.
 pub(super) struct FetchOutcome {
     node: i32,
     requested: BTreeMap<TopicPartition, RequestedPartition>,
@@ -47,7 +47,7 @@ pub(super) struct FetchOutcome {
 /// An error that occurred after a poll had already collected records. The next poll returns it.
 struct DeferredError {
     partition: TopicPartition,
-    /// Version of the position at which the error occurred.
+    /// The position version when the error occurred.
     version: u64,
     error: Error,
 }
@@ -61,7 +61,7 @@ pub(super) struct Fetcher {
     completed_fetches: VecDeque<CompletedFetch>,
     deferred_error: Option<DeferredError>,
     options: ReadOptions,
-    /// Records that were returned since the last step, for the metrics.
+    /// The number of records returned since the last step, for metrics.
     taken: u64,
 }
 
@@ -199,7 +199,8 @@ impl Fetcher {
         positions: &mut Positions,
         records_max: usize,
     ) -> Result<Vec<ConsumerRecord>, Error> {
-        // After a seek, a revocation or a pause, the application no longer waits for that record.
+        // After a seek, a revocation or a pause, the application is no longer waiting for that
+        // record.
         if let Some(deferred) = self.deferred_error.take()
             && let Some(state) = positions.get(&deferred.partition)
             && state.version == deferred.version

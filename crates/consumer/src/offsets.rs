@@ -83,7 +83,7 @@ impl PositionFinder {
     ) -> Result<HashMap<TopicPartition, Option<CommittedOffset>>, Error> {
         let Some(group) = &self.group else { return Ok(HashMap::new()) };
         let target = Target::Group(group.clone());
-        // Waits for offsets of open transactions (KIP-447).
+        // Wait for offsets that are pending in open transactions (KIP-447).
         let build = |version| fetch_offsets(version, group, Some(partitions), true);
         let mut retry = self.cluster.retry("OffsetFetch");
         loop {
@@ -125,7 +125,7 @@ impl PositionFinder {
         let admin = Admin::new(self.cluster.clone());
         let mut offsets: HashMap<_, _> =
             admin.list_offsets(&queries, self.isolation).await?.into_iter().collect();
-        // No record has this timestamp or a later one yet: start at the end.
+        // There is no record at or after this timestamp yet, so start at the end.
         let at_end: Vec<_> = queries
             .iter()
             .filter(|(key, _)| matches!(offsets.get(key), Some(Ok(found)) if found.offset < 0))

@@ -15,7 +15,7 @@ use super::record::ConsumerRecord;
 /// Maximum time between checks for work that no event signals, such as refreshing stale metadata.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Metadata requests: one at a time, with backoff while the wanted topics are missing.
+/// Sends metadata requests one at a time, backing off while required topics are missing.
 #[derive(Default)]
 pub(super) struct MetadataRefresh {
     task: Option<AbortOnDrop>,
@@ -48,7 +48,8 @@ impl Consumer {
         self.fetcher.limit_record_bytes(bytes_max);
     }
 
-    /// Handles waiting events, starts the tasks that are due, and takes up to `records_max` fetched records.
+    /// Handles pending events, starts any tasks that are due, and takes up to `records_max` fetched
+    /// records.
     pub(super) fn step(&mut self, records_max: usize) -> Result<Vec<ConsumerRecord>, Error> {
         if self.subscribed.is_none() && self.positions.is_empty() {
             let detail = "Consumer is not subscribed to any topics or assigned any partitions";
@@ -108,7 +109,7 @@ impl Consumer {
         }
     }
 
-    /// Handles the next event, if one comes before `deadline`.
+    /// Handles the next event, if one arrives before `deadline`.
     pub(super) async fn wait_for_event(&mut self, deadline: Instant) -> Result<(), Error> {
         let until = deadline.min(self.next_step_at());
         match tokio::time::timeout_at(until, self.events.recv()).await {
@@ -196,7 +197,7 @@ impl Consumer {
         let cluster = self.cluster.clone();
         let event_sender = self.event_sender.clone();
         let create = self.config.create_topics;
-        // A request names topics either by name or by id.
+        // A request identifies topics either by name or by ID.
         let by_id = !unresolved.is_empty()
             && (has_required || self.metadata_refresh.attempts.is_multiple_of(2));
         self.metadata_refresh.task = Some(AbortOnDrop::new(async move {

@@ -21,10 +21,10 @@ pub(super) struct Position {
     pub(super) leader_epoch: Option<i32>,
 }
 
-/// Source of a position that is not known yet.
+/// How to look up a position that is not known yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lookup {
-    /// The committed offset of the group.
+    /// The group's committed offset.
     Committed,
     /// A reset with the given policy.
     Reset(OffsetReset),
@@ -32,7 +32,7 @@ pub(super) enum Lookup {
     OutOfRange,
 }
 
-/// State of one assigned partition.
+/// The state of an assigned partition.
 #[derive(Clone, Debug)]
 pub(super) struct PartitionState {
     pub(super) position: Result<Position, Lookup>,
@@ -40,7 +40,8 @@ pub(super) struct PartitionState {
     /// End of the readable records in the last response: the high watermark, or the last stable offset for
     /// `read_committed`.
     pub(super) end: Option<i64>,
-    /// Follower that the leader named as preferred read replica (KIP-392), and the end of its lease.
+    /// The follower that the leader chose as the preferred read replica (KIP-392), and when its
+    /// lease expires.
     preferred: Option<(i32, Instant)>,
     /// The topic ID that the last response referred to.
     pub(super) topic_id: Option<Uuid>,
@@ -89,7 +90,7 @@ impl PartitionState {
         }
     }
 
-    /// Goes back to the leader; returns whether a follower was preferred.
+    /// Switches back to the leader. Returns whether there was a preferred follower.
     pub(super) fn forget_preferred_replica(&mut self) -> bool {
         self.preferred.take().is_some()
     }
@@ -103,7 +104,8 @@ pub(super) struct Positions {
 }
 
 impl Positions {
-    /// Adds partitions that are not assigned yet; `lookup` is the source of their positions.
+    /// Adds partitions that are not assigned yet. `lookup` determines how their positions are
+    /// found.
     pub(super) fn add(&mut self, partitions: &[TopicPartition], lookup: Lookup) {
         for partition in partitions {
             self.last_version += 1;

@@ -23,7 +23,7 @@ pub struct ConsumerRecord {
     pub leader_epoch: Option<i32>,
     /// The key, or `None` for a null key.
     pub key: Option<Bytes>,
-    /// Value; `None` is a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<Bytes>,
     /// Headers in order; keys may repeat.
     pub headers: Vec<RecordHeader>,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ottla_client_core::TopicPartition;
 use ottla_wire::{ErrorCode, Uuid};
 
-/// Fetch parameters of one partition.
+/// Fetch parameters for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PartitionFetch {
     pub(super) topic_id: Uuid,
@@ -16,7 +16,7 @@ pub(super) struct PartitionFetch {
     pub(super) last_fetched_epoch: i32,
 }
 
-/// Fetch session with one broker.
+/// A fetch session with a broker.
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
     id: i32,
@@ -29,7 +29,7 @@ pub(super) struct FetchSession {
     ends: BTreeMap<TopicPartition, i64>,
 }
 
-/// Session fields and partitions of one fetch request.
+/// A fetch request's session fields and partitions.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct SessionRequest {
     pub(super) session_id: i32,
@@ -54,7 +54,7 @@ impl FetchSession {
         let before = std::mem::replace(&mut self.partitions, requested);
         let changed = self.partitions.iter().filter(|(key, fetch)| before.get(key) != Some(fetch));
         let partitions = changed.map(|(key, fetch)| (key.clone(), *fetch)).collect();
-        // A topic that was deleted and created again keeps its name and gets another id.
+        // A topic that is deleted and recreated keeps its name but gets a new ID.
         let gone = before.iter().filter(|(key, old)| {
             self.partitions.get(key).is_none_or(|new| new.topic_id != old.topic_id)
         });

@@ -36,7 +36,7 @@ impl ApiError {
     }
 }
 
-/// Converts a result to the error code and message fields of a response.
+/// Converts a result to a response's error code and message fields.
 pub(crate) fn code_and_message(result: Result<(), ApiError>) -> (i16, Option<String>) {
     match result {
         Ok(()) => (ErrorCode::None.code(), None),

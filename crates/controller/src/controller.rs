@@ -23,20 +23,20 @@ use crate::request::{Request, RequestBody, Response, Settings};
 /// Maximum number of records that one request may produce.
 pub(crate) const RECORDS_PER_REQUEST_MAX: usize = 10_000;
 
-/// A change of soft state.
+/// A soft state update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SoftStateUpdate {
     /// A broker's session.
     Session(SessionUpdate),
-    /// Due time of the next preferred leader election.
+    /// When the next preferred leader election is due.
     BalanceDue(ScanDue),
-    /// Due time of the next unclean leader election.
+    /// When the next unclean leader election is due.
     UncleanElectionDue(ScanDue),
     /// The next election step after a broker is unfenced, or `None` when no steps remain.
     MissingLeadersDue(Option<ScanDue>),
-    /// Due time of the next no-op record.
+    /// When the next no-op record is due.
     NoOpDue(MonotonicMillis),
-    /// Time of the next removal of expired delegation tokens.
+    /// When expired delegation tokens are next due for removal.
     TokensDue(MonotonicMillis),
 }
 
@@ -200,7 +200,7 @@ impl Controller {
         })
     }
 
-    /// Applies one record to the image and the index.
+    /// Applies a record to the image and the index.
     fn apply_record(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), ApplyError> {
         use MetadataRecord as R;
         match record {

@@ -116,11 +116,11 @@ impl TestController {
     /// Processes a request, applies its records, and returns them with the response.
     pub fn run(&mut self, request: Request) -> (Vec<MetadataRecord>, Response) {
         let mut decision = self.controller.decide(Token(1), request, self.now);
-        let response = decision.answers.pop().expect("every request is answered at once");
+        let response = decision.answers.pop().expect("every request gets an immediate response");
         (self.apply(decision), response.response)
     }
 
-    /// Runs the next step that is due by now.
+    /// Runs the next step that is due.
     pub fn expire(&mut self) -> Vec<MetadataRecord> {
         let decision = self.controller.expire(self.now);
         self.apply(decision)
@@ -129,7 +129,7 @@ impl TestController {
     fn apply(&mut self, decision: Decision<Controller>) -> Vec<MetadataRecord> {
         for record in &decision.records {
             let version = self.controller.metadata_version().record_version(record);
-            record.encode(version).expect("a decided record can be written");
+            record.encode(version).expect("the controller's records should encode");
             self.controller.apply(self.offset, record);
             self.offset += 1;
         }
@@ -149,7 +149,7 @@ impl TestController {
     ) -> (Vec<MetadataRecord>, ResponseBody) {
         self.seed += 1;
         let (records, response) = self.run(Request::call(body, version, [self.seed, !self.seed]));
-        (records, response.into_body().expect("a controller decides this request"))
+        (records, response.into_body().expect("the controller handles this request"))
     }
 
     pub fn register(&mut self, broker: i32, incarnation: u64, previous_epoch: i64) -> i16 {
@@ -170,7 +170,7 @@ impl TestController {
         };
         match self.call(request, 4).1 {
             ResponseBody::BrokerRegistration(response) => response.error_code,
-            other => panic!("not an answer to a registration: {other:?}"),
+            other => panic!("expected a registration response, got {other:?}"),
         }
     }
 
@@ -184,7 +184,7 @@ impl TestController {
         };
         match self.call(request, 1).1 {
             ResponseBody::BrokerHeartbeat(response) => *response,
-            other => panic!("not an answer to a heartbeat: {other:?}"),
+            other => panic!("expected a heartbeat response, got {other:?}"),
         }
     }
 

@@ -15,7 +15,8 @@ use ottla_wire::{TopicIdPartition, Uuid};
 pub(crate) struct PartitionIndex {
     /// Partitions by ISR member. Leaderless partitions are listed under `NO_LEADER` in `led`.
     in_sync: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
-    /// Leaderless partitions with a single ISR member, by that broker. They are not in `in_sync`.
+    /// Leaderless partitions with a single ISR member, keyed by that broker. They are not in
+    /// `in_sync`.
     waiting_for: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
     eligible: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,
     led: BTreeMap<NodeId, BTreeSet<TopicIdPartition>>,

@@ -10,7 +10,7 @@ use ottla_wire::ErrorCode;
 
 use crate::api_error::ApiError;
 
-/// The quota of the client that sent a request. The default is unlimited.
+/// The requesting client's quota. The default is unlimited.
 #[derive(Clone, Default)]
 pub struct MutationQuota {
     client: Option<Client>,
@@ -31,7 +31,7 @@ impl fmt::Debug for MutationQuota {
 }
 
 impl MutationQuota {
-    /// Selects one client's quota from `quotas`.
+    /// Selects a client's quota from `quotas`.
     #[must_use]
     pub fn new(quotas: Arc<Mutex<MutationQuotas>>, user: &str, client_id: &str) -> Self {
         let user = user.to_owned();
@@ -40,7 +40,7 @@ impl MutationQuota {
     }
 }
 
-/// The mutations of one request.
+/// A single request's mutations.
 #[derive(Debug)]
 pub(crate) struct Mutations {
     quota: MutationQuota,
@@ -52,8 +52,8 @@ pub(crate) struct Mutations {
 }
 
 impl Mutations {
-    /// Tracks a request of `version`, for an API that can reject over-quota requests since version
-    /// `first_strict`.
+    /// Tracks a request with the given `version`. The API can reject over-quota requests from
+    /// version `first_strict` onward.
     pub fn new(
         quota: MutationQuota,
         first_strict: i16,
@@ -122,7 +122,7 @@ mod tests {
     ) -> (Vec<i16>, i32, usize) {
         let quota = MutationQuota::new(Arc::clone(quotas), "u", "c");
         let (records, response) = fixture.run(Request::call(body, version, [1, 2]).with_quota(quota));
-        let (codes, throttle_time_ms) = match response.into_body().expect("decided here") {
+        let (codes, throttle_time_ms) = match response.into_body().expect("the controller should handle the request itself") {
             ResponseBody::CreateTopics(response) => (
                 response.topics.iter().map(|topic| topic.error_code).collect(),
                 response.throttle_time_ms,

@@ -14,7 +14,7 @@ use crate::mutation_quota::MutationQuota;
 #[derive(Clone, Debug)]
 pub struct Request {
     pub body: RequestBody,
-    /// Random bits, for new ids and for placements.
+    /// Random bits for new IDs and replica placement.
     pub seed: [u64; 2],
     /// The requesting principal, which is `User:ANONYMOUS` without authentication.
     pub requester: Principal,
@@ -22,7 +22,7 @@ pub struct Request {
     pub mutations: MutationQuota,
 }
 
-/// The body of a request.
+/// A request body.
 #[derive(Clone, Debug)]
 pub enum RequestBody {
     /// Activates the controller: bootstraps an empty log and gives every broker a fresh session.

@@ -1,4 +1,4 @@
-//! Deterministic random numbers and ids from a request's seed (SplitMix64, two lanes).
+//! Deterministic random numbers and IDs from a request's seed (SplitMix64, two lanes).
 
 use ottla_wire::Uuid;
 

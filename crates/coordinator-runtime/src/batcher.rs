@@ -215,10 +215,10 @@ mod tests {
             assert_eq!(request.transactions.len(), parts.len());
             Some(parts.iter().map(|waiting| waiting.part).collect::<Vec<_>>())
         };
-        assert_eq!(next(NodeId(2)), Some(vec!["a", "b", "c"]), "nobody waits for d");
-        assert_eq!(next(NodeId(2)), Some(vec!["a"]), "one transaction is in a request once");
+        assert_eq!(next(NodeId(2)), Some(vec!["a", "b", "c"]), "no caller is waiting for d");
+        assert_eq!(next(NodeId(2)), Some(vec!["a"]), "a transaction appears at most once per request");
         assert_eq!((next(NodeId(2)), next(NodeId(3))), (None, None));
-        assert!(requests.waiting.lock().is_empty(), "idle brokers are forgotten");
+        assert!(requests.waiting.lock().is_empty(), "idle brokers should be removed");
     }
 
     #[tokio::test]

@@ -1,5 +1,5 @@
-//! Builds record batches from a coordinator's records. The records of one decision stay in the same
-//! batch.
+//! Builds record batches from a coordinator's records. Records from a single operation stay in the
+//! same batch.
 
 use bytes::{Bytes, BytesMut};
 use ottla_log::{AppendOrigin, Verification};
@@ -17,7 +17,7 @@ const RECORD_OVERHEAD_MAX: usize = 32;
 /// Size of a batch header.
 const HEADER_BYTES: usize = 61;
 
-/// One record, encoded.
+/// An encoded record.
 #[derive(Clone, Debug)]
 pub(super) struct EncodedRecord {
     pub now_ms: i64,
@@ -67,7 +67,7 @@ pub(super) fn split_into_batches(
     Ok(batches)
 }
 
-/// Builds one batch.
+/// Builds a single batch.
 ///
 /// # Errors
 /// Returns `UNKNOWN_SERVER_ERROR` if the records cannot be encoded as a batch.

@@ -22,7 +22,7 @@ pub(super) struct CommitWatcher {
     due: Option<(i64, MonotonicTime)>,
 }
 
-/// Progress of the writes.
+/// Write progress.
 pub(super) struct CommitProgress {
     /// High watermark.
     pub committed: i64,
@@ -77,7 +77,8 @@ impl CommitWatcher {
         Ok(CommitProgress { committed, overdue })
     }
 
-    /// Waits until the high watermark advances or the partition changes. Never returns while all records are committed.
+    /// Waits until the high watermark advances or the partition changes. If all records are
+    /// committed, it never returns.
     pub(super) async fn advanced(&self) {
         match self.registration {
             Some(_) => self.waiter.woken().await,

@@ -29,7 +29,7 @@ const WRITE: JobKind = JobKind {
 /// the grace period, so a single failure is never listed.
 const RECOVERY_PERIOD: Duration = Duration::from_secs(12);
 
-/// Reports the failures of one shard.
+/// Reports a shard's failures.
 pub(crate) struct ShardFailures {
     /// The partition, such as `__consumer_offsets-3`.
     subject: String,

@@ -30,7 +30,7 @@ const PARKED_MAX: usize = 100_000;
 /// Maximum number of records decoded before they are applied.
 const DECODED_MAX: usize = 1_000;
 
-/// Commands that were received while the shard was loading.
+/// Commands received while the shard was loading.
 pub(super) struct DeferredCommands<S: CoordinatorShard> {
     pub(super) internal: Vec<RequestOf<S>>,
     pub(super) requests: Vec<Box<QueuedRequest<S>>>,
@@ -161,7 +161,7 @@ async fn replay<S: CoordinatorShard>(
     }
 }
 
-/// Reason why a partition can't be loaded.
+/// Why a partition could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LoadError {
     #[error("the partition's log is closed")]
@@ -174,7 +174,7 @@ pub(super) enum LoadError {
     Panicked(#[from] tokio::task::JoinError),
 }
 
-/// A state machine that is being loaded.
+/// A state machine being loaded.
 pub(super) struct Loader<S: CoordinatorShard> {
     partition: Arc<Partition>,
     runner: Runner<S::Machine>,

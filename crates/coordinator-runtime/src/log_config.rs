@@ -8,7 +8,7 @@ use ottla_wire::records::{Compression, CompressionType};
 /// How coordinators read and write their log.
 #[derive(Clone, Copy, Debug)]
 pub struct CoordinatorLogConfig {
-    /// Compression of the batches that coordinators write.
+    /// The compression for batches that coordinators write.
     pub compression: Compression,
     /// Bytes read at a time while loading. A larger batch is still read in full.
     pub load_bytes: usize,
@@ -20,7 +20,7 @@ pub struct CoordinatorLogConfig {
 /// How long records wait to be batched with later records. Transactional records never wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Linger {
-    /// Until all requests that are already queued have been processed.
+    /// Until all currently queued requests have been processed.
     Adaptive,
     Fixed(Duration),
 }

@@ -1,4 +1,4 @@
-//! Manages this broker's coordinators of one type, with a shard and a command queue for each
+//! Manages this broker's coordinators of a given type, with a shard and a command queue for each
 //! partition that the broker leads.
 
 use std::collections::BTreeMap;
@@ -38,7 +38,7 @@ pub(crate) struct RuntimeParts {
     pub log_config: CoordinatorLogConfig,
 }
 
-/// One partition of the topic and everything that its shard needs.
+/// A partition and everything that its shard needs.
 pub struct ShardContext<S: CoordinatorShard> {
     pub(crate) shard: Arc<S>,
     pub(crate) partition: Arc<Partition>,
@@ -60,7 +60,7 @@ impl<S: CoordinatorShard> ShardContext<S> {
     }
 }
 
-/// The entry point through which request handlers reach the coordinators of one type.
+/// The entry point through which request handlers reach the coordinators of a given type.
 pub struct CoordinatorRuntime<S: CoordinatorShard> {
     shard: Arc<S>,
     parts: RuntimeParts,
@@ -154,13 +154,14 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         (partitions > 0).then(|| partition_for(name, partitions))
     }
 
-    /// Returns true if this broker coordinates a group or transactional id: it leads the partition, and the log is open.
+    /// Returns true if this broker is the coordinator for a group or transactional ID, meaning that
+    /// it leads the partition and the log is open.
     #[must_use]
     pub fn is_coordinator_for(&self, name: &str) -> bool {
         self.queue_for(name).is_ok()
     }
 
-    /// Runs stateless validation, then sends a request to the coordinator of a group or
+    /// Runs stateless validation, then sends a request to the coordinator for a group or
     /// transactional ID.
     ///
     /// # Errors
@@ -186,13 +187,13 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.queue_for(name)?.call(request, verification).await
     }
 
-    /// Returns the queue of the shard that coordinates a group or transactional ID.
+    /// Returns the queue for the shard that coordinates a group or transactional ID.
     fn queue_for(&self, name: &str) -> Result<Queue<S>, ErrorCode> {
         let index = self.partition_of(name).ok_or(ErrorCode::NotCoordinator)?;
         self.queue_at(index)
     }
 
-    /// Returns the queue of a partition's shard.
+    /// Returns the queue for a partition's shard.
     ///
     /// # Errors
     /// Returns `NOT_COORDINATOR` if there is no such shard.
@@ -202,12 +203,12 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         Ok(task.queue.clone())
     }
 
-    /// Returns the queues of all shards.
+    /// Returns every shard's queue.
     pub(crate) fn queues(&self) -> Vec<Queue<S>> {
         self.tasks.lock().by_partition.values().map(|task| task.queue.clone()).collect()
     }
 
-    /// Returns the partition and queue of every shard.
+    /// Returns every shard's partition and queue.
     pub(crate) fn partitions(&self) -> Vec<(Arc<Partition>, Queue<S>)> {
         let tasks = self.tasks.lock();
         let tasks = tasks.by_partition.values();
@@ -240,7 +241,7 @@ pub(super) enum Command<S: CoordinatorShard> {
     /// A request from the broker itself that needs no response. It is deferred while the shard is
     /// loading.
     Internal(RequestOf<S>),
-    /// Reads the state machine. It is dropped while the shard is loading.
+    /// Reads the state machine. This command is dropped while the shard is loading.
     Inspect(Box<dyn FnOnce(&S::Machine) + Send>),
 }
 

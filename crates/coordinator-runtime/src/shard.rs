@@ -18,7 +18,7 @@ pub type RecordOf<S> = <<S as CoordinatorShard>::Machine as Machine>::Record;
 pub trait CoordinatorShard: Send + Sync + Sized + 'static {
     type Machine: Machine<Request: Send, Response: Send + Sync> + Send + Sync + 'static;
 
-    /// Name in log lines and metrics.
+    /// The name used in log lines and metrics.
     const NAME: &'static str;
 
     /// Returns an error response if the request is invalid regardless of coordinator state. This
@@ -61,7 +61,8 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
         None
     }
 
-    /// Called when records at the offsets `newly` have been committed, including those from before the load.
+    /// Called when the records in the offset range `newly` have been committed, including records
+    /// written before the shard was loaded.
     fn on_commit(_context: &ShardContext<Self>, _machine: &Self::Machine, _offsets: Range<i64>) {}
 
     /// Returns an internal request to process immediately after loading.
@@ -79,7 +80,7 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
     }
 }
 
-/// Type of the batch that holds the records of a decision.
+/// The type of batch that holds a decision's records.
 #[derive(Clone, Copy, Debug)]
 pub enum BatchType {
     /// May be shared with other decisions.

@@ -1,4 +1,4 @@
-//! Tests of batching, commit waits and reloads, using a state machine that counts words.
+//! Tests for batching, commit waits and reloads, using a state machine that counts words.
 
 use std::error::Error;
 use std::ops::Range;
@@ -59,7 +59,7 @@ impl Machine for WordCounter {
                 decision
             }
             WordRequest::Count => {
-                assert!(self.has_started, "a request came before the timers were started");
+                assert!(self.has_started, "a request arrived before the timers were started");
                 Decision::answer(token, self.count)
             }
             WordRequest::Wait => Decision::nothing(),
@@ -160,8 +160,8 @@ async fn call(
 fn blocked_shards(fixture: &Fixture) -> (CoordinatorRuntime<WordShard>, OwnedSemaphorePermit) {
     let shards = shards(fixture, Linger::Adaptive);
     let permits = Arc::clone(&shards.load_permits);
-    let every = u32::try_from(permits.available_permits()).expect("few");
-    let held = permits.try_acquire_many_owned(every).expect("no shard loads yet");
+    let every = u32::try_from(permits.available_permits()).expect("the count fits in a u32");
+    let held = permits.try_acquire_many_owned(every).expect("no shard is loading yet");
     (shards, held)
 }
 
@@ -251,13 +251,13 @@ async fn batches_respect_the_size_limit_and_never_split_decisions() {
     );
     let additions = |words: usize| vec![(Bytes::from_static(b"word"), true); words];
     for words in [3, 3, 3, 3, 1] {
-        writes.add(&additions(words), START_MS).expect("small");
+        writes.add(&additions(words), START_MS).expect("the records fit in a batch");
     }
     assert_eq!(writes.add(&additions(100), START_MS), Err(ErrorCode::UnknownServerError));
     assert_eq!(writes.flush(), Ok(13));
     assert_eq!(records_per_batch(&partition), [9, 4]);
     let tombstones = vec![(Bytes::from_static(b"word"), false); 100];
-    writes.add(&tombstones, START_MS).expect("tombstones can be divided");
+    writes.add(&tombstones, START_MS).expect("tombstones can be split across batches");
     assert_eq!(writes.flush(), Ok(113));
     assert!(records_per_batch(&partition).len() > 4);
 }
@@ -273,7 +273,7 @@ async fn records_are_compressed_as_configured() {
         };
         let mut writes =
             WriteBuffer::<WordShard>::new(Arc::clone(&partition), LeaderEpoch(0), log_config);
-        writes.add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS).expect("small");
+        writes.add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS).expect("the records fit in a batch");
         let end = writes.flush().expect("written");
         let options = ReadOptions {
             start_offset: end - 9,
@@ -283,8 +283,8 @@ async fn records_are_compressed_as_configured() {
         };
         let read = partition.with_log(|log| log.read(options)).expect("open").expect("readable");
         let batch = Batches::new(read.slice.read().expect("readable")).next().expect("a batch");
-        let attributes = batch.expect("whole").view().attributes;
-        assert_eq!(attributes.compression().expect("known"), codec);
+        let attributes = batch.expect("a complete batch").view().attributes;
+        assert_eq!(attributes.compression().expect("a known codec"), codec);
     }
 }
 
@@ -304,7 +304,7 @@ async fn reloaded_shard_has_its_records_and_deferred_commands() {
     assert_eq!(first.shard().committed.load(Ordering::SeqCst), 4);
 
     let second = shards(&fixture, Linger::Adaptive);
-    // The task has not begun to load yet.
+    // The task has not started loading yet.
     assert!(second.queue_at(0).expect("a task").send_internal(WordRequest::Add(vec!["d"])));
     assert_eq!(
         call(&second, || WordRequest::Count).await,
@@ -328,7 +328,7 @@ async fn reloaded_shard_does_not_reveal_uncommitted_records() {
         LeaderEpoch(0),
         log_config(Linger::Adaptive),
     );
-    writes.add(&[(Bytes::from_static(b"a"), true)], START_MS).expect("small");
+    writes.add(&[(Bytes::from_static(b"a"), true)], START_MS).expect("the records fit in a batch");
     assert_eq!(writes.flush(), Ok(1));
     let shards = shards(&fixture, Linger::Adaptive);
     let queue = shards.queue_at(0).expect("a task");
@@ -422,7 +422,7 @@ async fn large_partition_does_not_block_loading_a_small_one() {
     let mut writes =
         WriteBuffer::<WordShard>::new(Arc::clone(&large), LeaderEpoch(0), log_config(Linger::Adaptive));
     for _ in 0..2_000 {
-        writes.add(&[(Bytes::from_static(b"word"), true)], START_MS).expect("small");
+        writes.add(&[(Bytes::from_static(b"word"), true)], START_MS).expect("the records fit in a batch");
         writes.flush().expect("written");
     }
     let runtime = tokio::runtime::Handle::current();
@@ -441,7 +441,7 @@ async fn large_partition_does_not_block_loading_a_small_one() {
     assert_eq!(call(&shards, || WordRequest::Count).await, Ok(2_000));
 }
 
-/// Expected values were printed by `Utils.abs("…".hashCode()) % n` of Apache Kafka 4.3.1.
+/// The expected values come from `Utils.abs("…".hashCode()) % n` in Apache Kafka 4.3.1.
 #[test]
 fn partition_matches_java() {
     for (name, partitions, expected) in [

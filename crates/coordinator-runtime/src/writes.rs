@@ -24,7 +24,7 @@ pub(super) struct WriteBuffer<S: CoordinatorShard> {
     log_config: CoordinatorLogConfig,
     /// Complete batches, in log order.
     sealed: Vec<(Bytes, AppendOptions)>,
-    /// Records of the next batch.
+    /// Records for the next batch.
     open: Vec<EncodedRecord>,
     open_bytes: usize,
     flush: Option<Flush>,

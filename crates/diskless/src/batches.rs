@@ -15,7 +15,7 @@ pub(crate) struct BatchReader {
     slices: VecDeque<FileSlice>,
 }
 
-/// Batches in memory, with checked CRCs.
+/// In-memory batches whose CRCs have been verified.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     pub(crate) offsets: Range<i64>,

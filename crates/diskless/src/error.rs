@@ -3,7 +3,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_log::AppendError;
 use ottla_object_store::StoreError;
 
-/// The result type of this crate.
+/// This crate's result type.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// An error from a snapshot, upload, failover or sweep.
@@ -28,7 +28,7 @@ pub enum Error {
     /// An object is damaged or lost.
     #[error("cannot read {url}: {detail}")]
     Unreadable { url: String, detail: String },
-    /// An object has the format of a later release.
+    /// An object uses a format from a later release.
     #[error("cannot read {url}: it has version {version}, which needs a later release of Ottla")]
     UnsupportedVersion { url: String, version: i16 },
     /// The object store ignores conditional writes, so a previous leader cannot be fenced.
@@ -45,7 +45,7 @@ pub enum Error {
     /// Repeated attempts conflicted with another broker's writes.
     #[error("another broker modified the partition's objects concurrently")]
     Conflict,
-    /// The snapshot of a tiered log has to list remote segments that the node does not know yet.
+    /// A tiered log's snapshot must list remote segments that the node does not know about yet.
     #[error("__remote_log_metadata is not loaded yet")]
     NotLoaded,
 }

@@ -1,4 +1,5 @@
-//! Entry points for fuzz targets. Each puts a valid frame around its input, which would otherwise fail the checksum.
+//! Entry points for fuzz targets. Each wraps its input in a valid frame, since it would otherwise
+//! fail the checksum.
 
 use bytes::Bytes;
 

@@ -1,8 +1,10 @@
-//! Hedged requests: a slow request that clients wait for is sent again while the first attempt continues.
+//! Hedged requests: if clients are waiting on a slow request, it is resent while the first attempt
+//! continues.
 //!
-//! Object stores answer a small share of requests very late, and a second attempt on another connection usually
-//! succeeds at once. Only requests that may arrive twice are hedged: reads, and conditional writes whose caller compares
-//! an existing object with its own bytes.
+//! Object stores respond very slowly to a small fraction of requests, and a second attempt on
+//! another connection usually succeeds immediately. Only requests that are safe to duplicate are
+//! hedged: reads, and conditional writes whose caller compares an existing object with its own
+//! bytes.
 use std::pin::pin;
 use std::time::Duration;
 
@@ -10,13 +12,14 @@ use tokio::time::sleep;
 
 use crate::error::Result;
 
-/// Wait before the second attempt of a small request, as Amazon recommends for S3.
+/// The delay before a small request's second attempt, as Amazon recommends for S3.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
-/// The delay grows by one second per this many bytes, to avoid doubling the load on a slow network.
+/// The number of bytes that adds one second to the delay. This avoids doubling the load on a slow
+/// network.
 const BYTES_PER_SECOND: usize = 512 << 10;
 
-/// Runs up to three overlapping attempts of a request that transfers `bytes`. Returns the outcome of the first attempt,
-/// unless a later one succeeds sooner.
+/// Makes up to three overlapping attempts at a request that transfers `bytes`. Returns the first
+/// attempt's outcome, unless a later one succeeds sooner.
 pub(crate) async fn hedged<T, F>(bytes: usize, attempt: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,
@@ -45,7 +48,8 @@ mod tests {
     use super::*;
     use crate::error::Error;
 
-    /// Runs attempts with these durations in seconds and outcomes. Returns the successful attempt and the total time.
+    /// Runs attempts with the given durations (in seconds) and outcomes. Returns the successful
+    /// attempt and the total time.
     async fn run(bytes: usize, attempts: &[(u64, bool)]) -> (Option<usize>, u64) {
         let started = Instant::now();
         let count = Cell::new(0);

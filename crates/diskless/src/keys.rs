@@ -1,4 +1,4 @@
-//! The keys of objects in the bucket. This module performs no I/O.
+//! Object keys in the bucket. This module performs no I/O.
 //!
 //! ```text
 //! snapshots/TOPICID/INDEX/manifest-NUMBER
@@ -30,7 +30,7 @@ pub(crate) enum SnapshotName {
     Piece(PieceId),
 }
 
-/// Identifies the journal of one broker in one broker epoch.
+/// Identifies a broker's journal for a given broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JournalId {
     pub node_id: NodeId,

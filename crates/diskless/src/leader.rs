@@ -52,7 +52,7 @@ pub struct Leadership {
 pub struct SnapshotOutcome {
     /// False when nothing had changed.
     pub is_written: bool,
-    /// Bytes of the pieces that were uploaded.
+    /// The total size of the uploaded pieces, in bytes.
     pub bytes: u64,
     /// End offset of the snapshot.
     pub end: i64,
@@ -78,7 +78,7 @@ pub struct Leader<L: LeaderLog> {
     /// The log's compaction state when the pieces of `last_manifest` were last known to match it.
     verified_compactions: Option<CompactionVersion>,
     must_compare: bool,
-    /// This leader has committed a manifest.
+    /// Whether this leader has committed a manifest.
     has_committed: bool,
     pieces: PieceWriter,
     /// Number of the manifest from which the log is being built.
@@ -255,8 +255,8 @@ impl<L: LeaderLog> Leader<L> {
     /// Writes the manifest after `latest`, and its pieces.
     async fn write_next_manifest(&mut self, latest: &LatestManifest, is_failover: bool) -> Result<SnapshotOutcome> {
         if self.is_claiming && self.last_manifest.is_none() {
-            // A failover only appends to the local log, so a power failure must leave a prefix of
-            // it.
+            // A failover only appends to the local log, so whatever survives a power failure must
+            // be a prefix of that log.
             with_locked_log(self.log.as_ref(), |log| Ok(log.ensure_prefix_guarantee()?))?;
         }
         // Choose the sequence number before planning, so that every record not in the plan goes

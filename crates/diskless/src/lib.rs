@@ -1,4 +1,4 @@
-//! Snapshots and journals of logs in object storage (ADR 10).
+//! Log snapshots and journals in object storage (ADR 10).
 //!
 //! A *snapshot* is a numbered *manifest* together with the *pieces* it lists, which are objects
 //! that contain record batches. A *journal* is a sequence of objects to which one broker uploads

@@ -187,7 +187,7 @@ impl LogStore {
                 let missing = from_offset(&bytes, end);
                 if !missing.is_empty() {
                     // Drop the new leader's epoch, which was already announced at the log end
-                    // offset. Otherwise, appending more records of the previous epoch would also
+                    // offset. Otherwise, appending more records from the previous epoch would also
                     // remove that epoch's start offset.
                     log.truncate_to(end, self.now_ms())?;
                     log.append_as_follower(missing, LeaderEpoch(i32::MAX), self.now_ms())?;
@@ -263,7 +263,7 @@ fn truncate_divergent(log: &mut Log, manifest: &Manifest, local: RepairContext, 
     match lineage.repair(manifest, local) {
         Repair::KeepAll => return Ok(false),
         Repair::KeepUpTo(offset) if offset == lineage.end => {}
-        // The cleaner may have worked with any record below the high watermark.
+        // The cleaner may have processed any record below the high watermark.
         Repair::KeepUpTo(offset) if offset >= log.high_watermark() => {
             log.truncate_to(offset, now_ms)?;
         }

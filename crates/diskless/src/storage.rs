@@ -143,8 +143,8 @@ impl LogStore {
         }
     }
 
-    /// Deletes objects in any order and returns their number. Concurrency is low unless there is a
-    /// backlog, because a burst of deletions delays the uploads that producers wait for.
+    /// Deletes objects in any order and returns how many were deleted. Concurrency is low unless
+    /// there is a backlog, because a burst of deletions delays the uploads that producers wait for.
     pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<u64> {
         let count = keys.len() as u64;
         let delete =
@@ -201,7 +201,7 @@ impl LogStore {
     }
 }
 
-/// Runs `work` under the lock of a log.
+/// Runs `work` while holding a log's lock.
 pub(crate) fn with_locked_log<T>(
     log: &impl LockedLog,
     work: impl FnOnce(&mut Log) -> Result<T>,

@@ -38,7 +38,7 @@ pub struct SweepStats {
     pub objects: u64,
 }
 
-/// The objects of one partition.
+/// A partition's objects.
 #[derive(Default)]
 struct PartitionObjects {
     objects: Vec<(SnapshotName, String)>,
@@ -125,8 +125,8 @@ impl<View: ClusterView> Sweep<'_, View> {
             LatestManifest::Invalid { number, cause } => {
                 return Err(store.format_error(&manifest_key(key, number), cause));
             }
-            // The last manifest of a topic that exists is never deleted, so it was lost, and the pieces may be the only
-            // copy of their records.
+            // An existing topic's last manifest is never deleted, so it must have been lost. The
+            // pieces may be the only copy of their records.
             LatestManifest::None if snapshots_enabled == Some(true) => {
                 let detail = "the partition has pieces, but no manifest; put the manifest back, or delete the folder";
                 return Err(
@@ -179,7 +179,7 @@ impl<View: ClusterView> Sweep<'_, View> {
     }
 
     async fn journal(&self, id: JournalId, listing: &JournalListing, is_unclaimed: bool) -> Result<u64> {
-        // A broker epoch is an offset of the metadata log.
+        // A broker epoch is an offset in the metadata log.
         let is_epoch_ended = match self.cluster.broker_epoch(id.node_id) {
             Some(epoch) => epoch > id.broker_epoch,
             None => BrokerEpoch(self.cluster.metadata_offset()) > id.broker_epoch,

@@ -39,7 +39,7 @@ pub trait LeaderLog: LockedLog + 'static {
     fn request_snapshot(&self);
 }
 
-/// One image of the cluster's metadata.
+/// An image of the cluster metadata.
 pub trait ClusterView: Sync {
     /// Returns the offset of the image in the metadata log.
     fn metadata_offset(&self) -> i64;

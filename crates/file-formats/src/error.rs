@@ -26,7 +26,7 @@ impl Error {
         Self::Unwritable(reason.to_string())
     }
 
-    /// Prepends the name of the enclosing field to the error's path.
+    /// Prepends the enclosing field's name to the error's path.
     pub(crate) fn within(mut self, name: &str) -> Self {
         if let Self::Schema { path, .. } | Self::Row { path, .. } = &mut self {
             *path = if path.is_empty() { name.to_owned() } else { format!("{name}.{path}") };

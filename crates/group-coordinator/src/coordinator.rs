@@ -23,7 +23,7 @@ use crate::request::{Body, Request, Response};
 use crate::share::{Share, ShareGroup};
 use crate::streams::{Streams, StreamsGroup};
 
-/// Coordinates the groups of one `__consumer_offsets` partition.
+/// Coordinates the groups in one `__consumer_offsets` partition.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone))]
 pub struct GroupCoordinator {
@@ -37,7 +37,7 @@ pub struct GroupCoordinator {
     wakeups: BTreeSet<(MonotonicMillis, String)>,
     offsets: Offsets,
     metadata: Metadata,
-    /// Recent rebalances of each group.
+    /// Each group's recent rebalances.
     histories: BTreeMap<String, RebalanceHistory>,
     counters: GroupCounters,
     /// When the partition was loaded. Rebalance histories start at this time.
@@ -48,7 +48,7 @@ pub struct GroupCoordinator {
     wall_clock_offset: Millis,
 }
 
-/// A committed offset of a group.
+/// A group's committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommittedOffset<'a> {
     pub group_id: &'a str,
@@ -66,24 +66,24 @@ impl CommittedOffset<'_> {
     }
 }
 
-/// A change of soft state.
+/// A soft state update.
 #[derive(Debug)]
 pub struct SoftStateUpdate(SoftChange);
 
 #[derive(Debug)]
 enum SoftChange {
     PutGroup(Box<Group>),
-    /// Replaces the soft state of a consumer group.
+    /// Replaces a consumer group's soft state.
     Consumer {
         group_id: String,
         soft: SoftState<Consumer>,
     },
-    /// Replaces the soft state of a share group.
+    /// Replaces a share group's soft state.
     Share {
         group_id: String,
         soft: SoftState<Share>,
     },
-    /// Replaces the soft state of a streams group.
+    /// Replaces a streams group's soft state.
     Streams {
         group_id: String,
         soft: SoftState<Streams>,
@@ -135,8 +135,7 @@ impl SoftStateUpdate {
         Some(Self(SoftChange::Rebalance { group_id, events }))
     }
 
-    /// Drops the history of a deleted group, so that a new group with the same ID does not inherit
-    /// it.
+    /// Drops a deleted group's history, so that a new group with the same ID does not inherit it.
     pub(crate) fn forget_history(group_id: &str) -> Self {
         Self(SoftChange::ForgetHistory(group_id.to_owned()))
     }
@@ -286,7 +285,7 @@ impl Machine for GroupCoordinator {
         }
     }
 
-    /// Applies records, batching consecutive offsets of the same group and topic so that their map
+    /// Applies records, batching consecutive offsets for the same group and topic so that their map
     /// is looked up only once.
     fn apply_all<'a>(&mut self, records: impl Iterator<Item = (Offset, &'a Record)>) {
         let mut records = records.peekable();
@@ -420,8 +419,7 @@ impl GroupCoordinator {
         self.groups.values()
     }
 
-    /// Returns the share or streams group that is shadowed by a classic or consumer group with this
-    /// ID.
+    /// Returns the share or streams group shadowed by a classic or consumer group with this ID.
     pub(crate) fn shadowed(&self, group_id: &str) -> Option<&Group> {
         self.shadowed.get(group_id)
     }
@@ -476,7 +474,7 @@ impl GroupCoordinator {
         now.saturating_add(self.config.offsets_retention_check_interval_ms)
     }
 
-    /// Applies offsets of the key's group and topic.
+    /// Applies offsets for the key's group and topic.
     fn apply_offsets(&mut self, key: &OffsetCommitKey, commits: Vec<(i32, OffsetAndMetadata)>) {
         self.ensure_group(&key.group);
         self.offsets.insert_all(&key.group, &key.topic, commits);

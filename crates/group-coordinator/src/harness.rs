@@ -37,7 +37,7 @@ pub(crate) const REBALANCE_MS: i32 = 60_000;
 /// Time at the start of a test.
 pub(crate) const START_MS: Millis = 1_700_000_000_000;
 
-/// The groups of one partition.
+/// The groups in one partition.
 pub(crate) struct Groups {
     config: Config,
     pub(crate) metadata: Metadata,
@@ -115,7 +115,7 @@ impl Harness {
     /// Sends a request and expects an immediate response.
     pub(crate) fn call(&mut self, api_version: i16, body: Body) -> Response {
         let token = self.send_request(api_version, body);
-        self.take_response(token).expect("answered at once")
+        self.take_response(token).expect("an immediate response")
     }
 
     /// Replaces the cluster's topics with these names and partition counts.
@@ -323,7 +323,7 @@ pub(crate) fn topic_id(name: &str) -> Uuid {
 }
 
 pub(crate) fn code(code: i16) -> ErrorCode {
-    ErrorCode::try_from_code(code).expect("a code of Kafka")
+    ErrorCode::try_from_code(code).expect("a valid Kafka error code")
 }
 
 /// Encodes consumer protocol metadata that subscribes to `topics`.

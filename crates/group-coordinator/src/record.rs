@@ -32,14 +32,14 @@ const OFFSET_VERSION_WITH_EXPIRY: i16 = 1;
 const OFFSET_VERSION: i16 = 4;
 const GROUP_VERSION: i16 = 3;
 
-/// A record in the log of a group coordinator.
+/// A record in a group coordinator's log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
     /// A committed offset, or its removal.
     OffsetCommit { key: OffsetCommitKey, value: Option<OffsetCommitValue> },
-    /// Generation and members of a classic group, or its removal.
+    /// A classic group's generation and members, or its removal.
     GroupMetadata { key: GroupMetadataKey, value: Option<GroupMetadataValue> },
-    /// An offset that is committed in an open transaction.
+    /// An offset committed in an open transaction.
     TransactionalOffset {
         producer: ProducerIdAndEpoch,
         key: OffsetCommitKey,
@@ -47,13 +47,13 @@ pub enum Record {
     },
     /// A transaction marker.
     EndTransaction(EndedTransaction),
-    /// A record of a consumer group.
+    /// A consumer group record.
     Consumer(ConsumerRecord),
-    /// A record of a share group.
+    /// A share group record.
     Share(ShareRecord),
-    /// A record of a streams group.
+    /// A streams group record.
     Streams(StreamsRecord),
-    /// A record of a type that this version does not know.
+    /// A record whose type is unknown to this version.
     Unknown { key: Bytes, value: Option<Bytes> },
 }
 

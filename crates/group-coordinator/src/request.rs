@@ -39,7 +39,7 @@ pub struct Request {
 /// Information about the client that sent a request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Caller {
-    /// Version of the request; a few responses depend on it.
+    /// The request version, which affects a few responses.
     pub api_version: i16,
     /// The client ID from the request header, or empty if there is none.
     pub client_id: String,
@@ -88,7 +88,7 @@ impl PartialEq for VisibleTopics {
     }
 }
 
-/// Type and content of a request.
+/// A request's type and content.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
     JoinGroup(JoinGroupRequest),
@@ -112,7 +112,7 @@ pub enum Body {
     ShareGroupDescribe(ShareGroupDescribeRequest),
     AlterShareGroupOffsets(AlterShareGroupOffsetsRequest),
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest),
-    /// Lists the initialized partitions of a share group.
+    /// Lists a share group's initialized partitions.
     SharePartitions(String),
     /// Reports the result of the InitializeShareGroupState request triggered by a heartbeat or by
     /// AlterShareGroupOffsets.
@@ -139,7 +139,7 @@ pub enum Body {
     ForgetMissingTopics,
 }
 
-/// Partitions of a share group by topic.
+/// A share group's partitions by topic.
 pub type SharePartitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
 /// A deleted topic.

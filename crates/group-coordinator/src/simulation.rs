@@ -149,7 +149,7 @@ fn groups_of_both_protocols_survive_faults() {
     assert!(runs == 1 || rejected > runs / 2, "{rejected} late commits");
 }
 
-/// Members of the consumer protocol only: the group is never replaced by an upgrade or a downgrade.
+/// All members use the consumer protocol, so the group is never upgraded or downgraded.
 #[test]
 fn groups_of_consumers_survive_faults() {
     let mut crashes = 0;
@@ -218,7 +218,7 @@ fn share_groups_survive_faults() {
     println!("{runs} seeds: {crashes} crashes, {epochs} epochs, {fenced} members joined again");
     assert!(runs == 1 || crashes > runs, "{crashes} crashes");
     assert!(runs == 1 || epochs > 10 * runs, "{epochs} epochs");
-    assert!(runs == 1 || fenced > runs, "{fenced} members joined again");
+    assert!(runs == 1 || fenced > runs, "{fenced} members rejoined");
 }
 
 /// Simulates an application with stream threads in several processes.
@@ -250,7 +250,7 @@ fn run_transactions(seed: u64) -> transactions::Cluster {
     cluster
 }
 
-/// Transactions that write to several partitions and commit offsets of several groups.
+/// Transactions that write to several partitions and commit offsets for several groups.
 #[test]
 fn transactions_are_all_or_nothing_over_partitions_and_groups() {
     let mut crashes = 0;

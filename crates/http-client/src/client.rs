@@ -245,7 +245,7 @@ mod tests {
                 Some("/lost") if !is_new => return,
                 _ => format!("HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{number}"),
             };
-            stream.write_all(response.as_bytes()).await.expect("a client");
+            stream.write_all(response.as_bytes()).await.expect("the client should still be connected");
             head.clear();
             is_new = false;
         }
@@ -282,12 +282,12 @@ mod tests {
             fetch(&client, (Method::GET, format!("{url}{path}")), timeout).await
         };
         for _ in 0..3 {
-            assert_eq!(get("/", Duration::MAX).await.expect("an answer"), "0");
+            assert_eq!(get("/", Duration::MAX).await.expect("a response"), "0");
         }
         let late = get("/silent", Duration::from_millis(1)).await;
         assert!(matches!(late, Err(HttpError::Timeout { .. })), "{late:?}");
         // The failed request's connection was closed.
-        assert_eq!(get("/", Duration::MAX).await.expect("an answer"), "1");
+        assert_eq!(get("/", Duration::MAX).await.expect("a response"), "1");
         let secure = get("/secure", Duration::MAX).await.expect_err("no HTTP").to_string();
         assert!(secure.contains("https://"), "{secure}");
     }
@@ -299,8 +299,8 @@ mod tests {
         let lose = async |method| {
             fetch(&client, (method, format!("{url}/lost")), Duration::from_secs(10)).await
         };
-        assert_eq!(lose(Method::GET).await.expect("an answer"), "0");
-        assert_eq!(lose(Method::GET).await.expect("an answer"), "1");
+        assert_eq!(lose(Method::GET).await.expect("a response"), "0");
+        assert_eq!(lose(Method::GET).await.expect("a response"), "1");
         let lost = lose(Method::POST).await;
         assert!(matches!(lost, Err(HttpError::Interrupted { .. })), "{lost:?}");
     }

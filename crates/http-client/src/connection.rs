@@ -50,7 +50,7 @@ pub async fn connect(tls: Option<&ClientTls>, authority: &str) -> io::Result<Box
     })
 }
 
-/// Address of a server.
+/// A server address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Server {
     pub is_secure: bool,

@@ -1,4 +1,4 @@
-//! A client for occasional requests to one URL, such as a token endpoint or a JWKS endpoint.
+//! A client for occasional requests to a single URL, such as a token or JWKS endpoint.
 
 use std::io;
 use std::time::Duration;
@@ -120,7 +120,7 @@ mod tests {
         let url = format!("https://id:secret@{address}/token");
         let limit = Duration::from_millis(1);
         let endpoint = Endpoint::new(&url, tls, limit, limit).expect("valid");
-        let error = endpoint.get().await.expect_err("no answer");
+        let error = endpoint.get().await.expect_err("the server never responds");
         assert!(error.contains(&address.to_string()) && !error.contains("secret"), "{error}");
     }
 }

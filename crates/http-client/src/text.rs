@@ -12,7 +12,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 #[must_use]
 pub fn authorization(user_info: &str) -> HeaderValue {
     let mut value = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(user_info)))
-        .expect("Base64 consists of visible characters");
+        .expect("Base64 is printable ASCII");
     value.set_sensitive(true);
     value
 }

@@ -18,7 +18,7 @@ use crate::parameters;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Minimum average transfer rate, after an initial grace period of [`CHUNK_TIMEOUT`].
 const BYTES_PER_SECOND_MIN: usize = 16 << 10;
-/// Number of bytes past a body's limit that are read and discarded. A client that is cut off while
+/// Number of bytes to read and discard past the body size limit. A client that is cut off while
 /// sending would see a broken connection instead of the response.
 const EXCESS_MAX: usize = 16 << 20;
 /// A parsed field or value takes tens of bytes, even if it is only two bytes in the body.
@@ -63,7 +63,7 @@ impl BodyError {
     }
 }
 
-/// A reservation from the body memory budget, which is released on drop.
+/// A reservation against the body memory budget, released on drop.
 #[derive(Debug)]
 pub struct BodyCharge {
     budget: &'static Semaphore,
@@ -77,7 +77,7 @@ impl Default for BodyCharge {
 }
 
 impl BodyCharge {
-    /// Grows or shrinks the reservation to cover `held_bytes` of one body.
+    /// Grows or shrinks the reservation to cover a body that holds `held_bytes`.
     ///
     /// # Errors
     /// Fails if the memory budget is exhausted.
@@ -106,7 +106,7 @@ pub fn body_deadline(started_at: Instant, read_bytes: usize) -> Instant {
     Instant::now().min(started_at + earned) + CHUNK_TIMEOUT
 }
 
-/// The bytes of a body, which are charged to a budget until they are dropped.
+/// A buffered body, charged to a budget until it is dropped.
 struct Buffer {
     bytes: Vec<u8>,
     charge: BodyCharge,
@@ -237,7 +237,7 @@ mod tests {
     async fn large_bodies_share_a_budget_that_small_bodies_do_not_need() {
         static BUDGET: Semaphore = Semaphore::const_new(1000);
         let read = |size| read_within(Body::from(vec![0; size]), 1 << 20, &BUDGET);
-        let held = read(UNCHARGED_BYTES + 1000).await.expect("it fits the budget");
+        let held = read(UNCHARGED_BYTES + 1000).await.expect("the body fits in the budget");
         assert_eq!(read(UNCHARGED_BYTES + 1).await, Err(BodyError::Busy));
         assert!(read(UNCHARGED_BYTES).await.is_ok());
         drop(held);

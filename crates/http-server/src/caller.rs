@@ -1,4 +1,4 @@
-//! The caller of a request, and audit logging of requests.
+//! Caller identity and request audit logging.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ pub struct Peer {
     pub principal: Principal,
 }
 
-/// The parts of a request that are needed for access control.
+/// The parts of a request needed for access control.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestInfo<'r> {
     pub method: &'r Method,

@@ -67,10 +67,10 @@ impl From<Vec<Invalid>> for ConfigError {
     }
 }
 
-/// The TLS, authentication, CORS and response header settings of a server.
+/// A server's TLS, authentication, CORS and response header settings.
 #[derive(Clone, Debug, Default)]
 pub struct HttpConfig {
-    /// Certificates for listeners with `https://`.
+    /// Certificates for `https://` listeners.
     pub https: Option<Https>,
     /// Basic authentication. `None` allows anyone to send requests.
     pub login: Option<Arc<BasicAuth>>,

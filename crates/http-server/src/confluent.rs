@@ -99,7 +99,7 @@ pub const KEYS: &[Key] = &[
     guard("websocket.servlet.initializor.classes"),
 ];
 
-/// Prefixes of the TLS settings. For `https://` listeners, the second prefix takes precedence.
+/// TLS setting prefixes. For `https://` listeners, the second takes precedence.
 const PREFIXES: [&str; 2] = ["ssl.", LISTENER_PREFIX];
 const LISTENER_PREFIX: &str = "listener.name.https.";
 

@@ -104,7 +104,7 @@ mod tests {
         };
         assert!(read(" ").expect("valid").is_none());
         assert!(read("(").is_err());
-        let cors = read("http://a.org, https://.*\\.b\\.org").expect("valid").expect("sites");
+        let cors = read("http://a.org, https://.*\\.b\\.org").expect("valid").expect("a CORS policy");
         let names = |method: Method, headers: &[(HeaderName, &'static str)]| {
             let pairs = headers.iter().map(|(name, value)| (name.clone(), *value));
             let request = pairs.map(|(name, value)| (name, HeaderValue::from_static(value)));
@@ -116,6 +116,6 @@ mod tests {
         assert_eq!(names(Method::GET, std::slice::from_ref(&site)), 2);
         let preflight = (header::ACCESS_CONTROL_REQUEST_METHOD, "PUT");
         assert_eq!(names(Method::OPTIONS, &[site, preflight]), 5);
-        assert!(read("*").expect("valid").expect("sites").allows("null"));
+        assert!(read("*").expect("valid").expect("a CORS policy").allows("null"));
     }
 }

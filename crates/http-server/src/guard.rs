@@ -157,7 +157,7 @@ mod tests {
         assert!(!rejects(Method::POST, &[(ORIGIN, own)]));
         assert!(!rejects(Method::GET, &[(ORIGIN, own), (UPGRADE, "websocket")]));
         assert!(!rejects(Method::GET, &[(ORIGIN, other)]));
-        assert!(!rejects(Method::POST, &[(CONTENT_TYPE, "text/plain")]), "no browser sent it");
+        assert!(!rejects(Method::POST, &[(CONTENT_TYPE, "text/plain")]), "not a browser request");
     }
 
     #[test]

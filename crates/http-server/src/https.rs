@@ -16,7 +16,7 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 type Settings = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
-/// Certificates and rules for listeners with `https://`.
+/// Certificates and rules for `https://` listeners.
 #[derive(Clone)]
 pub struct Https {
     tls: ServerTls,

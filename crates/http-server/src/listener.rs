@@ -7,7 +7,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use crate::{Address, Https};
 
-/// Connections that may wait to be accepted.
+/// Maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
 
 /// A bound listening socket.
@@ -15,7 +15,7 @@ const BACKLOG: u32 = 1024;
 pub struct HttpListener {
     socket: TcpListener,
     address: SocketAddr,
-    /// Certificates of a listener with `https://`.
+    /// Certificates for an `https://` listener.
     pub(crate) https: Option<Https>,
 }
 

@@ -34,7 +34,7 @@ enum Roles {
     Named(Vec<String>),
 }
 
-/// The users of a server and the roles that it requires.
+/// A server's users and required roles.
 #[derive(Debug)]
 pub struct BasicAuth {
     context: String,
@@ -44,7 +44,7 @@ pub struct BasicAuth {
     open_paths: Vec<String>,
 }
 
-/// The reason why a request is denied.
+/// The reason a request was denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessError {
     /// 401: the credentials are missing or invalid.
@@ -183,7 +183,7 @@ pub fn authorization_from_file(path: &str) -> Result<HeaderValue, ConfigError> {
     Ok(value)
 }
 
-/// Logs a warning if other users of this machine can read a file with secrets.
+/// Logs a warning if a file containing secrets is readable by other users on this machine.
 fn warn_if_readable(path: &Path) {
     use std::os::unix::fs::PermissionsExt as _;
     if std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o044 != 0) {
@@ -202,7 +202,7 @@ mod tests {
         "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
 
     fn login(class: &str, users: &str) -> (tempfile::TempDir, Result<BasicAuth, ConfigError>) {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a temporary directory");
         let jaas = directory.path().join("jaas.conf");
         let file = directory.path().join("users");
         fs::write(&file, users).expect("written");
@@ -236,7 +236,7 @@ mod tests {
         }
         assert_eq!(login.user(&HeaderMap::new()), Err(AccessError::Unauthorized));
         assert_eq!(claimed_user(&shown("eve:x")).as_deref(), Some("eve"));
-        assert_eq!(claimed_user(&shown("eve\nadmin:x")), None, "it would be a line of the log");
+        assert_eq!(claimed_user(&shown("eve\nadmin:x")), None, "a newline could forge a log entry");
         let login = login.with_roles(&["*".to_owned()]);
         assert_eq!(result(&login, "bob:p:w"), Err(AccessError::Forbidden));
         let login = login.with_roles(&["admin".to_owned(), "other".to_owned()]);
@@ -278,7 +278,7 @@ mod tests {
             .append(true)
             .open(&file)
             .and_then(|file| file.set_modified(later))
-            .expect("set");
+            .expect("the modification time is set");
         assert_eq!(login.user(&shown("alice:another")), Ok("alice".to_owned()));
         assert_eq!(login.user(&shown("alice:se,cret")), Err(AccessError::Unauthorized));
     }

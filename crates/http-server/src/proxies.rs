@@ -25,8 +25,9 @@ impl TrustedProxies {
 
     /// Returns the address of the client behind `peer`.
     ///
-    /// Each proxy appends the address that it has seen, and the client can write anything before that. The header is
-    /// therefore read from its end, up to the first address that is not a trusted proxy.
+    /// Each proxy appends the address it saw, and the client can forge anything before that. The
+    /// header is therefore read from right to left, up to the first address that is not a trusted
+    /// proxy.
     #[must_use]
     pub fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let lines = headers.get_all("x-forwarded-for").iter().rev();

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 type Counts<K> = Arc<Mutex<HashMap<K, usize>>>;
 
-/// Counts the permits of each owner.
+/// Counts the permits held by each owner.
 pub struct Quota<K> {
     permits_max: usize,
     counts: Counts<K>,

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::connection::{self, stopped};
 use crate::{HttpListener, Quota};
 
-/// Maximum connections per listener. Further connections wait until a connection closes.
+/// Maximum connections per listener. Further connections wait until one closes.
 const CONNECTIONS_MAX: u32 = 10_000;
 /// One IP address may use at most `1 / ADDRESS_SHARE` of a listener's connections.
 const ADDRESS_SHARE: u64 = 4;
@@ -42,7 +42,7 @@ impl HttpServer {
         Self::start_boxed(listener, Box::new(routes))
     }
 
-    /// This function is not generic, so that hyper's server is compiled here and not again in each calling crate.
+    /// Not generic, so that hyper's server is compiled once here instead of in every calling crate.
     #[inline(never)]
     fn start_boxed(listener: HttpListener, routes: Box<dyn FnOnce() -> Router + Send>) -> Self {
         let address = listener.address();
@@ -84,8 +84,8 @@ fn usable_descriptors() -> u64 {
     limit - limit / DESCRIPTORS_LEFT
 }
 
-/// Returns whether a connection has a reserved file descriptor. This works because the OS assigns
-/// the lowest free number.
+/// Returns whether a connection uses one of the reserved file descriptors. This works because the
+/// OS assigns the lowest free number.
 fn uses_reserved_descriptor(stream: &TcpStream) -> bool {
     u64::try_from(stream.as_raw_fd()).is_ok_and(|number| number >= usable_descriptors())
 }
@@ -147,10 +147,10 @@ mod tests {
 
     /// Sends `text` and reads until the server closes the connection.
     async fn exchange(address: SocketAddr, text: &str) -> String {
-        let mut stream = TcpStream::connect(address).await.expect("a server");
+        let mut stream = TcpStream::connect(address).await.expect("the server accepts the connection");
         stream.write_all(text.as_bytes()).await.expect("sent");
         let mut response = String::new();
-        stream.read_to_string(&mut response).await.expect("text");
+        stream.read_to_string(&mut response).await.expect("a UTF-8 response");
         response
     }
 
@@ -179,15 +179,15 @@ mod tests {
     #[tokio::test]
     async fn keep_alive_connections_close_with_the_server() {
         let server = start(Router::new().route("/", get(|| async { "done" }))).await;
-        let mut stream = TcpStream::connect(server.address).await.expect("a server");
+        let mut stream = TcpStream::connect(server.address).await.expect("the server accepts the connection");
         stream.write_all(REQUEST.as_bytes()).await.expect("sent");
         let mut response = Vec::new();
         while !response.ends_with(b"done") {
-            response.push(stream.read_u8().await.expect("an answer"));
+            response.push(stream.read_u8().await.expect("a response"));
         }
         server.close();
         let end = timeout(Duration::from_secs(10), stream.read_u8()).await;
-        assert!(end.expect("an end").is_err());
+        assert!(end.expect("the connection closes in time").is_err());
     }
 
     #[tokio::test]
@@ -202,6 +202,6 @@ mod tests {
         let request = tokio::spawn(exchange(server.address, REQUEST));
         started.wait_for(|started| *started).await.expect("a request");
         server.stop(Duration::from_secs(60)).await;
-        assert!(request.await.expect("an answer").ends_with("done"));
+        assert!(request.await.expect("a response").ends_with("done"));
     }
 }

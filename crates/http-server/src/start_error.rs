@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-/// The reason why a server failed to start or stopped unexpectedly.
+/// The reason a server failed to start or stopped unexpectedly.
 #[derive(Clone, Debug)]
 pub struct StartError {
     /// The step that failed.

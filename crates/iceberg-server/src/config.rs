@@ -47,7 +47,7 @@ const CATALOG_TLS_PREFIX: &str = "iceberg.catalog.ssl.";
 const LISTENER_PREFIX: &str = "listener.name.https.";
 const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 
-/// Validated settings of a [`TableServer`](crate::TableServer).
+/// Validated settings for a [`TableServer`](crate::TableServer).
 #[derive(Clone)]
 pub struct TablesConfig {
     pub(crate) store: StoreSettings,
@@ -71,7 +71,7 @@ pub(crate) struct ExternalCatalogConfig {
     pub tls: Option<ClientTls>,
 }
 
-/// Validated settings of a [`CatalogServer`](crate::CatalogServer).
+/// Validated settings for a [`CatalogServer`](crate::CatalogServer).
 #[derive(Clone)]
 pub struct CatalogConfig {
     pub(crate) store: StoreSettings,

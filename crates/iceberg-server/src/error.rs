@@ -86,7 +86,7 @@ impl<'a> Outage<'a> {
         sleep(Backoff::new(BACKOFF_INITIAL, BACKOFF_MAX).after(self.failures, OsRandom.next_u64()))
     }
 
-    /// Notes that the step has succeeded.
+    /// Records that the step succeeded.
     pub fn end(&mut self) {
         if std::mem::take(&mut self.failures) > 0 {
             self.job.succeeded(self.topic);

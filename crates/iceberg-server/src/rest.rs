@@ -35,7 +35,7 @@ pub struct CatalogServer {
     requires_authentication: bool,
 }
 
-/// State that all requests share.
+/// State shared by all requests.
 struct RestState {
     gate: Gate,
     catalog: BucketCatalog,

@@ -1,4 +1,4 @@
-//! The topics that have Iceberg tables enabled, and their settings. Pure.
+//! The topics that have Iceberg tables enabled, and their settings. Performs no I/O.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ pub struct TableTopic {
 }
 
 impl TableTopic {
-    /// Reads a topic's already validated settings. Returns `None` if the topic has no table
-    /// enabled.
+    /// Reads a topic's settings, which have already been validated. Returns `None` if the topic has
+    /// no table enabled.
     pub fn read<'a>(
         name: &str,
         id: Uuid,
@@ -66,8 +66,7 @@ impl TableTopic {
         })
     }
 
-    /// Returns true if a writer that was opened for this topic can continue with the settings of
-    /// `other`.
+    /// Returns true if a writer opened for this topic can continue with the settings in `other`.
     pub(crate) fn has_same_writer(&self, other: &Self) -> bool {
         self.source == other.source
             && self.partition_by == other.partition_by

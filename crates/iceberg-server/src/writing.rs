@@ -44,16 +44,16 @@ use crate::topics::{DesiredTables, LOOKUP_INTERVAL};
 
 /// Timeout for leaving the group on shutdown.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long shutdown waits for the final commit of a deleted topic.
+/// How long shutdown waits for a deleted topic's final commit.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The table writers of a node.
+/// A node's table writers.
 pub struct TableServer {
     stop: oneshot::Sender<()>,
     supervisor: JoinHandle<()>,
 }
 
-/// Resources that all tasks share.
+/// Resources shared by all tasks.
 struct Shared {
     client: ClientConfig,
     store: Arc<dyn ObjectStore>,
@@ -95,7 +95,7 @@ impl TableServer {
     /// Aborts the running tasks. The next writer rereads any uncommitted records.
     pub async fn stop(self) {
         drop(self.stop);
-        // It only fails if the task panicked, after which there is nothing to stop.
+        // This fails only if the task panicked, in which case there is nothing to stop.
         let _ = self.supervisor.await;
     }
 }

@@ -18,7 +18,7 @@ use crate::partitioning::Partition;
 /// The file name suffix of data files written by Ottla.
 pub const DATA_FILE_SUFFIX: &str = "-ottla.parquet";
 
-/// A data file that is being built in memory.
+/// A data file being built in memory.
 pub struct OpenFile {
     location: String,
     partition: Partition,

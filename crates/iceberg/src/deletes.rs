@@ -13,7 +13,7 @@ use crate::metadata::{Field, Primitive};
 use crate::partitioning::Partition;
 use crate::snapshot::LiveFile;
 
-/// Deleted rows, by the location of their data file.
+/// Deleted rows, keyed by data file location.
 #[derive(Debug, Default)]
 pub struct PositionDeletes(BTreeMap<String, FileDeletes>);
 
@@ -48,8 +48,8 @@ impl PositionDeletes {
                 Ok(())
             })?;
         }
-        // Keep only deletes of live files. Other programs leave stale deletes after compacting
-        // files.
+        // Keep only deletes for live files. Other programs leave stale deletes behind after
+        // compacting files.
         let mut kept = Self::default();
         for LiveFile { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
             let mut positions = deletes.remove(&file.location).unwrap_or_default();
@@ -73,7 +73,7 @@ impl PositionDeletes {
         self.0.remove(location);
     }
 
-    /// Keeps only the deletes of some partitions.
+    /// Keeps only the deletes in the selected partitions.
     pub fn retain(&mut self, is_kept: impl Fn(&Partition) -> bool) {
         self.0.retain(|_, deleted| is_kept(&deleted.partition));
     }
@@ -107,7 +107,7 @@ impl PositionDeletes {
                 }
             }
             let Some(mut file) = open.write(files).await? else { continue };
-            // Readers choose the deletes of a data file by these bounds, so they are not truncated.
+            // Readers use these bounds to match deletes to a data file, so they are not truncated.
             let [path, _] = fields().map(|field| i64::from(field.id));
             let bound = |(location, _): &(&String, &[i64])| (path, location.as_bytes().to_vec());
             file.lower_bounds.extend(deletes.first().map(bound));

@@ -13,7 +13,7 @@ pub enum Error {
     /// Another writer has moved the table's offsets or changed its columns.
     #[error("the table was changed by another writer: {0}")]
     ConcurrentWrite(&'static str),
-    /// Persists until the table or the settings of its topic are changed.
+    /// Persists until the table or its topic's settings are changed.
     #[error("the table cannot be written: {0}")]
     Unsupported(String),
 }

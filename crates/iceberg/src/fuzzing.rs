@@ -1,4 +1,4 @@
-//! Entry point for the fuzz target of manifest lists, which shares its Avro decoder with manifests and rows.
+//! Entry point for the manifest list fuzz target. Manifests and rows use the same Avro decoder.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::manifest::read_list;
 use crate::{Error, FileIo};
 
-/// The same contents at every location.
+/// Serves the same contents for every location.
 struct OneFile(Bytes);
 
 #[async_trait]

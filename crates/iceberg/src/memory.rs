@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A memory budget that several writers share. Clones refer to the same pool.
+/// A memory budget shared by several writers. Clones refer to the same pool.
 #[derive(Clone, Debug)]
 pub struct MemoryPool(Arc<Usage>);
 
@@ -38,7 +38,7 @@ impl MemoryPool {
     }
 }
 
-/// The bytes that one user holds. They return to the pool when this is dropped.
+/// The bytes held by a pool user. They are returned to the pool on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     usage: Arc<Usage>,
@@ -46,7 +46,7 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
-    /// Records the bytes that the user holds now.
+    /// Records how many bytes the user currently holds.
     pub fn resize(&mut self, bytes: usize) {
         if bytes >= self.bytes {
             self.usage.used.fetch_add(bytes - self.bytes, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Table partitioning: the setting, the supported partition specs, and the partition of a row.
+//! Table partitioning: the setting, the supported partition specs, and mapping rows to partitions.
 //!
 //! Every table has an unpartitioned spec. A spec with one field is added by the first commit whose
 //! rows have the source column, and rows that cannot be partitioned use the unpartitioned spec.
@@ -23,7 +23,7 @@ const HOUR_MICROS: i64 = 60 * 60 * 1_000_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionBy {
     transform: Transform,
-    /// The names of nested fields are joined by dots.
+    /// Nested field names are joined with dots.
     column: String,
 }
 
@@ -38,7 +38,7 @@ enum Transform {
 /// widened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionValue {
-    /// Also stands for the only partition of a spec without fields.
+    /// Also represents the single partition of a spec with no fields.
     #[default]
     Null,
     Boolean(bool),
@@ -46,14 +46,14 @@ pub enum PartitionValue {
     String(String),
 }
 
-/// The partition of a file. A position delete applies only to data files of its own partition.
+/// A file's partition. A position delete applies only to data files in the same partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Partition {
     pub spec_id: i64,
     pub value: PartitionValue,
 }
 
-/// The only field of a spec.
+/// The field of a single-field spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionField {
     pub id: i32,
@@ -62,7 +62,7 @@ pub struct PartitionField {
     pub kind: Primitive,
     source_id: i32,
     transform: Transform,
-    /// The indexes that lead from a row to the source column.
+    /// The index path from a row to the source column.
     path: Vec<usize>,
 }
 
@@ -74,7 +74,7 @@ pub struct BoundSpec {
 }
 
 impl PartitionBy {
-    /// Reads `hour`, `day`, `hour(COLUMN)`, `day(COLUMN)` or `identity(COLUMN)`.
+    /// Parses `hour`, `day`, `hour(COLUMN)`, `day(COLUMN)` or `identity(COLUMN)`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (name, column) = match text.split_once('(') {
@@ -97,7 +97,8 @@ impl PartitionBy {
         let kind = self.transform.result_type(&source.kind).ok_or_else(|| {
             format!("the type of the column {} is not supported by {self}", self.column)
         })?;
-        // A primitive column has no nested fields and no column has a dot in its name, so this name is never a column's.
+        // A primitive column has no nested fields and no column has a dot in its name, so this name
+        // cannot collide with a column name.
         let name = match self.transform {
             Transform::Identity => self.column.clone(),
             transform => format!("{}.{}", self.column, transform.name()),
@@ -127,7 +128,7 @@ impl fmt::Display for PartitionBy {
     }
 }
 
-/// The partition specs of a table.
+/// A table's partition specs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Specs {
     pub all: Vec<PartitionSpec>,
@@ -141,7 +142,7 @@ impl Specs {
 }
 
 impl BoundSpec {
-    /// Returns the supported specs of a table. Other programs may have added unsupported specs.
+    /// Returns a table's supported specs. Other programs may have added unsupported ones.
     pub fn all_supported(table: &TableMetadata, schema: &Schema) -> Vec<Self> {
         table.partition_specs.iter().filter_map(|spec| Self::bind(spec, &schema.fields)).collect()
     }
@@ -180,7 +181,7 @@ impl BoundSpec {
         PartitionSpec { spec_id: self.id as i32, fields: fields.collect() }
     }
 
-    /// Returns the partition of a row, or `None` if its value is not a valid partition value.
+    /// Returns a row's partition, or `None` if its value is not a valid partition value.
     pub fn partition_of(&self, row: &[Value]) -> Option<Partition> {
         let field = self.field.as_ref()?;
         let value = match (field.transform, value_at(row, &field.path)) {
@@ -247,7 +248,7 @@ impl Transform {
     }
 }
 
-/// Finds a column, or a field of nested structs, by its full name or its definition. Returns its path as well.
+/// Finds a column or nested struct field by its full name or its definition. Also returns its path.
 fn find_column<'a>(
     fields: &'a [Field],
     prefix: &str,

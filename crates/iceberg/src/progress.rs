@@ -30,17 +30,17 @@ pub struct Progress {
     pub history: History,
 }
 
-/// The events that occurred before the next offsets. Empty if the table was rolled back or written
+/// The events leading up to the stored next offsets. Empty if the table was rolled back or written
 /// by an older release.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct History {
-    /// Time of the first commit for this topic; 0 if it is unknown.
+    /// Time of the first commit for this topic, or 0 if unknown.
     pub since_ms: i64,
     pub partitions: BTreeMap<i32, PartitionHistory>,
 }
 
-/// The history of one partition of the topic.
+/// The history of a topic partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct PartitionHistory {
@@ -54,19 +54,20 @@ pub struct PartitionHistory {
     pub gaps: Option<Incidents>,
 }
 
-/// The last record that was read from a partition. If the log still has it, the log has not been truncated before it.
+/// The last record read from a partition. If the log still has it, the log has not been truncated
+/// before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct LastRecord {
     pub offset: i64,
-    /// Negative if it is unknown.
+    /// Negative if unknown.
     pub leader_epoch: i32,
     pub timestamp_ms: i64,
     /// The offset after the last record of an earlier leader epoch, or else the first offset that was read.
     pub epoch_start: i64,
 }
 
-/// A count of events of one kind, with the most recent event.
+/// How often a kind of event has occurred, and its most recent occurrence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Incidents {
@@ -115,12 +116,12 @@ impl Progress {
     /// Reads the published copy at `location`.
     ///
     /// # Errors
-    /// The bytes are not valid.
+    /// Fails if the bytes are invalid.
     pub fn parse(location: &str, bytes: &[u8]) -> Result<Self, Error> {
         serde_json::from_slice(bytes).map_err(|error| Error::invalid(location, error))
     }
 
-    /// Returns the last record that was read from a partition, if it is known.
+    /// Returns the last record read from a partition, if known.
     #[must_use]
     pub fn last_record(&self, partition: i32) -> Option<LastRecord> {
         self.history.partitions.get(&partition)?.last_record
@@ -172,8 +173,8 @@ impl History {
     /// The value of `since_ms` before the first commit.
     pub(crate) const NOT_STARTED: i64 = i64::MAX;
 
-    /// Starts the history of a recreated topic with the counts of this history. They move to partition 0, because the new
-    /// topic may have fewer partitions.
+    /// Starts the history for a recreated topic, carrying over this history's counts. They move to
+    /// partition 0, because the new topic may have fewer partitions.
     pub(crate) fn for_new_topic(&self) -> Self {
         let partitions = || self.partitions.values();
         let earlier = PartitionHistory {

@@ -1,6 +1,6 @@
 //! Input records, and the settings that control how they become rows.
 
-/// The topic that a table is written from.
+/// A table's source topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
     /// The topic ID in Kafka's string form.
@@ -23,14 +23,14 @@ pub enum Mode {
 pub enum WriteMode {
     /// Each record is a row.
     Append,
-    /// A record replaces the row of its key, and a tombstone deletes it.
+    /// A record replaces the row with the same key, and a tombstone deletes it.
     Upsert,
     /// Like `Upsert`, but the row is the `after` field of a Debezium envelope. Requires
     /// [`Mode::Schema`].
     Debezium,
 }
 
-/// A record of the topic.
+/// A record from the topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record<'a> {
     pub partition: i32,

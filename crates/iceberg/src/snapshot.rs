@@ -35,7 +35,7 @@ pub struct SnapshotBuilder<'a> {
     delta: Totals,
 }
 
-/// A file of the current snapshot.
+/// A file in the current snapshot.
 #[derive(Clone)]
 pub struct LiveFile {
     pub file: DataFile,

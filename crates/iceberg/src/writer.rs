@@ -89,7 +89,7 @@ impl Default for WriterOptions {
     }
 }
 
-/// Writes one topic into one table.
+/// Writes a topic to a table.
 pub struct Writer {
     files: Arc<dyn FileIo>,
     names: NameGenerator,
@@ -108,7 +108,7 @@ pub struct Writer {
     last_bad_reason: Option<String>,
 }
 
-/// The state that only upserts need.
+/// State needed only for upserts.
 struct Upserts {
     keys: KeyIndex,
     unchanged: UnchangedValues,
@@ -247,7 +247,7 @@ impl Writer {
         *last = Some(LastRecord { offset, leader_epoch, timestamp_ms, epoch_start });
     }
 
-    /// Notes that the table differs from a partition. The gap is stored with the next commit.
+    /// Records that the table differs from a partition. The gap is stored with the next commit.
     pub fn record_gap(&mut self, partition: i32, description: String) {
         self.progress.history.partition(partition).gaps.get_or_insert_default().add(description);
         self.has_pending = true;
@@ -473,7 +473,8 @@ impl Writer {
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);
         } else if let Some(id) = self.pending.unpartitioned_spec_id() {
-            // A spec that the setting cannot express was chosen by another program, and stays the default.
+            // If the setting cannot express the spec, another program chose it, so it remains the
+            // default.
             let known = BoundSpec::all_supported(table, current);
             if known.iter().any(|spec| spec.id == table.default_spec_id()) {
                 set_default_spec(&mut commit, table, &BoundSpec { id, field: None });

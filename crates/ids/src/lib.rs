@@ -1,7 +1,8 @@
 //! Pure. Types for node IDs and epochs, so that passing one in place of another does not compile.
 //!
-//! Protocol messages and stored formats use plain integers. Server code wraps a value when it reads
-//! one of those, and unwraps it only to write one. The types are formatted as plain numbers.
+//! Protocol messages and stored formats use plain integers. Server code wraps a value when reading
+//! it from a message or from storage, and unwraps it only to write it back out. The types are
+//! formatted as plain numbers.
 use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
@@ -68,7 +69,7 @@ identifier! {
 }
 
 identifier! {
-    /// Identifies one registration of a broker. It is the offset of the registration record.
+    /// Identifies a broker registration. It is the offset of the registration record.
     BrokerEpoch(i64)
 }
 

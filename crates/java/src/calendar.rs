@@ -1,4 +1,5 @@
-//! Pure. The proleptic Gregorian calendar in UTC, including negative years and years after 9999.
+//! The proleptic Gregorian calendar in UTC, including negative years and years after 9999. Performs
+//! no I/O.
 
 /// Milliseconds per day.
 pub const DAY_MS: i64 = 86_400_000;
@@ -19,7 +20,7 @@ pub struct DateTime {
 /// Returns the number of days from the Unix epoch to a date. Out-of-range months and days roll
 /// over.
 pub fn days(year: i64, month: i64, day: i64) -> i64 {
-    // Howard Hinnant's days_from_civil: years begin in March, so that the leap day is the last.
+    // Howard Hinnant's days_from_civil: years begin in March, so that the leap day comes last.
     let months = year * 12 + month - 3;
     let year = months.div_euclid(12);
     let month = months.rem_euclid(12);

@@ -1,5 +1,5 @@
-//! Pure. Patterns of Java's `DateTimeFormatter` and `SimpleDateFormat`, such as
-//! `yyyy-MM-dd'T'HH:mm:ssX`.
+//! Java `DateTimeFormatter` and `SimpleDateFormat` patterns, such as `yyyy-MM-dd'T'HH:mm:ssX`.
+//! Performs no I/O.
 //!
 //! Month and day names are in English. The caller is responsible for time zone rules.
 //!

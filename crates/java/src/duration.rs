@@ -1,4 +1,4 @@
-//! Pure. Parses durations in the format of `java.time.Duration`.
+//! Parses durations in `java.time.Duration` format. Performs no I/O.
 
 use crate::calendar::DAY_MS;
 
@@ -40,7 +40,8 @@ fn duration(text: &str) -> Option<i64> {
     Some(sign * total_ms)
 }
 
-/// Converts an amount of a unit to milliseconds. Seconds may have up to nine fractional digits.
+/// Converts an amount in the given unit to milliseconds. Seconds may have up to nine fractional
+/// digits.
 fn amount(number: &str, (unit, unit_ms): (char, i64)) -> Option<i64> {
     let (integer, fraction) = match number.split_once(['.', ',']) {
         Some((integer, fraction)) if unit == 'S' && fraction.len() <= 9 => (integer, fraction),

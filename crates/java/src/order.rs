@@ -54,8 +54,8 @@ pub fn table_len(capacity: usize, entries: usize) -> usize {
     table
 }
 
-/// Sorts entries into the iteration order of a `HashMap` that they were inserted into one by one.
-/// Keys must be distinct.
+/// Sorts entries into the order in which a `HashMap` would iterate over them if they were inserted
+/// one by one. Keys must be distinct.
 pub fn sort_as_hash_map<T, K: HashCode + ?Sized>(entries: &mut [T], key: impl Fn(&T) -> &K) {
     sort_as_sized_hash_map(entries, TABLE_MIN, key);
 }
@@ -67,7 +67,7 @@ pub fn sort_as_sized_hash_map<T, K: HashCode + ?Sized>(
     key: impl Fn(&T) -> &K,
 ) {
     let table = table_len(capacity, entries.len());
-    // Entries of one bucket keep their order, so the sort has to be stable.
+    // Entries in the same bucket keep their order, so the sort must be stable.
     entries.sort_by_cached_key(|entry| bucket(key(entry), table));
 }
 

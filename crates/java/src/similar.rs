@@ -1,4 +1,4 @@
-//! Suggests the intended name for a misspelled name.
+//! Suggests corrections for misspelled names.
 
 use strsim::osa_distance;
 

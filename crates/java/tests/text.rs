@@ -17,7 +17,7 @@ fn rows(table: &str) -> impl Iterator<Item = Vec<&str>> {
 fn floating_point_numbers_have_javas_text() {
     for row in rows(include_str!("data/numbers.tsv")) {
         let [kind, bits, expected] = row[..] else { panic!("{row:?}") };
-        let bits = u64::from_str_radix(bits, 16).expect("bits");
+        let bits = u64::from_str_radix(bits, 16).expect("a hexadecimal bit pattern");
         if kind == "double" {
             let number = f64::from_bits(bits);
             assert_eq!(double_text(number), expected, "{bits:x}");

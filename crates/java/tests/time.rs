@@ -5,7 +5,7 @@ use ottla_java::date_pattern::{Pattern, ZonedTime, parse};
 use ottla_java::duration::parse_duration;
 
 const TABLE: &str = include_str!("data/dates.tsv");
-/// The timestamp of each column that follows the pattern.
+/// The timestamp for each column after the pattern column.
 const INSTANTS: [i64; 8] = [
     1_700_000_000_123,
     -1,

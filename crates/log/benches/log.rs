@@ -1,4 +1,4 @@
-//! Benchmarks of appending, offset lookup and compaction on an in-memory disk.
+//! Benchmarks for appends, offset lookup and compaction on an in-memory disk.
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const BATCHES: i64 = 10_000;
 fn batch(count: i64) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for timestamp in 0..count {
-        builder.append(timestamp, None, Some(&[b'v'; RECORD_BYTES]), &[]).expect("a good record");
+        builder.append(timestamp, None, Some(&[b'v'; RECORD_BYTES]), &[]).expect("a valid record");
     }
     builder.build().expect("a batch").freeze()
 }
@@ -48,14 +48,14 @@ fn append(criterion: &mut Criterion) {
         group.bench_function(format!("check-{count}-records"), |bencher| {
             bencher.iter(|| {
                 let records = black_box(records.clone());
-                policy.validate(records, AppendOrigin::Client, 0).expect("good records")
+                policy.validate(records, AppendOrigin::Client, 0).expect("valid records")
             });
         });
         group.bench_function(format!("write-{count}-records"), |bencher| {
             bencher.iter_batched(
                 || {
                     let checked = policy.validate(records.clone(), AppendOrigin::Client, 0);
-                    (open(), checked.expect("good records"))
+                    (open(), checked.expect("valid records"))
                 },
                 |(mut log, checked)| log.append_as_leader(checked, options()).expect("appended"),
                 criterion::BatchSize::SmallInput,
@@ -100,7 +100,7 @@ fn compact(criterion: &mut Criterion) {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         for record in 0..100u32 {
             let key = (number * 100 + record).to_be_bytes();
-            builder.append(0, Some(&key), Some(b"value"), &[]).expect("a good record");
+            builder.append(0, Some(&key), Some(b"value"), &[]).expect("a valid record");
         }
         let records = builder.build().expect("a batch").freeze();
         log.append(records, AppendOrigin::Client, options()).expect("appended");
@@ -108,7 +108,7 @@ fn compact(criterion: &mut Criterion) {
     log.roll(0).expect("rolled");
     log.flush(0).expect("flushed");
     log.update_high_watermark(log.log_end_offset()).expect("committed");
-    let plan = log.plan_compaction(None, 0).expect("readable").expect("all of it is dirty");
+    let plan = log.plan_compaction(None, 0).expect("readable").expect("the whole log is dirty");
     let memory = CleanerMemory::default();
     let mut group = criterion.benchmark_group("compact");
     group.throughput(Throughput::Elements(10_000));

@@ -15,7 +15,8 @@ use ottla_wire::records::{
 use crate::config::LogConfig;
 use crate::producers::Marker;
 
-/// Limits on the contents of a new compressed batch. A larger `max.message.bytes` raises the two sizes.
+/// Limits on the contents of a new compressed batch. A larger `max.message.bytes` raises both size
+/// limits.
 ///
 /// Readers hold one record at a time, so the record limit bounds their memory. The batch limit bounds CPU time.
 const DECOMPRESSED_RECORD_BYTES_MAX: usize = 64 << 20;
@@ -37,7 +38,7 @@ pub enum AppendOrigin {
     RaftLeader,
 }
 
-/// The reason that records were rejected, with Kafka's error code.
+/// The reason records were rejected, with Kafka's error code.
 ///
 /// Kafka includes the message in a ProduceResponse only if there are record errors.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,9 +61,9 @@ impl AppendRejection {
 /// An invalid record in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordError {
-    /// Index of the record in its batch, from 0.
+    /// Zero-based index of the record in its batch.
     pub batch_index: i32,
-    /// Kafka's message about the record.
+    /// Kafka's error message for the record.
     pub message: String,
 }
 

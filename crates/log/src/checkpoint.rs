@@ -47,7 +47,7 @@ pub fn write_offsets(
     write_lines(disk, path, lines, Durability::Synced)
 }
 
-/// Reads the entries of a checkpoint. A missing file has no entries.
+/// Reads a checkpoint's entries. A missing file has none.
 pub(crate) fn read_lines<T>(
     disk: &dyn Disk,
     path: &Path,
@@ -61,7 +61,7 @@ pub(crate) fn read_lines<T>(
     }
 }
 
-/// Writes the entries of a checkpoint.
+/// Writes a checkpoint's entries.
 pub(crate) fn write_lines(
     disk: &dyn Disk,
     path: &Path,

@@ -44,9 +44,9 @@ pub struct LogConfig {
     pub preallocate: bool,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`: how far back a record's timestamp may be.
+    /// `message.timestamp.before.max.ms`: how far in the past a record's timestamp may be.
     pub timestamp_before_max_ms: i64,
-    /// `message.timestamp.after.max.ms`: how far ahead a record's timestamp may be.
+    /// `message.timestamp.after.max.ms`: how far in the future a record's timestamp may be.
     pub timestamp_after_max_ms: i64,
     /// `ottla.durability`: the guarantee that an acknowledgment gives.
     pub durability: Durability,
@@ -124,11 +124,11 @@ pub enum Durability {
 pub struct CleanupPolicy {
     /// Old segments are removed by time and size.
     pub delete: bool,
-    /// Only the newest record of each key is kept.
+    /// Only the newest record for each key is kept.
     pub compact: bool,
 }
 
-/// `compression.type` of a topic.
+/// A topic's `compression.type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerCompression {
     /// Keep the producer's compression.

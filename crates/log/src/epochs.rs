@@ -71,7 +71,7 @@ pub(crate) fn epochs_within(entries: &[EpochStart], offsets: Range<i64>) -> Vec<
         .collect()
 }
 
-/// The leader epochs of a log, in order.
+/// A log's leader epochs, in order.
 #[derive(Debug)]
 pub(crate) struct LeaderEpochs {
     disk: Arc<dyn Disk>,
@@ -271,7 +271,7 @@ impl LeaderEpochs {
         &self.path
     }
 
-    /// Returns and clears the flag that the file needs a sync. The caller must then sync it.
+    /// Returns whether the file needs a sync, and clears that flag. The caller must then sync it.
     pub(crate) fn take_unsynced(&mut self) -> bool {
         std::mem::take(&mut self.unsynced)
     }

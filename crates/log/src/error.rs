@@ -25,7 +25,7 @@ pub enum Error {
         /// The operating system error.
         cause: io::Error,
     },
-    /// The content of a file is invalid.
+    /// A file's contents are invalid.
     #[error("{} is corrupt: {detail}", path.display())]
     Corrupt {
         /// Damaged file.
@@ -50,20 +50,20 @@ pub enum Error {
     /// An earlier write or flush failed. The log rejects writes until it is reopened.
     #[error("{} is offline because a write or flush failed", path.display())]
     Offline {
-        /// Directory of the log.
+        /// The log's directory.
         path: PathBuf,
     },
     /// The disk is full. The log rejects writes until space is available (see
     /// [`crate::Log::try_resume`]).
     #[error("{} is not accepting writes: its disk is full", path.display())]
     DiskFull {
-        /// Directory of the log.
+        /// The log's directory.
         path: PathBuf,
     },
     /// The operation was canceled without changing anything.
     #[error("the operation on {} was stopped", path.display())]
     Stopped {
-        /// Directory of the log.
+        /// The log's directory.
         path: PathBuf,
     },
     /// The directory that a new log needs belongs to another log.
@@ -72,7 +72,7 @@ pub enum Error {
         path.display()
     )]
     Occupied {
-        /// Directory of the log.
+        /// The log's directory.
         path: PathBuf,
     },
     /// Another process uses the log directory.
@@ -145,7 +145,7 @@ impl Error {
         }
     }
 
-    /// Builds an IO error with its path, for `map_err`.
+    /// Builds an I/O error with its path, for `map_err`.
     pub(crate) fn io<'a>(
         operation: &'static str,
         path: &'a Path,
@@ -184,7 +184,7 @@ pub enum AppendError {
     /// The records were rejected, and the log is unchanged.
     #[error("{0}")]
     Rejected(#[from] AppendRejection),
-    /// The log failed; it is offline now.
+    /// The log failed and is now offline.
     #[error(transparent)]
     Storage(#[from] Error),
 }
@@ -201,7 +201,7 @@ pub enum ReadError {
         offset: i64,
         /// The first offset in the log.
         log_start_offset: i64,
-        /// Offset that the next record will get.
+        /// The offset to be assigned to the next record.
         log_end_offset: i64,
     },
     /// The log failed.

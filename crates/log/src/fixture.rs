@@ -1,4 +1,4 @@
-//! Fixtures for the tests of this crate.
+//! Test fixtures for this crate.
 use std::path::Path;
 
 use bytes::Bytes;
@@ -15,8 +15,8 @@ pub(crate) const NOW: i64 = 1_700_000_000_000;
 /// Returns a disk with a durably created log directory.
 pub(crate) fn disk(seed: u64) -> MemoryDisk {
     let disk = MemoryDisk::new(seed);
-    disk.create_dir_all(Path::new("/data")).expect("a free name");
-    disk.sync_dir(Path::new("/")).expect("a disk that works");
+    disk.create_dir_all(Path::new("/data")).expect("an unused name");
+    disk.sync_dir(Path::new("/")).expect("no disk error");
     disk
 }
 

@@ -1,4 +1,4 @@
-//! The log of one partition, in Kafka's on-disk format.
+//! A partition's log, in Kafka's on-disk format.
 //!
 //! A [`Log`] is meant to be guarded by a mutex: appends and offset changes take `&mut`, and reads
 //! take `&`. Slow work (validating records, reading a slice, syncing) is returned as a value that

@@ -17,7 +17,7 @@ pub fn parse_directory_name(name: &str) -> Option<TopicPartition> {
     Some(TopicPartition::new(topic, partition.parse().ok()?))
 }
 
-/// Kind of a file in a partition's directory, by its suffix.
+/// The kind of file in a partition's directory, identified by its suffix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum FileKind {
     Records,

@@ -21,7 +21,7 @@ pub enum TopicChangeKind {
     Deleted,
 }
 
-/// The changes to one topic.
+/// The changes to a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicChange {
     pub name: Arc<str>,
@@ -56,7 +56,7 @@ impl Changes {
     }
 }
 
-/// A base image and the next image that is being built from it.
+/// A base image and the next image being built from it.
 #[derive(Clone, Debug)]
 pub struct MetadataDelta {
     base: MetadataImage,

@@ -1,4 +1,4 @@
-//! The cluster's metadata at one offset in the metadata log.
+//! The cluster's metadata at a given offset in the metadata log.
 //!
 //! Images are built from persistent maps and reference-counted values. Cloning only increments a
 //! few reference counts, and two images that differ in one partition share everything else.
@@ -41,7 +41,7 @@ use crate::version::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 /// Identifies the last record included in an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Provenance {
-    /// Offset of the last record, −1 before the first.
+    /// Offset of the last record, or −1 if there is none yet.
     pub offset: i64,
     /// The quorum epoch in which the record was appended.
     pub epoch: LeaderEpoch,
@@ -54,7 +54,7 @@ impl Provenance {
     pub const EMPTY: Self = Self { offset: -1, epoch: LeaderEpoch::NONE, timestamp_ms: -1 };
 }
 
-/// The cluster's metadata at one offset of the metadata log.
+/// The cluster's metadata at a given offset in the metadata log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetadataImage {
     pub provenance: Provenance,
@@ -64,7 +64,7 @@ pub struct MetadataImage {
     pub configs: Configs,
     /// Finalized feature levels by name, including metadata.version. Level zero is never stored.
     pub features: Arc<BTreeMap<String, i16>>,
-    /// kraft.version, which comes from the control records of the log, not from a metadata record.
+    /// kraft.version, which comes from the log's control records, not from a metadata record.
     pub kraft_version: i16,
     /// The first producer ID that has not been allocated to a block.
     pub next_producer_id: i64,

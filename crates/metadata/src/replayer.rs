@@ -13,7 +13,7 @@ use crate::image::{ApplyError, MetadataImage, Provenance};
 #[derive(Clone, Debug, Default)]
 pub struct Replayer {
     image: MetadataImage,
-    /// Records of an open metadata transaction.
+    /// The records in an open metadata transaction.
     open_transaction: Option<MetadataDelta>,
 }
 

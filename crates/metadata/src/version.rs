@@ -9,7 +9,7 @@ use ottla_wire::messages::MetadataRecord;
 
 use crate::image::VersionRange;
 
-/// The feature that sets the metadata records a controller may write.
+/// The feature that determines which metadata records a controller may write.
 pub const METADATA_VERSION: &str = "metadata.version";
 /// Eligible leader replicas (KIP-966).
 pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
@@ -51,7 +51,7 @@ pub const TIERING_FEATURE: (&str, VersionRange) = ("ottla.tiering", VersionRange
 /// for snapshots and diskless topics.
 pub const DISKLESS_FEATURE: (&str, VersionRange) = ("ottla.diskless", VersionRange { min: 0, max: 1 });
 
-/// The levels that a new cluster begins with, in the order in which Kafka writes them.
+/// The initial feature levels for a new cluster, in the order Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [
     (METADATA_VERSION, MetadataVersion::LATEST.0),
     (ELR_VERSION, 1),
@@ -61,7 +61,7 @@ pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [
     (TRANSACTION_VERSION, 2),
 ];
 
-/// A level of metadata.version.
+/// A metadata.version level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetadataVersion(pub i16);
 
@@ -79,7 +79,7 @@ const CHANGED_METADATA: [i16; 11] = [7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 impl MetadataVersion {
     /// The oldest supported level: 3.3-IV3, the first production-ready KRaft version.
     pub const MIN: Self = Self(7);
-    /// The level of Kafka 4.4.
+    /// Kafka 4.4's level.
     pub const LATEST: Self = Self(33);
 
     /// Returns the name of a supported level, such as `4.3-IV0`.

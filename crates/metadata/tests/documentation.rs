@@ -1,5 +1,5 @@
-//! Checks that `docs/configuration.md` matches the tables of settings. `cargo xtask docs`
-//! regenerates it.
+//! Checks that `docs/configuration.md` matches the setting tables. `cargo xtask docs` regenerates
+//! it.
 
 use std::fmt::Write as _;
 
@@ -68,7 +68,7 @@ fn broker_rows<'k>(keys: impl IntoIterator<Item = &'k BrokerKey>) -> String {
 }
 
 fn expected_page() -> String {
-    let first = FIRST.map(|name| broker::find(name).expect("a key of brokers"));
+    let first = FIRST.map(|name| broker::find(name).expect("a known broker setting"));
     let mut keys: Vec<&BrokerKey> = broker::all().collect();
     keys.sort_unstable_by_key(|entry| entry.key.name);
     let topics = TOPIC_KEYS.iter().map(|entry| {

@@ -27,7 +27,7 @@ pub(crate) struct DirectoryWatch {
     pub partitions: Arc<ReplicaManager>,
     pub registration: Arc<BrokerRegistration>,
     pub clock: Arc<dyn Clock>,
-    /// Directory of the metadata log.
+    /// The metadata log directory.
     pub metadata_directory: PathBuf,
     /// `log.dir.failure.timeout.ms`.
     pub failure_timeout: Duration,

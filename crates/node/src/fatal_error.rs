@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn hints_fit_their_reasons() {
-        let level = first_unsupported([("metadata.version", 1000)]).expect("a level of the future");
+        let level = first_unsupported([("metadata.version", 1000)]).expect("an unsupported feature level");
         for (error, hint) in [
             (FatalError::AllDirectories, "check the disks"),
             (FatalError::AclsWithoutAuthorizer, "authorizer.class.name="),

@@ -77,7 +77,8 @@ impl NodeHealth {
         self.write_denials(metrics)
     }
 
-    /// Writes the background jobs that keep failing, and the panics that did not end the process.
+    /// Writes metrics for background jobs that keep failing, and for panics that did not end the
+    /// process.
     fn write_failures(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let failing = self.jobs.failing();
         let help = "Kinds of background jobs that keep failing";

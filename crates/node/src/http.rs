@@ -24,7 +24,7 @@ use crate::error::{LIST_SOCKETS, StartError};
 /// coordinators.
 pub type MetricsFuture<'a> = Pin<Box<dyn Future<Output = String> + Send + 'a>>;
 
-/// Source of the data that the endpoints show.
+/// The data source for the endpoints.
 pub trait HealthSource: Send + Sync + 'static {
     /// Returns all metrics in the Prometheus text format.
     fn metrics(&self) -> MetricsFuture<'_>;
@@ -137,11 +137,11 @@ mod tests {
     }
 
     async fn get(server: &MetricsServer, path: &str) -> String {
-        let mut stream = TcpStream::connect(server.0.address).await.expect("a server");
+        let mut stream = TcpStream::connect(server.0.address).await.expect("the server accepts the connection");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut response = String::new();
-        stream.read_to_string(&mut response).await.expect("text");
+        stream.read_to_string(&mut response).await.expect("a UTF-8 response");
         response
     }
 

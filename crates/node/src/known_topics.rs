@@ -7,10 +7,10 @@ use ottla_metadata::MetadataImage;
 
 use crate::quorum::QuorumHandle;
 
-/// Interval at which a missing topic is looked up again.
+/// How often to check again for a missing topic.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Names of topics in the metadata of a node.
+/// The topic names in a node's metadata.
 #[derive(Clone)]
 pub struct KnownTopics {
     quorum: Arc<QuorumHandle>,

@@ -1,4 +1,4 @@
-//! Starts the components of a node in sequence and stops them in reverse order.
+//! Starts a node's components in sequence and stops them in reverse order.
 //!
 //! Storage, the metadata log and the controller listeners start first, because the other
 //! controllers may need this node to elect a leader. The broker's partitions follow, and then its
@@ -49,7 +49,7 @@ const ABANDON_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Disk, clock, randomness, log levels and job monitor of a node.
+/// A node's disk, clock, randomness, log levels and job monitor.
 #[derive(Clone)]
 pub struct Environment {
     pub disk: Arc<dyn Disk>,
@@ -122,7 +122,7 @@ impl Node {
         environment: Environment,
     ) -> Boxed<'static, Result<Self, StartError>> {
         let started = Self::start_until(config, environment, std::future::pending());
-        Box::pin(async { started.await.map(|node| node.expect("nothing stops this start")) })
+        Box::pin(async { started.await.map(|node| node.expect("this startup cannot be aborted")) })
     }
 
     /// Like [`Node::start`], but aborts when `stopped` resolves. Startup can be slow, because it

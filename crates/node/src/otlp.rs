@@ -205,8 +205,8 @@ mod tests {
         let statuses = Arc::new(Mutex::new([503, 400, 200, 400, 200, 404, 200].into_iter()));
         let (bodies, mut received) = mpsc::channel(8);
         let response = move |body: Bytes| async move {
-            bodies.send(body).await.expect("the test waits");
-            StatusCode::from_u16(statuses.lock().next().expect("no more requests")).expect("valid")
+            bodies.send(body).await.expect("the test is still receiving");
+            StatusCode::from_u16(statuses.lock().next().expect("no more requests than expected")).expect("valid")
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));

@@ -24,7 +24,7 @@ pub struct MetaProperties {
 }
 
 impl MetaProperties {
-    /// Reads `meta.properties` of the directory `path`; `None` if there is none.
+    /// Reads `meta.properties` from the directory `path`. Returns `None` if there is none.
     ///
     /// # Errors
     /// [`Error::Corrupt`] if a number is malformed or the version is unknown.
@@ -66,7 +66,7 @@ impl MetaProperties {
         Ok(properties)
     }
 
-    /// Replaces `meta.properties` of the directory `path` atomically.
+    /// Atomically replaces `meta.properties` in the directory `path`.
     pub fn write(&self, disk: &dyn Disk, path: &Path) -> Result<(), Error> {
         let mut text = "#\n".to_owned();
         let mut line = |key: &str, value: &str| text.push_str(&format!("{key}={value}\n"));
@@ -99,31 +99,31 @@ mod tests {
     fn written_properties_are_read_back_and_damage_is_an_error() {
         let disk = MemoryDisk::new(1);
         let root = Path::new("/");
-        assert_eq!(MetaProperties::read(&disk, root).expect("a disk that works"), None);
+        assert_eq!(MetaProperties::read(&disk, root).expect("no disk error"), None);
         let properties = MetaProperties {
             cluster_id: Some("MkU3OEVBNTcwNTJENDM2Qg".to_owned()),
             node_id: Some(NodeId(1)),
             directory_id: Some("pT-vWxOGgKsOIe9rrwEZtA".to_owned()),
         };
-        properties.write(&disk, root).expect("a disk that works");
-        assert_eq!(MetaProperties::read(&disk, root).expect("a disk that works"), Some(properties));
+        properties.write(&disk, root).expect("no disk error");
+        assert_eq!(MetaProperties::read(&disk, root).expect("no disk error"), Some(properties));
         let written =
-            read_file(&disk, Path::new("/meta.properties"), 1000).expect("a disk that works");
-        assert!(String::from_utf8(written).expect("a disk that works").contains("\nversion=1\n"));
+            read_file(&disk, Path::new("/meta.properties"), 1000).expect("no disk error");
+        assert!(String::from_utf8(written).expect("no disk error").contains("\nversion=1\n"));
         for (contents, expected) in
             [("version=2\n", "version"), ("node.id=x\n", "number"), ("x\n", "line")]
         {
             replace_file(&disk, Path::new("/meta.properties"), contents.as_bytes())
-                .expect("a disk that works");
-            let error = MetaProperties::read(&disk, root).expect_err("damaged").to_string();
+                .expect("no disk error");
+            let error = MetaProperties::read(&disk, root).expect_err("the file is corrupt").to_string();
             assert!(error.contains(expected), "{error}");
         }
         replace_file(&disk, Path::new("/meta.properties"), b"version=0\nbroker.id=7\n")
-            .expect("a disk that works");
+            .expect("no disk error");
         assert_eq!(
             MetaProperties::read(&disk, root)
-                .expect("a disk that works")
-                .expect("a disk that works")
+                .expect("no disk error")
+                .expect("no disk error")
                 .node_id,
             Some(NodeId(7))
         );

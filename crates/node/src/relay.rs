@@ -12,10 +12,10 @@ use tokio::sync::oneshot;
 use crate::error::StartError;
 use crate::metadata_log::Publish;
 
-/// Number of queued deltas at which they are merged.
+/// Queued deltas are merged once there are this many.
 const QUEUED_MAX: usize = 1_000;
 
-/// The changes that are not published yet.
+/// Changes not yet published.
 #[derive(Default)]
 struct DeltaQueue {
     changes: Mutex<Changes>,
@@ -125,7 +125,7 @@ mod tests {
                 ..TopicRecord::default()
             });
             let provenance = Provenance { offset: number as i64, ..Provenance::EMPTY };
-            let change = replayer.apply_batch([&record], provenance).expect("a record that fits");
+            let change = replayer.apply_batch([&record], provenance).expect("the record applies cleanly");
             waiting.add(&Arc::new(replayer.image().clone()), &change.expect("no transaction"));
         }
         let mut created = 0;

@@ -63,7 +63,7 @@ const SESSION_EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 /// How often a starting broker checks whether its logs are open.
 const LOGS_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long a starting broker waits for quickly opening logs before it accepts clients.
+/// How long a starting broker waits for logs that open quickly before it accepts clients.
 const QUICK_LOGS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Dependencies for starting a broker.
@@ -78,7 +78,7 @@ pub(crate) struct BrokerStart<'a> {
     pub authentication: &'a NodeAuthentication,
 }
 
-/// The listeners of a broker.
+/// A broker's listeners.
 pub(crate) struct BrokerListeners {
     pub bound: Vec<BoundListener>,
     pub advertised: Vec<Endpoint>,

@@ -16,10 +16,10 @@ use ottla_world::Clock;
 
 use crate::error::StartError;
 
-/// Interval at which the files of deleted segments are removed, once their delay has passed.
+/// How often to remove deleted segment files whose delay has passed.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Interval at which failed creations of logs are retried.
+/// How often to retry creating logs after a failure.
 const CREATION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Interval at which logs that ran out of disk space are retried.

@@ -24,7 +24,7 @@ impl UntouchedStorage {
 
     /// Releases the directories to a broker that will open their logs.
     pub(crate) fn into_inner(mut self) -> Storage {
-        self.0.take().expect("it is taken once")
+        self.0.take().expect("the storage is taken only once")
     }
 }
 
@@ -32,7 +32,7 @@ impl Deref for UntouchedStorage {
     type Target = Storage;
 
     fn deref(&self) -> &Storage {
-        self.0.as_ref().expect("it is taken when this value ends")
+        self.0.as_ref().expect("the storage is present until this value is consumed")
     }
 }
 

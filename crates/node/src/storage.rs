@@ -30,10 +30,10 @@ const WRITABLE_HINT: &str =
 #[derive(Debug)]
 pub struct Storage {
     pub directories: Vec<OpenDirectory>,
-    /// Unusable directories of `log.dirs`: their partitions are offline.
+    /// Unusable directories in `log.dirs`. Their partitions are offline.
     pub absent: Vec<PathBuf>,
     pub cluster_id: String,
-    /// Directory of the metadata log.
+    /// The metadata log directory.
     pub metadata_directory: PathBuf,
     /// True if a directory was formatted during this startup.
     pub is_new: bool,
@@ -59,7 +59,7 @@ impl FoundDirectory {
 }
 
 impl Storage {
-    /// Returns the ID of the metadata directory, or zero if it has no ID.
+    /// Returns the metadata directory's ID, or zero if it has none.
     pub(crate) fn metadata_directory_id(&self, disk: &dyn Disk) -> Uuid {
         let path = &self.metadata_directory;
         let listed = self.directories.iter().find(|open| open.log_directory.path() == path);
@@ -472,7 +472,7 @@ mod tests {
         open(&disk, file).expect("a directory without logs is new");
         disk.create_dir_all(Path::new("/b/topic-0")).expect("a directory");
         disk.remove_file(Path::new("/b/meta.properties")).expect("removed");
-        let error = open(&disk, file).map(|_| ()).expect_err("logs of some cluster");
+        let error = open(&disk, file).map(|_| ()).expect_err("the logs belong to an unknown cluster");
         assert!(error.detail.starts_with("No `meta.properties` found in /b"), "{error}");
         let hint = error.hint.expect("a command");
         assert!(
@@ -492,7 +492,7 @@ mod tests {
         };
         let file = "log.dirs=/a\nmetadata.log.dir=/m";
         properties(NodeId(2)).write(disk.as_ref(), Path::new("/m")).expect("written");
-        open(&disk, file).map(|_| ()).expect_err("the metadata of another node");
+        open(&disk, file).map(|_| ()).expect_err("the metadata belongs to another node");
         properties(NodeId(1)).write(disk.as_ref(), Path::new("/m")).expect("written");
         assert_eq!(open(&disk, file).expect("a new directory").cluster_id, "old-cluster");
     }

@@ -1,8 +1,9 @@
-//! Follows the progress of Iceberg tables for the replicas of this broker.
+//! Tracks Iceberg table progress for this broker's replicas.
 //!
-//! A table's writer may run on any node, or on none. After each commit it publishes the table's offsets in the bucket. Every
-//! broker reads them there and passes them to its logs, whose retention and compaction wait for the table. A copy that is
-//! missing or out of date only makes a log keep more. The leader of a partition also reports the table's state.
+//! A table's writer may run on any node, or on none. After each commit it publishes the table's
+//! offsets to the bucket. Every broker reads them from there and passes them to its logs, whose
+//! retention and compaction wait for the table. A missing or stale copy only makes a log retain
+//! more data. Each partition leader also reports the table's state.
 //!
 //! # Layout
 //! - `report`: lag, bad records and gaps, as metrics and as failing jobs
@@ -38,7 +39,7 @@ use crate::quorum::QuorumHandle;
 /// progress.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Longest interval between two reads of a table's progress, and the time limit of one read.
+/// Maximum interval between reads of a table's progress, and the timeout for each read.
 const READ_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// Maximum number of concurrent reads.
@@ -71,7 +72,7 @@ struct Follower {
 struct Table {
     /// On the monotonic clock.
     next_read: MonotonicTime,
-    /// The copy that was read last; `None` before the first successful read.
+    /// The most recently read copy; `None` before the first successful read.
     progress: Option<Progress>,
 }
 
@@ -178,7 +179,7 @@ fn commit_intervals(image: &MetadataImage) -> BTreeMap<String, Duration> {
     tables.collect()
 }
 
-/// Reads the published progress of a table. A table that has published none has no records.
+/// Reads a table's published progress. A table that has not published any has no records.
 async fn read(
     store: Option<Arc<dyn ObjectStore>>,
     topic: String,

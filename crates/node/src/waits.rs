@@ -11,7 +11,7 @@ const FIRST_MESSAGE_DELAY: Duration = Duration::from_secs(1);
 /// Interval between subsequent log messages.
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Waits for `work`, and logs every few seconds what is `missing`.
+/// Waits for `work`, logging what is still `missing` every few seconds.
 pub(crate) async fn log_while_waiting<T, D: Display>(
     missing: impl Fn() -> D,
     work: impl Future<Output = T>,

@@ -37,7 +37,7 @@ pub(crate) struct Azure {
     client: MicrosoftAzure,
     connections: Connections,
     container: Container,
-    /// HTTP URL of the container.
+    /// The container's HTTP URL.
     address: String,
     /// Set once a listing has shown that the account has a hierarchical namespace.
     is_hierarchical: AtomicBool,

@@ -62,14 +62,15 @@ async fn run_blocking<T: Send + 'static>(
 }
 
 impl Paths {
-    /// Creates the directory of a new upload, and returns its id.
+    /// Creates the directory for a new upload, and returns the upload ID.
     fn begin(&self) -> io::Result<String> {
         let id = format!("{:016x}", OsRandom.next_u64());
         let create = || fs::create_dir_all(self.uploads.join(&id));
         // Retry once, because another writer of the key may have just finished and removed the
         // parent directory.
         create().or_else(|_| create()).map_err(|error| match error.kind() {
-            // These errors are about a directory, such as a link whose target is not mounted, and not about the object.
+            // These errors concern a directory, such as a link whose target is not mounted, rather
+            // than the object.
             ErrorKind::AlreadyExists | ErrorKind::NotFound => io::Error::other(error),
             _ => error,
         })?;

@@ -21,7 +21,7 @@ use crate::{Object, ObjectStore, StoreError};
 /// Injected request faults. A value of N means a probability of one in N, and 0 means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// Maximum latency of a request.
+    /// Maximum request latency.
     pub delay_max: Duration,
     /// The request fails and has no effect.
     pub lost_request: u64,

@@ -38,7 +38,7 @@ pub struct Credentials {
     pub session_token: Option<Secret>,
 }
 
-/// A shared secret of an Azure storage account.
+/// A shared secret for an Azure storage account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AzureCredentials {
     /// An account key, in Base64.

@@ -50,7 +50,7 @@ pub(super) struct Accumulator {
     resume_at: Option<TopicPartition>,
     /// Number of flushes in progress. While it is nonzero, batches are sent without lingering.
     pub(super) flushes: usize,
-    /// The error of the last batch that failed inside the accumulator, to be reported to its
+    /// The error from the last batch that failed inside the accumulator, to be reported to its
     /// transaction.
     failure: Option<Error>,
 }
@@ -69,15 +69,16 @@ pub(super) struct AppendResult {
 /// The result of a drain.
 #[derive(Debug, Default)]
 pub(super) struct DrainResult {
-    /// Batches for one request to each leader.
+    /// The batches to send, one request per leader.
     pub(super) by_leader: BTreeMap<i32, Vec<SealedBatch>>,
     /// Partitions with a ready batch and no leader.
     pub(super) leaderless: Vec<TopicPartition>,
     /// Brokers that have a ready batch but cannot accept another request.
     pub(super) busy: Vec<i32>,
-    /// When the next batch will be ready. Not later than now if another drain can take a batch.
+    /// When the next batch will be ready. At or before the current time if another drain could take
+    /// a batch immediately.
     pub(super) next: Option<Millis>,
-    /// True if a partition waits for the next epoch.
+    /// True if a partition is waiting for the next epoch.
     pub(super) needs_new_epoch: bool,
 }
 

@@ -28,7 +28,7 @@ pub(super) struct RecordContent<'a> {
     pub(super) headers: &'a [HeaderView<'a>],
 }
 
-/// Position in the order in which batches were sealed. The parts of a split batch sort where the batch did.
+/// A batch's position in sealing order. The parts of a split batch sort where the original did.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BatchOrder(Vec<u64>);
 

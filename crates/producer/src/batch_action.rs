@@ -5,7 +5,7 @@ use ottla_wire::ErrorCode;
 /// The next step for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BatchAction {
-    /// The batch is written.
+    /// The batch was written.
     Done,
     /// An earlier attempt wrote the batch, but the broker no longer knows at which offset.
     Duplicate,
@@ -38,7 +38,7 @@ pub(super) struct BatchContext {
     pub(super) code: ErrorCode,
     pub(super) record_count: i32,
     pub(super) retries_left: bool,
-    /// True if no earlier batch of the partition is outstanding. `None` without idempotence.
+    /// True if no earlier batch for the partition is outstanding. `None` without idempotence.
     pub(super) is_next: Option<bool>,
     /// True for a transactional batch. Only the coordinator can bump its epoch, after an abort.
     pub(super) is_transactional: bool,

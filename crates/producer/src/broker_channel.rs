@@ -16,13 +16,13 @@ use super::batch::SealedBatch;
 use super::config::Acks;
 use super::sender::Event;
 
-/// The first version with topic ids (KIP-516).
+/// The first version with topic IDs (KIP-516).
 const TOPIC_IDS_MIN_VERSION: i16 = 13;
 
 /// The first version in which a broker adds partitions to the transaction (KIP-890).
 const IMPLICIT_MIN_VERSION: i16 = 12;
 
-/// Batches of one request, at most one for each partition.
+/// The batches in a request, at most one per partition.
 pub(super) struct ProduceJob {
     pub(super) batches: Vec<SealedBatch>,
     /// The topic IDs of the batches, or zero if unknown.
@@ -31,7 +31,7 @@ pub(super) struct ProduceJob {
     pub(super) transaction: Option<TransactionContext>,
 }
 
-/// The transaction that the batches of a request belong to.
+/// The transaction that a request's batches belong to.
 #[derive(Clone)]
 pub(super) struct TransactionContext {
     pub(super) transactional_id: Arc<str>,

@@ -79,7 +79,8 @@ pub struct ProducerConfig {
     pub availability_timeout: Duration,
     /// Asks brokers to create missing topics. Kafka's producers always do, so there is no property for it.
     pub create_topics: bool,
-    /// `transactional.id`: enables transactions. Of all producers with the same id only the newest can write.
+    /// `transactional.id`: enables transactions. Among producers with the same ID, only the newest
+    /// can write.
     pub transactional_id: Option<String>,
     /// `transaction.timeout.ms`: time after which the coordinator aborts an open transaction.
     pub transaction_timeout: Duration,

@@ -165,8 +165,8 @@ impl PendingDelivery {
 }
 
 impl Delivery {
-    /// Returns an ID shared by the records of one batch, whose results arrive together. The ID may
-    /// be reused once all of the batch's deliveries have been dropped.
+    /// Returns an ID shared by all records in a batch, whose results arrive together. The ID may be
+    /// reused once all of the batch's deliveries have been dropped.
     #[must_use]
     pub fn batch(&self) -> usize {
         Arc::as_ptr(&self.pending.completion).addr()
@@ -230,7 +230,7 @@ mod tests {
             error: ErrorCode::InvalidRecord.into(),
             of_records: Vec::new(),
         };
-        // Records 1 to 5, of a batch that is split into three with two records each.
+        // Records 1 to 5 of a batch that is split into three parts of two records each.
         for failing in [None, Some(0), Some(1), Some(2)] {
             let whole = pending();
             let other = pending();

@@ -7,7 +7,7 @@ use ottla_client_core::metrics::ClientKind::Producer;
 use super::batch::SealedBatch;
 use super::sender::Shared;
 
-/// Records metrics for the batches of a request. As in Kafka, retried records are counted again.
+/// Records metrics for a request's batches. As in Kafka, retried records are counted again.
 pub(super) fn record_sent_batches(shared: &Shared, batches: &[SealedBatch]) {
     let Some(mut meters) = shared.cluster.meters() else { return };
     let now = shared.now();

@@ -124,11 +124,12 @@ pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer { Self::with_c
         self.shared.cluster.client_instance_id(timeout).await
     }
 
-    /// Adds a record to a batch, waiting at most `max.block.ms` for metadata and memory. Await the returned
-    /// [`Delivery`] for the record's offset; records of one partition are written in the order of these calls.
+    /// Adds a record to a batch, waiting at most `max.block.ms` for metadata and memory. Await the
+    /// returned [`Delivery`] for the record's offset. Records for the same partition are written in
+    /// call order.
     ///
-    /// With `transactional.id`, records can be sent only inside a transaction, and a record that fails makes it
-    /// impossible to commit the transaction.
+    /// With `transactional.id`, records can be sent only inside a transaction, and the transaction
+    /// cannot be committed if any record fails.
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, Error> {
         let headers: Vec<HeaderView<'_>> =
             record.headers.iter().map(|header| header.view()).collect();

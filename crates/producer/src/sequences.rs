@@ -12,7 +12,7 @@ use super::config::IDEMPOTENT_IN_FLIGHT_MAX;
 /// considered earlier because of wraparound.
 const AHEAD_MAX: i32 = 1 << 30;
 
-/// Producer id and epoch.
+/// Producer ID and epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ProducerIdentity {
     pub(super) producer_id: i64,
@@ -27,12 +27,12 @@ impl ProducerIdentity {
     }
 }
 
-/// The sequence numbers of one partition.
+/// A partition's sequence numbers.
 #[derive(Debug, Default)]
 pub(super) struct Sequences {
     identity: Option<ProducerIdentity>,
     next: i32,
-    /// The last sequence that was acknowledged.
+    /// The last acknowledged sequence number.
     acknowledged: Option<i32>,
 }
 

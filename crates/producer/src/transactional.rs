@@ -63,7 +63,7 @@ impl Producer {
         self.finish("CommitTransaction", &call).await
     }
 
-    /// Aborts the transaction. Records that were not sent yet fail with [`Error::TransactionAborted`].
+    /// Aborts the transaction. Records not yet sent fail with [`Error::TransactionAborted`].
     pub async fn abort_transaction(&self) -> Result<(), Error> {
         self.check_open()?;
         let call = self.transactions()?.abort()?;

@@ -14,9 +14,9 @@ pub struct QuorumConfig {
     pub replica: ReplicaKey,
     /// Name of the controllers' first listener, on which replicas talk to each other.
     pub listener: String,
-    /// Addresses of this controller. A broker has none.
+    /// This controller's addresses. A broker has none.
     pub endpoints: Endpoints,
-    /// Levels of `kraft.version` that this replica supports.
+    /// The `kraft.version` levels that this replica supports.
     pub kraft_versions: VersionRange,
     /// True for a controller, whether it is a voter or not.
     pub is_controller: bool,

@@ -21,7 +21,7 @@ use crate::quorum::Quorum;
 use crate::replica::{Endpoints, ReplicaKey, endpoints_from, endpoints_into};
 use crate::state::EpochState;
 
-/// The first version whose responses have the leader's address.
+/// The first version whose responses include the leader's address.
 const ENDPOINTS_FROM: i16 = 1;
 
 /// Builds a BeginQuorumEpoch or EndQuorumEpoch response with the known leader. The two APIs use

@@ -22,17 +22,17 @@ pub enum Event {
     Request(InboundRequest),
     /// The outcome of an [`Effect::Send`].
     Response { correlation_id: u64, outcome: Result<ResponseBody, SendError> },
-    /// Batches of the active controller, built for
+    /// Batches from the active controller, built for
     /// [`Quorum::append_position`](crate::Quorum::append_position).
     Append(Bytes),
     /// A snapshot of committed records was written.
     SnapshotWritten { id: LogPosition, bytes: u64 },
     /// The log was deleted up to the end of a snapshot, along with older snapshots.
     LogStartMoved(i64),
-    /// Raises the feature `kraft.version`;
-    /// see [`Quorum::check_kraft_version`](crate::Quorum::check_kraft_version).
+    /// Raises the `kraft.version` feature; see
+    /// [`Quorum::check_kraft_version`](crate::Quorum::check_kraft_version).
     UpgradeKRaftVersion(i16),
-    /// Gives up the leadership of an epoch. Ignored in other epochs.
+    /// Resigns leadership for an epoch. Ignored in other epochs.
     Resign { epoch: LeaderEpoch },
     /// Starts a graceful shutdown, which ends with [`Effect::Stopped`].
     Shutdown,
@@ -63,7 +63,7 @@ pub enum SendError {
 /// A replica to send a request to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
-    /// Node id; negative for a bootstrap server, whose id is unknown.
+    /// Node ID; negative for a bootstrap server, whose ID is unknown.
     pub id: NodeId,
     pub address: Address,
 }
@@ -73,7 +73,7 @@ pub struct Destination {
 pub enum Effect {
     /// Replace the file `quorum-state` atomically and sync it.
     WriteQuorumState(String),
-    /// Append batches as they are.
+    /// Append batches unchanged.
     Append(Bytes),
     /// Remove the records at and after this offset.
     Truncate(i64),
@@ -125,7 +125,7 @@ pub enum QuorumError {
 pub enum Payload {
     /// Batches starting at `offset`, up to `bytes_max` bytes but at least one batch.
     Log { offset: i64, bytes_max: i32 },
-    /// A part of a snapshot file.
+    /// A chunk of a snapshot file.
     Snapshot { id: LogPosition, position: i64, bytes: i32 },
 }
 

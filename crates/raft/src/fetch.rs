@@ -25,7 +25,7 @@ use crate::quorum::Quorum;
 use crate::replica::ReplicaKey;
 use crate::state::EpochState;
 
-/// The first versions whose responses have the leader's address.
+/// The first versions whose responses include the leader's address.
 const FETCH_ENDPOINTS_FROM: i16 = 16;
 const SNAPSHOT_ENDPOINTS_FROM: i16 = 1;
 

@@ -26,7 +26,7 @@ use crate::state::{Follower, SnapshotDownload, EpochState};
 
 /// How long the leader may hold a fetch when it has nothing new.
 const FETCH_WAIT_MS: i32 = 500;
-/// Node ids of bootstrap servers count down from here.
+/// Bootstrap server node IDs count down from here.
 const FIRST_BOOTSTRAP_ID: i32 = -2;
 
 impl Quorum {
@@ -407,7 +407,8 @@ impl Quorum {
             voter_id: self.config.replica.id.0,
             voter_directory_id: self.config.replica.directory_id,
             listeners: endpoints_into!(self.config.endpoints, add_raft_voter_request::Listener),
-            // This replica can't fetch, and so can't help to commit, while it waits for the response.
+            // While it waits for the response, this replica cannot fetch, and so cannot help commit
+            // the change.
             ack_when_committed: false,
             ..AddRaftVoterRequest::default()
         }

@@ -46,14 +46,14 @@ pub(crate) struct Leader {
     pub is_resigning: bool,
 }
 
-/// Position and activity of a replica.
+/// A replica's position and activity.
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaProgress {
     pub key: ReplicaKey,
     pub end: Option<i64>,
     pub fetched_at: Option<MonotonicMillis>,
     pub caught_up_at: Option<MonotonicMillis>,
-    /// End of the leader's log at the last fetch.
+    /// The leader's log end offset at the last fetch.
     leader_end: i64,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct BatchAccumulator {
     pub append_at: MonotonicMillis,
 }
 
-/// A fetch that waits for records or for a higher high watermark.
+/// A fetch waiting for records or for a higher high watermark.
 #[derive(Clone, Debug)]
 pub(crate) struct ParkedFetch {
     pub token: Token,
@@ -266,7 +266,7 @@ mod tests {
         let mut leader = Leader::new(key(1), 10, &voters(&[1, 2, 3]), 2000, MonotonicMillis::ZERO);
         assert_eq!(leader.on_synced(11), None);
         leader.record_fetch(key(2), 10, 11, MonotonicMillis::ZERO);
-        assert_eq!(leader.advance_high_watermark(), None, "a majority has 10, of the last epoch");
+        assert_eq!(leader.advance_high_watermark(), None, "a majority is at offset 10, but has no record from this epoch");
         leader.record_fetch(key(2), 11, 11, MonotonicMillis::ZERO);
         assert_eq!(leader.advance_high_watermark(), Some(11));
         leader.record_fetch(key(2), 5, 11, MonotonicMillis::ZERO);
@@ -279,7 +279,7 @@ mod tests {
         leader.set_voters(&voters(&[2, 3]), MonotonicMillis::ZERO);
         assert_eq!(leader.on_synced(5), None);
         leader.record_fetch(key(2), 5, 5, MonotonicMillis::ZERO);
-        assert_eq!(leader.advance_high_watermark(), None, "one of two");
+        assert_eq!(leader.advance_high_watermark(), None, "one of two is not a majority");
         leader.record_fetch(key(3), 4, 5, MonotonicMillis::ZERO);
         assert_eq!(leader.advance_high_watermark(), Some(4));
     }
@@ -305,13 +305,13 @@ mod tests {
             Leader::new(key(1), 0, &voters(&[1, 2, 3, 4, 5]), 2000, MonotonicMillis::ZERO);
         leader.record_contact(key(2), MonotonicMillis(1000));
         leader.record_contact(key(2), MonotonicMillis(1001));
-        assert_eq!(leader.check_quorum_deadline, MonotonicMillis(3000), "two of five");
+        assert_eq!(leader.check_quorum_deadline, MonotonicMillis(3000), "two of five is not a majority");
         leader.record_contact(key(4), MonotonicMillis(1500));
         assert_eq!(leader.check_quorum_deadline, MonotonicMillis(4500));
         assert_eq!(
             leader.silent_voters(1000, MonotonicMillis(1500)).len(),
             4,
-            "signs of life are no fetches"
+            "other signs of life do not count as fetches"
         );
     }
 }

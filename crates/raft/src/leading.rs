@@ -211,5 +211,5 @@ pub(crate) fn quorum_records(kraft_version: i16, voters: &VoterSet) -> [(Control
 }
 
 fn encode(message: &impl Message) -> Bytes {
-    message.encode_to_bytes(0).expect("control records have no field that version 0 lacks")
+    message.encode_to_bytes(0).expect("version 0 supports every control record field")
 }

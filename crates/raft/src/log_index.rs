@@ -35,7 +35,7 @@ pub enum IndexError {
     /// The batch does not start at the log end offset.
     #[error("batch at offset {offset}, expected {expected}")]
     Offset { offset: i64, expected: i64 },
-    /// The batch is damaged.
+    /// The batch is corrupt.
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// A control record that can't be decoded.
@@ -89,10 +89,10 @@ impl LogIndex {
         }
     }
 
-    /// Loads the control records of a snapshot from its first batch.
+    /// Loads a snapshot's control records from its first batch.
     ///
     /// # Errors
-    /// The batch is damaged.
+    /// The batch is corrupt.
     pub fn load_snapshot(
         &mut self,
         id: LogPosition,
@@ -424,7 +424,7 @@ mod tests {
         }
         let follower = log(&[(1, 12), (2, 5)]);
         assert_eq!(follower.truncation_offset(at(1, 10)), 10);
-        assert_eq!(follower.truncation_offset(at(3, 20)), 17, "the largest smaller epoch is kept");
+        assert_eq!(follower.truncation_offset(at(3, 20)), 17, "the closest earlier epoch is kept");
         assert_eq!(follower.truncation_offset(at(0, 0)), 0);
     }
 

@@ -22,7 +22,7 @@ pub(crate) fn only<T>(items: &[T]) -> Option<&T> {
     }
 }
 
-/// Error, epoch and leader of a response.
+/// A response's error, epoch and leader.
 pub(crate) struct ResponseInfo {
     pub error: i16,
     pub epoch: LeaderEpoch,
@@ -102,8 +102,8 @@ impl Quorum {
     }
 
     /// Returns the known leader and its address on a listener. A remote leader with no known
-    /// address is omitted, because reporting it would make a new Apache Kafka node, which knows no
-    /// voters yet, exit.
+    /// address is omitted, because a new Apache Kafka node that knows no voters yet would exit if
+    /// it were reported.
     pub(crate) fn leader_info(&self, listener: &str) -> LeaderInfo {
         let leader = self.leader_id();
         let address = self.leader_endpoints().get(listener).cloned();

@@ -94,8 +94,8 @@ pub(crate) enum Poll {
 }
 
 impl Quorum {
-    /// Starts a replica from its log and the content of its `quorum-state`. `seed` decides random delays, and must
-    /// differ between replicas.
+    /// Starts a replica from its log and the contents of its `quorum-state`. `seed` determines the
+    /// random delays, and must differ between replicas.
     pub fn start(
         config: QuorumConfig,
         log: LogIndex,
@@ -305,7 +305,7 @@ impl Quorum {
         true
     }
 
-    /// Sends a request and returns its correlation id.
+    /// Sends a request and returns its correlation ID.
     pub(crate) fn send(
         &mut self,
         to: Destination,

@@ -15,9 +15,9 @@ use crate::voter_set::VoterSet;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ElectionState {
     pub epoch: LeaderEpoch,
-    /// Leader of the epoch, if it is known.
+    /// The epoch's leader, if known.
     pub leader: Option<NodeId>,
-    /// Candidate that got this replica's vote in the epoch.
+    /// The candidate this replica voted for in the epoch.
     pub voted: Option<ReplicaKey>,
 }
 

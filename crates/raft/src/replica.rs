@@ -10,9 +10,9 @@ use ottla_wire::Uuid;
 /// different replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
-    /// Node id.
+    /// Node ID.
     pub id: NodeId,
-    /// Directory id; zero if it is unknown, as with kraft.version 0.
+    /// Directory ID; zero if unknown, as with kraft.version 0.
     pub directory_id: Uuid,
 }
 
@@ -36,7 +36,7 @@ impl fmt::Display for ReplicaKey {
     }
 }
 
-/// Host and port of a listener.
+/// A listener's host and port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address {
     pub host: String,
@@ -60,7 +60,7 @@ impl Endpoints {
         Self(endpoints.into_iter().map(named).collect())
     }
 
-    /// Returns the address of a listener.
+    /// Returns a listener's address.
     pub fn get(&self, listener: &str) -> Option<&Address> {
         self.0.get(listener).or_else(|| self.0.get(&listener.to_uppercase()))
     }
@@ -93,7 +93,7 @@ macro_rules! endpoints_from {
     };
 }
 
-/// Converts addresses to the listeners of a message.
+/// Converts addresses to a message's listeners.
 macro_rules! endpoints_into {
     ($endpoints:expr, $listener:path) => {{
         use $listener as Listener;

@@ -1,4 +1,4 @@
-//! States of a replica within an epoch.
+//! A replica's states within an epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ pub(crate) enum EpochState {
     },
 }
 
-/// A voter that asks for pre-votes.
+/// A voter requesting pre-votes.
 #[derive(Clone, Debug)]
 pub(crate) struct Prospective {
     /// The leader that this replica followed in this epoch, and follows again if the pre-vote
@@ -63,7 +63,7 @@ pub(crate) struct Follower {
     pub download: Option<SnapshotDownload>,
 }
 
-/// A snapshot that is being copied from the leader.
+/// A snapshot being downloaded from the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotDownload {
     pub id: LogPosition,
@@ -149,9 +149,9 @@ mod tests {
         assert!(votes(1).is_won());
         let mut four = votes(4);
         four.record(NodeId(2), true);
-        assert!(!four.is_won() && !four.is_lost(), "two of four are no majority");
+        assert!(!four.is_won() && !four.is_lost(), "two of four is not a majority");
         four.record(NodeId(9), true);
-        assert!(!four.is_won(), "a node that is no voter does not count");
+        assert!(!four.is_won(), "a non-voter does not count");
         let mut lost = four.clone();
         four.record(NodeId(3), true);
         assert!(four.is_won());

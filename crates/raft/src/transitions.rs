@@ -1,4 +1,4 @@
-//! Transitions between the states of a replica.
+//! Replica state transitions.
 //!
 //! Within an epoch a replica keeps its vote through every transition, so that it never votes twice.
 
@@ -154,7 +154,7 @@ impl Quorum {
         self.transition_to(epoch, follower);
     }
 
-    /// Gives up the leadership of the epoch.
+    /// Resigns leadership for the epoch.
     pub(crate) fn become_resigned(&mut self) {
         let EpochState::Leader(leader) = &self.state else { return };
         let successors = leader.successors();
@@ -207,7 +207,8 @@ impl Quorum {
             retry_at = prospective.retry_at;
         }
         let next = self.request_votes(&open, is_pre_vote).min(retry_at);
-        // A shutdown waits for the election's end: the winner may be this replica, which then resigns.
+        // Shutdown waits for the election to end: this replica may win, in which case it then
+        // resigns.
         Poll::Until(if self.is_shutting_down() { next } else { next.min(ends_at) })
     }
 

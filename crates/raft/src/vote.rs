@@ -16,7 +16,7 @@ use crate::quorum::Quorum;
 use crate::replica::ReplicaKey;
 use crate::state::{EpochState, Votes};
 
-/// The first version whose responses have the leader's address.
+/// The first version whose responses include the leader's address.
 const ENDPOINTS_FROM: i16 = 1;
 
 impl Quorum {

@@ -1,11 +1,13 @@
 //! Finds voters that have moved away from the addresses in the log.
 //!
-//! A voter announces a new address to the leader. If a majority moves at once there is no leader, and none can be elected at
-//! the old addresses. A replica therefore asks the bootstrap servers in turn for the vote of a voter that stays silent.
+//! A voter announces its new address to the leader. If a majority moves at once, there is no
+//! leader, and none can be elected at the old addresses. When a voter stays silent, a replica
+//! therefore sends that voter's Vote request to each bootstrap server in turn.
 //!
-//! This is safe because a Vote request names its receiver by node id and directory id. Any other replica responds with
-//! `INVALID_VOTER_KEY` and no vote, so no vote is counted twice. Voters without a directory id are never searched for. Once
-//! there is a leader, each voter updates its entry in the log, and that entry replaces the address found here.
+//! This is safe because a Vote request identifies its recipient by node ID and directory ID. Any
+//! other replica responds with `INVALID_VOTER_KEY` and no vote, so no vote is counted twice. Voters
+//! without a directory ID are never searched for. Once there is a leader, each voter updates its
+//! entry in the log, and that entry replaces the address found here.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +18,7 @@ use crate::event::Destination;
 use crate::quorum::Quorum;
 use crate::replica::Address;
 
-/// The searches of one replica, by the voter's node id.
+/// A replica's searches, keyed by the voter's node ID.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct VoterSearch {
     silent: BTreeMap<NodeId, SilentVoter>,

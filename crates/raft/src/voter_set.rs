@@ -1,4 +1,4 @@
-//! The voters of a quorum.
+//! A quorum's voter set.
 
 use std::collections::BTreeMap;
 
@@ -29,11 +29,11 @@ impl VersionRange {
 pub struct Voter {
     pub key: ReplicaKey,
     pub endpoints: Endpoints,
-    /// Supported levels of `kraft.version`.
+    /// Supported `kraft.version` levels.
     pub kraft_versions: VersionRange,
 }
 
-/// Voters by node id.
+/// Voters by node ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VoterSet(BTreeMap<NodeId, Voter>);
 
@@ -203,7 +203,7 @@ mod tests {
         for _ in 0..100 {
             let mut slot = |id| voters.election_delay_ms(id, NodeId(2), 300, &mut jitter);
             assert!((30..60).contains(&slot(NodeId(1))) && (180..210).contains(&slot(NodeId(5))));
-            assert!((0..300).contains(&slot(NodeId(9))), "no voter");
+            assert!((0..300).contains(&slot(NodeId(9))), "a non-voter also gets a delay within range");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Pure. Regular expressions in the syntax of RE2, with the error messages of Kafka's RE2 library.
+//! Pure. Regular expressions in RE2 syntax, with the same error messages as Kafka's RE2 library.
 
 use regex::Regex;
 use regex_syntax::ast::{Ast, ErrorKind, RepetitionKind, RepetitionRange};

@@ -30,7 +30,7 @@ pub struct Schema {
     /// The format: Avro, JSON Schema or Protobuf.
     #[serde(default)]
     pub schema_type: SchemaType,
-    /// The text of the schema.
+    /// The schema text.
     pub schema: String,
     /// The registered schemas that this schema refers to.
     #[serde(default)]
@@ -47,7 +47,7 @@ impl Schema {
 /// A version of a subject.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct RegisteredSchema {
-    /// The ID of the schema in the registry.
+    /// The schema's ID in the registry.
     pub id: i32,
     /// The version within the subject.
     pub version: i32,
@@ -56,7 +56,7 @@ pub struct RegisteredSchema {
     pub schema: Schema,
 }
 
-/// Failure of a request to a registry.
+/// An error from a registry request.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
@@ -295,7 +295,7 @@ pub async fn looked_up(
         Ok(self.latest_version(subject, &Properties::new()).await?.registered)
     }
 
-    /// Returns the details of the latest version of a subject.
+    /// Returns the details of a subject's latest version.
     pub async fn latest_details(&self, subject: &str) -> Result<Arc<SchemaDetails>, ClientError> {
         self.latest_with_metadata(subject, &BTreeMap::new()).await
     }
@@ -349,7 +349,7 @@ pub async fn looked_up(
         Ok(self.version_by_number(subject, version).await?.registered)
     }
 
-    /// Returns the details of a version of a subject, even if it is soft-deleted.
+    /// Returns the details of a subject version, even if it is soft-deleted.
     pub async fn version_details(
         &self,
         subject: &str,

@@ -15,7 +15,7 @@ use percent_encoding::percent_decode_str;
 #[error("{0}")]
 pub struct ConfigError(pub String);
 
-/// Settings of a [`RegistryClient`](crate::RegistryClient).
+/// Settings for a [`RegistryClient`](crate::RegistryClient).
 #[derive(Clone)]
 pub struct RegistryClientConfig {
     /// `schema.registry.url`: URLs of the registry instances. Each may include a path and
@@ -48,7 +48,7 @@ impl fmt::Debug for RegistryClientConfig {
     }
 }
 
-/// An instance of a registry.
+/// A registry instance.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     /// Starts with `http://` or `https://`, and has no trailing slash.

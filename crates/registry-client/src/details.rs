@@ -14,17 +14,17 @@ use crate::client::{ClientError, RegisteredSchema, Schema};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaDetails {
-    /// The ID of the schema, if it is known.
+    /// The schema ID, if known.
     pub id: Option<i32>,
-    /// The version within the subject, if it is known.
+    /// The version within the subject, if known.
     pub version: Option<i32>,
     /// The globally unique ID, if the registry reports one.
     pub guid: Option<Guid>,
     /// The schema and its references.
     pub schema: Arc<Schema>,
-    /// The tags and properties that were registered with the schema.
+    /// The tags and properties registered with the schema.
     pub metadata: Option<Metadata>,
-    /// The rules that were registered with the schema.
+    /// The rules registered with the schema.
     pub rule_set: Option<RuleSet>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct SchemaResponse {
 }
 
 impl SchemaResponse {
-    /// Converts the response to a fetch, which must contain the schema.
+    /// Converts a fetch response, which must contain the schema.
     pub(crate) fn into_fetched(self) -> Result<SchemaDetails, ClientError> {
         match self.schema {
             Some(_) => Ok(self.with_fallback(&Schema::default())),
@@ -51,7 +51,8 @@ impl SchemaResponse {
         }
     }
 
-    /// Converts the response to a registration or lookup of `sent`, which must contain the ID.
+    /// Converts the response from registering or looking up `sent`. The response must contain the
+    /// ID.
     pub(crate) fn into_submitted(self, sent: &Schema) -> Result<SchemaDetails, ClientError> {
         match self.id {
             Some(_) => Ok(self.with_fallback(sent)),

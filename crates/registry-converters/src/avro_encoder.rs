@@ -10,7 +10,7 @@ use ottla_registry::schema::{ParsedSchema, SchemaType};
 use crate::avro::Avro;
 use crate::converter::Format as _;
 
-/// Encodes the values of one Connect schema using the Avro converter's mapping.
+/// Encodes values for a Connect schema using the Avro converter's mapping.
 pub struct AvroEncoder {
     mapping: Avro,
     schema_text: String,

@@ -27,7 +27,7 @@ const SCHEMAS_MAX: usize = 1000;
 /// again inside every other type.
 pub const STRUCTS_MAX: usize = 10_000;
 
-/// The mapping between Connect data and one serialization format.
+/// The mapping between Connect data and a serialization format.
 pub trait Format: Send + Sync + Sized + 'static {
     /// The format's name in messages.
     const NAME: &'static str;
@@ -59,7 +59,7 @@ pub trait Format: Send + Sync + Sized + 'static {
         out: &mut Vec<u8>,
     ) -> Result<(), ConnectError>;
 
-    /// Splits the path to the value's type from the data.
+    /// Separates the value's type path from the data.
     fn split<'a>(&self, framed: Framed<'a>) -> Result<(Vec<usize>, &'a [u8]), ConnectError> {
         Ok((Vec::new(), framed.data()))
     }
@@ -94,7 +94,7 @@ struct Writer {
 impl Writer {
     fn is_for(&self, topic: &str, schema: Option<&Arc<Schema>>) -> bool {
         let is_same = match (&self.connect, schema) {
-            // Most records of a source share their schema.
+            // Most records from a source share the same schema.
             (Some(known), Some(schema)) => Arc::ptr_eq(known, schema) || known == schema,
             (known, schema) => known.is_none() && schema.is_none(),
         };
@@ -109,7 +109,7 @@ struct Reader {
     connect_schemas: Mutex<HashMap<Vec<usize>, Option<Arc<Schema>>>>,
 }
 
-/// The converter for one format.
+/// The converter for a given format.
 pub struct RegistryConverter<F> {
     format: F,
     field: Field,

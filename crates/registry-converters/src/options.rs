@@ -1,5 +1,4 @@
-//! Converter settings. The settings of the registry client and the serializers also use Confluent's
-//! names.
+//! Converter settings. The registry client and serializer settings also use Confluent's names.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
@@ -56,7 +55,7 @@ fn flag(name: &'static str, default: &'static str, documentation: &'static str) 
     ConfigKey::new(name, ConfigType::Boolean, documentation).or(default).importance(Importance::Low)
 }
 
-/// Returns the settings of the Avro converter.
+/// Returns the Avro converter's settings.
 pub fn avro() -> ConfigDef {
     let own = [
         flag(
@@ -69,7 +68,7 @@ pub fn avro() -> ConfigDef {
     ConfigDef::new(common().into_iter().chain(own))
 }
 
-/// Returns the settings of the JSON Schema converter.
+/// Returns the JSON Schema converter's settings.
 pub fn json_schema() -> ConfigDef {
     let own = [
         flag(
@@ -94,7 +93,7 @@ pub fn json_schema() -> ConfigDef {
     ConfigDef::new(common().into_iter().chain(own))
 }
 
-/// Returns the settings of the Protobuf converter.
+/// Returns the Protobuf converter's settings.
 pub fn protobuf() -> ConfigDef {
     let own = [
         flag("enhanced.protobuf.schema.support", "false", "Preserve package names."),

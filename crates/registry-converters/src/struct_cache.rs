@@ -1,4 +1,4 @@
-//! Caches the converted structs of a schema, so that a frequently referenced type is converted only
+//! Caches a schema's converted structs, so that a frequently referenced type is converted only
 //! once.
 
 use std::collections::BTreeMap;

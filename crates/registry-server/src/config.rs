@@ -1,4 +1,4 @@
-//! Registry settings, with the property names of Confluent's `schema-registry.properties`.
+//! Registry settings, using the property names from Confluent's `schema-registry.properties`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use ottla_tls::ClientTls;
 use crate::error::StartError;
 use crate::keys::KEYS;
 
-/// Settings of one instance.
+/// Settings for a registry instance.
 #[derive(Clone, Debug)]
 pub struct RegistryConfig {
     /// `kafkastore.bootstrap.servers` and the other Kafka client settings prefixed with
@@ -34,7 +34,7 @@ pub struct RegistryConfig {
     pub start_timeout: Duration,
     /// `schema.compatibility.level`: the default compatibility level.
     pub compatibility_level: Level,
-    /// `mode.mutability`: modes can be changed.
+    /// `mode.mutability`: whether modes can be changed.
     pub modes_are_mutable: bool,
     /// `schema.registry.group.id`: the election group and the registry's cluster ID. Together with
     /// the topic name, it also forms the writers' transactional ID.
@@ -45,7 +45,7 @@ pub struct RegistryConfig {
     pub host_port: Option<u16>,
     /// `leader.eligibility`: whether this instance can become the leader.
     pub is_leader_eligible: bool,
-    /// `leader.read.timeout.ms`: timeout for a request that is forwarded to the leader.
+    /// `leader.read.timeout.ms`: timeout for a request forwarded to the leader.
     pub forward_timeout: Duration,
     /// `kafkagroup.session.timeout.ms`.
     pub group_session_timeout: Duration,

@@ -109,7 +109,7 @@ impl Election {
         self.stop.send_replace(true);
         let member = self.member.lock().take();
         if let Some(member) = member {
-            // It only fails if the task panicked, after which there is nothing to leave.
+            // This fails only if the task panicked, in which case there is nothing to leave.
             let _ = member.await;
         }
     }

@@ -46,7 +46,7 @@ type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// record size limit.
 const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
-/// State that all endpoints share.
+/// State shared by all endpoints.
 pub(crate) struct App {
     config: RegistryConfig,
     /// How other instances reach this one.
@@ -167,7 +167,7 @@ fn routes(app: Arc<App>, access: AccessControl) -> Router {
         .layer(from_fn_with_state(access, access::check))
 }
 
-/// Returns the routes that are served from this instance's local state.
+/// Returns the routes served from this instance's local state.
 fn read_routes(app: &Arc<App>) -> Router<Arc<App>> {
     Router::new()
         .route("/", get(server_metadata::root).post(server_metadata::root))

@@ -35,7 +35,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Creates or checks the topic and reads it to its end.
+    /// Creates or validates the topic and reads it to the end.
     pub(crate) async fn start(
         config: &RegistryConfig,
         identity: &Identity,

@@ -54,7 +54,7 @@ impl Store {
         self.with_timeout(self.follower.read_to_end(IsolationLevel::ReadUncommitted)).await
     }
 
-    /// Returns the last stable offset of the topic.
+    /// Returns the topic's last stable offset.
     pub(crate) async fn committed_end(&self) -> Result<Positions, Error> {
         self.follower.topic.end_offsets_from_cached_leaders(IsolationLevel::ReadCommitted).await
     }

@@ -1,9 +1,9 @@
 //! Writes changes to the schemas topic.
 //!
 //! All instances use the same transactional ID. Before its first write, an instance initializes
-//! transactions, which fences the previous writer, and then reads the topic to its end. It decides
-//! each request on that state, writes the records in one transaction, and waits for them to be
-//! applied before it decides the next request.
+//! transactions, which fences the previous writer, and then reads the topic to the end. It
+//! evaluates each request against that state, writes the records in one transaction, and waits for
+//! them to be applied before evaluating the next request.
 //!
 //! If another instance starts writing in the meantime, this instance is fenced and its commit
 //! fails. Every committed decision is therefore based on all earlier writes, and no ID is assigned
@@ -68,7 +68,7 @@ impl Writer {
         Self { store, config: producer, active: None, is_stopped: false }
     }
 
-    /// Decides and commits a write. The change is visible in the store when this returns.
+    /// Evaluates and commits a write. The change is visible in the store when this returns.
     pub(crate) async fn write<T: Send + 'static>(
         &mut self,
         term: u64,

@@ -78,7 +78,7 @@ impl Budget {
         Self { left: usize::MAX, limit: usize::MAX }
     }
 
-    /// Counts the content of a string or of binary data, before it is copied.
+    /// Charges for string or binary content before it is copied.
     ///
     /// # Errors
     /// The budget is exceeded.
@@ -88,7 +88,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Counts values, before they are created.
+    /// Charges for values before they are created.
     ///
     /// # Errors
     /// The budget is exceeded.

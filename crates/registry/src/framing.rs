@@ -5,9 +5,9 @@ use std::fmt;
 
 use crate::state::content::Guid;
 
-/// The header that carries the schema ID of the key.
+/// The header that carries the key's schema ID.
 pub const KEY_HEADER: &str = "__key_schema_id";
-/// The header that carries the schema ID of the value.
+/// The header that carries the value's schema ID.
 pub const VALUE_HEADER: &str = "__value_schema_id";
 
 /// Magic byte that precedes a numeric ID.

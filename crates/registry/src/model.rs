@@ -26,7 +26,7 @@ pub use self::protobuf::{field_parameter, wrapped_field};
 use crate::schema::SchemaType;
 pub use crate::schema::avro::TypeId;
 
-/// The types of one schema. The model of an Avro schema uses the same ids as the schema.
+/// A schema's types. For Avro, the model uses the same IDs as the schema.
 #[derive(Clone, Debug)]
 pub struct Model {
     format: SchemaType,
@@ -42,15 +42,16 @@ pub struct Type {
     pub logical: Option<LogicalType>,
     /// The name of an Avro type without its namespace, the full name of a Protobuf message, or the title of a JSON Schema.
     pub name: Option<String>,
-    /// True if a JSON Schema only suggests the kind, as `minLength` suggests a string, or if it allows an object without
-    /// declaring its members. The kind then does not describe every valid value.
+    /// True if a JSON Schema only implies the kind, as `minLength` implies a string, or if it
+    /// allows an object without declaring its members. The kind then does not describe every valid
+    /// value.
     pub is_loose: bool,
     /// The type that this one annotates or refines, if any. Recursion is recognized by comparing origins.
     pub origin: Option<TypeId>,
     pub annotations: Annotations,
 }
 
-/// Keywords of a JSON Schema that do not affect the type.
+/// JSON Schema keywords that do not affect the type.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Annotations {
@@ -77,23 +78,25 @@ pub enum Kind {
     UInt64,
     Float32,
     Float64,
-    /// A JSON number whose digits are exact, as Connect writes a decimal with `decimal.format=NUMERIC`.
+    /// A JSON number with exact digits, which is how Connect writes a decimal with
+    /// `decimal.format=NUMERIC`.
     ExactNumber,
     String,
-    /// Bytes, which are a Base64 string in JSON.
+    /// Bytes, encoded as a Base64 string in JSON.
     Bytes,
     Fixed(u64),
     /// One of these values. Only JSON Schema allows values other than strings.
     Enum(Vec<Json>),
     Array(TypeId),
-    /// A map that Connect encodes as an array of records with the fields `key` and `value`. The id is that of the record.
+    /// A map that Connect encodes as an array of records with `key` and `value` fields. Holds the
+    /// record's type ID.
     Entries(TypeId),
     Map {
         key: TypeId,
         value: TypeId,
     },
     Record(Record),
-    /// Alternatives in the order of the schema, including null.
+    /// Alternatives in schema order, including null.
     Union {
         branches: Vec<TypeId>,
         /// The type that a JSON Schema declares for all branches, unless it is an object.
@@ -122,7 +125,7 @@ pub struct Field {
     /// True if only conditional subschemas of a JSON Schema declare the member, even if it is
     /// required. A valid value can then have a type other than `id`.
     pub has_conditional_type: bool,
-    /// The index and the name of the Protobuf `oneof` that contains the field.
+    /// The index and name of the Protobuf `oneof` that contains the field.
     pub oneof: Option<(usize, String)>,
 }
 
@@ -172,7 +175,7 @@ impl Model {
         matches!(self.kind(id), Kind::Null)
     }
 
-    /// Returns the branches of a union other than null. Other types have no branches.
+    /// Returns a union's non-null branches. Other types have no branches.
     #[must_use]
     pub fn branches(&self, id: TypeId) -> Vec<TypeId> {
         let Kind::Union { branches, .. } = self.kind(id) else { return Vec::new() };

@@ -1,6 +1,6 @@
 //! Data contract rules, which clients run to validate, transform or encrypt data. Ottla executes no
 //! rules. It rejects data to which a rule applies, as Confluent's clients do when the rule's
-//! executor is missing. Pure.
+//! executor is missing. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -158,7 +158,7 @@ mod tests {
 
     fn set(rule: &str) -> RuleSet {
         let text = format!(r#"{{"domainRules":[{{"name":"pii","type":"ENCRYPT",{rule}}}]}}"#);
-        serde_json::from_str(&text).expect("rules")
+        serde_json::from_str(&text).expect("a valid rule set")
     }
 
     fn settings(text: &str) -> RuleSettings {
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn migrations_have_their_own_rules() {
         let text = r#"{"migrationRules":[{"name":"a","type":"JSONATA","mode":"UPGRADE"},{"name":"b","type":"JSONATA","mode":"UPDOWN"}]}"#;
-        let set: RuleSet = serde_json::from_str(text).expect("rules");
+        let set: RuleSet = serde_json::from_str(text).expect("a valid rule set");
         let names = |work| {
             let missed = RuleSettings::default().missed(Some(&set), work);
             missed.into_iter().map(|rule| rule.name).collect::<String>()

@@ -63,7 +63,7 @@ pub struct Dependency {
     pub schema: String,
 }
 
-/// The reason why a schema is invalid.
+/// The reason a schema is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidSchema(pub String);

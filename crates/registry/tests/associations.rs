@@ -113,7 +113,7 @@ fn weak_association_borrows_a_subject() {
     );
     assert_eq!(state.associate(topic_request("b", weak(":.lkc:b-value")), true), Err(42212));
     let strong = vec![association("key", None, Some(INT))];
-    assert_eq!(state.associate(topic_request("a", strong), true), Err(42212), "a mixture of both kinds");
+    assert_eq!(state.associate(topic_request("a", strong), true), Err(42212), "the two kinds cannot be mixed");
     assert_eq!(state.dissociate("a", false), Ok(()));
     assert_eq!(state.subjects(), ["shared"]);
 }

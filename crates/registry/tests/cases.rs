@@ -95,7 +95,7 @@ fn differences(case: &Value, directory: &Path, policy: Policy) -> Result<Differe
     let is_protobuf = case["original_schema"].is_string();
     let schema_type = if is_protobuf { SchemaType::Protobuf } else { SchemaType::Json };
     let parse = |version: &str| {
-        let text = text_of(&case[format!("{version}_schema")], directory).expect("checked before");
+        let text = text_of(&case[format!("{version}_schema")], directory).expect("checked earlier");
         let dependencies = dependencies_of(&case[format!("{version}_dependencies")]);
         ParsedSchema::parse(schema_type, &text, &dependencies, false)
             .map_err(|error| error.to_string())
@@ -114,7 +114,7 @@ fn differences(case: &Value, directory: &Path, policy: Policy) -> Result<Differe
         (ParsedSchema::Protobuf(original), ParsedSchema::Protobuf(update)) => {
             protobuf::differences(original, update)
         }
-        _ => unreachable!("both have the type of the case"),
+        _ => unreachable!("both schemas have the case's schema type"),
     });
     Ok(found)
 }

@@ -143,6 +143,6 @@ fn protobuf_schemas_are_parsed_in_linear_time() {
         };
         let few = time(FEW);
         let more = time(8 * FEW);
-        assert!(more < 24 * few, "{}: {few} ns, and {more} ns for 8 times as many", part(0));
+        assert!(more < 24 * few, "{}: took {few} ns, but {more} ns for 8 times the input", part(0));
     }
 }

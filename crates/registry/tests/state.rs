@@ -73,8 +73,8 @@ fn run(registry: &mut Registry, request: Request) -> String {
             for record in records {
                 let (key, value) = record.encode();
                 let read = Record::decode(&key, value.as_deref())
-                    .expect("a record can be read again")
-                    .expect("a record can be read again");
+                    .expect("an encoded record should decode")
+                    .expect("an encoded record should decode");
                 assert_eq!(read, record);
                 registry.apply(&read);
             }
@@ -562,7 +562,7 @@ fn execute(registry: &mut Registry, request: Request) -> Result<Response, u32> {
 fn apply(registry: &mut Registry, entries: &[Entry]) {
     for entry in entries {
         let (key, value) = entry.encode();
-        let read = Entry::decode(&key, value.as_deref()).expect("valid").expect("a known kind");
+        let read = Entry::decode(&key, value.as_deref()).expect("valid").expect("a known record type");
         assert_eq!(read, *entry);
         registry.apply_entry(&read);
     }
@@ -632,7 +632,7 @@ fn retried_tag_request_creates_no_second_version() {
     );
     apply(&mut registry, &first.1);
     let (response, entries) = tagged(&registry, "PII");
-    assert_eq!(response, registered(3, 3), "as in Confluent's registry");
+    assert_eq!(response, registered(3, 3), "should match Confluent Schema Registry");
     assert_eq!(registry.without_repetition(response, entries), (registered(2, 2), Vec::new()));
     let (response, entries) = tagged(&registry, "PUBLIC");
     assert_eq!(registry.without_repetition(response, entries).0, registered(3, 3));
@@ -685,7 +685,7 @@ fn tombstone_keys(registry: &mut Registry, request: Request) -> Vec<String> {
         written.extend(registry.keys_of(entry).into_iter().map(|key| (key, value.clone())));
     }
     for (key, value) in &written {
-        let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("known");
+        let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("a known record type");
         registry.apply_written(key, &entry, 8);
     }
     let tombstone_keys = written.into_iter().filter(|(_, value)| value.is_none());
@@ -711,7 +711,7 @@ fn deletions_tombstone_the_exact_keys_of_other_implementations() {
     assert_eq!(tombstone_keys(&mut registry, delete("s", false)), Vec::<String>::new());
     let keys = tombstone_keys(&mut registry, delete("s", true));
     for old in [old_schema, old_config, old_mode] {
-        assert!(keys.iter().any(|key| key == old), "{old} is missing in {keys:?}");
+        assert!(keys.iter().any(|key| key == old), "{old} is missing from {keys:?}");
     }
     assert!(registry.unfinished_keys().is_empty());
     // The next schema reuses the key and needs no tombstone.
@@ -770,7 +770,7 @@ fn schemas_are_found_in_the_text_of_other_programs_and_of_version_0_1_0() {
     for (subject, schema, id, version) in [
         ("AVRO", avro(A), 1, 1),
         ("PROTOBUF", protobuf(sent), 2, 1),
-        // In another subject the schema keeps its id.
+        // The schema keeps its ID under another subject.
         ("other", protobuf(sent), 2, 1),
     ] {
         let found = registry.lookup(&Subject::parse(subject), schema.clone(), false);
@@ -920,7 +920,7 @@ fn unreadable_records_keep_their_ids_and_versions() {
     let mut restarted = Registry::default();
     restarted.apply_unread(key(3).as_bytes(), Some(b"?"));
     for (key, value) in &topic {
-        let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("known");
+        let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("a known record type");
         restarted.apply_written(key, &entry, 1);
     }
     assert_eq!(run(&mut restarted, register("s", "\"long\"")), "409");
@@ -937,7 +937,7 @@ fn ids_that_an_import_replaces_are_not_reused() {
     let (_, entries) =
         registry.decide_change(import("s", A_B, 3, 1)).expect("the request is accepted");
     apply(&mut registry, &entries);
-    // The record of id 7 is compacted away.
+    // The record for ID 7 is compacted away.
     let mut restarted = Registry::default();
     apply(&mut restarted, &entries);
     assert_eq!(run(&mut restarted, register("t", "\"int\"")), "8/1");
@@ -978,7 +978,7 @@ fn ids_and_versions_do_not_overflow() {
 #[test]
 fn second_deletion_returns_confluents_error_message() {
     let registry = check(vec![(register("s", A), "1/1"), (delete("s", false), "[1]")]);
-    let error = registry.decide_request(delete("s", false)).expect_err("deleted already");
+    let error = registry.decide_request(delete("s", false)).expect_err("already deleted");
     let expected = "Subject 's' was soft deleted.Set permanent=true to delete permanently";
     assert_eq!((error.number(), error.message.as_str()), (40404, expected));
 }
@@ -1006,7 +1006,7 @@ fn old_avro_schemas_may_have_names_that_are_rejected_today() {
         &mut registry,
         &[(&key("s"), Some(&value("s", 1, &old))), (&key("t"), Some(&value("t", 2, &space)))],
     );
-    let found = registry.lookup(&Subject::parse("s"), avro(&old), false).expect("found");
+    let found = registry.lookup(&Subject::parse("s"), avro(&old), false).expect("the lookup should succeed");
     assert_eq!((found.0, found.1.id), (1, 1));
     assert_eq!(run(&mut registry, register("s", &old)), "1/1");
     assert_eq!(run(&mut registry, register("u", &old)), "42201");

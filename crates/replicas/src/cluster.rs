@@ -31,15 +31,15 @@ pub(crate) struct Cluster {
     pub failovers: Failovers,
     /// The tiered storage manager, if it is running.
     pub remote: ArcSwapOption<RemoteLogManager>,
-    /// The manager of snapshots and the journal in object storage, if it is running.
+    /// The manager for snapshots and the journal in object storage, if it is running.
     pub log_store: ArcSwapOption<LogStoreManager>,
-    /// Numbers of replicas that have joined and left the ISRs of this broker's partitions.
+    /// Counts of replicas that have joined and left the ISRs of this broker's partitions.
     joined: AtomicU64,
     left: AtomicU64,
     clock: Arc<dyn Clock>,
     image: ArcSwap<MetadataImage>,
-    /// Partitions with an ISR change that the controller has not decided yet. Bounded by the number
-    /// of partitions.
+    /// Partitions with an ISR change awaiting the controller's decision. Bounded by the number of
+    /// partitions.
     pending_isr_changes: Mutex<BTreeSet<TopicIdPartition>>,
     proposed: Notify,
     log_start_raised: Notify,
@@ -150,7 +150,7 @@ impl Cluster {
         count(&self.left, before.saturating_sub(after));
     }
 
-    /// Returns the numbers of replicas that have joined and left ISRs.
+    /// Returns how many replicas have joined and left ISRs.
     pub fn isr_changes(&self) -> (u64, u64) {
         (self.joined.load(Ordering::Relaxed), self.left.load(Ordering::Relaxed))
     }

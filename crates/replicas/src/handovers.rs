@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 /// Time within which every follower is expected to learn of a change.
 const SETTLING_PERIOD: Duration = Duration::from_secs(1);
 
-/// Maximum wait of a follower's fetch during that time.
+/// Maximum wait for a follower fetch during that period.
 const SETTLING_WAIT: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl Handovers {
         *self.settled_at.lock() = now + SETTLING_PERIOD;
     }
 
-    /// Completes the followers' waiting fetches during a settling period.
+    /// Completes pending follower fetches during a settling period.
     pub fn announce(&self, now: MonotonicTime) {
         if self.is_settling(now) {
             self.began.notify_waiters();

@@ -19,7 +19,7 @@ const OPENING: JobKind = JobKind {
     summary: "Logs cannot be opened",
     hint: "These replicas are offline. Repair the file in the error and restart the broker. If other replicas have the \
            records, move the log's directory away before the restart.",
-    // The broker does not try again.
+    // The broker does not retry.
     grace: Duration::ZERO,
 };
 
@@ -77,12 +77,12 @@ pub(crate) const FETCH: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// The jobs of the replica manager.
+/// The replica manager's jobs.
 #[derive(Debug)]
 pub(crate) struct LogJobs {
     pub creation: Job,
     pub opening: Job,
-    /// Tracked per partition and per path of a deleted log.
+    /// Tracked per partition, or per path for deleted logs.
     pub deletion: Job,
     pub retention: Job,
     /// Tracked per checkpoint in each directory.
@@ -104,7 +104,7 @@ impl LogJobs {
         }
     }
 
-    /// Clears the failures of a partition that this broker no longer hosts.
+    /// Clears the failures for a partition that this broker no longer hosts.
     pub fn forget(&self, partition: &TopicPartition) {
         for job in [&self.creation, &self.deletion, &self.retention, &self.moves, &self.flush] {
             job.succeeded(partition);

@@ -20,7 +20,7 @@ const BURST: Duration = Duration::from_secs(1);
 /// Delay before checking again while the rate is 0.
 const STOPPED: Duration = Duration::from_secs(1);
 
-/// No rate is set.
+/// Indicates that no rate limit is set.
 const NO_LIMIT: i64 = i64::MAX;
 
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
@@ -188,7 +188,7 @@ mod tests {
             }
         }
         assert!((99_000_000..103_000_000).contains(&sent), "{sent}");
-        assert_eq!(throttle.wait("t", 1, now), None, "the replica of another broker");
+        assert_eq!(throttle.wait("t", 1, now), None, "another broker's replica");
         assert_eq!(throttle.wait("u", 0, now), None, "another topic");
     }
 

@@ -20,7 +20,7 @@ pub struct Waiter(Arc<Sleeper>);
 
 #[derive(Debug)]
 struct Sleeper {
-    /// Readable bytes that are still missing.
+    /// Number of bytes that must still become readable.
     bytes_missing: AtomicI64,
     notify: Notify,
 }
@@ -57,7 +57,7 @@ impl Waiter {
     }
 }
 
-/// The event in one partition that wakes a waiter.
+/// The partition event that wakes a waiter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WakeCondition {
     /// More bytes can be read.
@@ -77,7 +77,7 @@ struct Entry {
     waiter: Waiter,
 }
 
-/// The waiters of one partition.
+/// A partition's waiters.
 #[derive(Debug, Default)]
 pub struct Waiters {
     count: AtomicUsize,
@@ -156,7 +156,7 @@ impl Waiters {
     }
 }
 
-/// Keeps a waiter registered with one partition until it is dropped.
+/// Keeps a waiter registered with a partition until dropped.
 #[derive(Debug)]
 pub struct Registration {
     waiters: Arc<Waiters>,

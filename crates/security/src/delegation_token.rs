@@ -16,7 +16,7 @@ use crate::principal::Principal;
 use crate::scram::server::Account;
 use crate::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism};
 
-/// The `delegation.token.…` settings of a cluster that has a secret key.
+/// The `delegation.token.…` settings for a cluster that has a secret key.
 #[derive(Clone)]
 pub struct DelegationTokens {
     key: hmac::Key,

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use ottla_registry_client::{ConfigError, RegistryClient};
 
-/// The part of a record that is serialized.
+/// The part of a record to serialize.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
-    /// The key of the record.
+    /// The record key.
     Key,
-    /// The value of the record.
+    /// The record value.
     Value,
 }
 

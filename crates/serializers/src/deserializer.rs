@@ -41,8 +41,8 @@ impl Deserializer {
         Self { registry, settings, schemas: Mutex::default() }
     }
 
-    /// Deserializes a value that is prefixed with its schema ID. Fields are matched by name, so a
-    /// type with `#[serde(default)]` can also read older and newer schemas.
+    /// Deserializes a value prefixed with its schema ID. Fields are matched by name, so a type with
+    /// `#[serde(default)]` can also read older and newer schemas.
     pub async fn deserialize<T: DeserializeOwned>(
         &self,
         topic: &str,

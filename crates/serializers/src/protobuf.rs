@@ -48,7 +48,7 @@ pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<String, Error>
     decode_with(message, bytes, SerializeOptions::new())
 }
 
-/// Like [`decode`], but keeps the field names of the schema and writes 64-bit integers as numbers
+/// Like [`decode`], but keeps the schema's field names and writes 64-bit integers as numbers
 /// instead of strings.
 ///
 /// # Errors

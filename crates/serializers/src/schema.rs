@@ -42,7 +42,7 @@ pub async fn resolve(
     Ok((found.id, found.parsed))
 }
 
-/// A registered schema that is used for writing.
+/// A registered schema used for writing.
 #[derive(Debug)]
 pub struct WriterSchema {
     id: i32,
@@ -107,8 +107,8 @@ impl WriterSettings {
             SchemaChoice::Default if config.use_latest => registry.latest_details(&subject).await?,
             SchemaChoice::Default => registry.look_up(&subject, schema, config.normalize).await?,
         };
-        // The registry holds the caller's schema, at most formatted differently, so it need not be
-        // parsed again.
+        // The registered schema differs from the caller's only in formatting, if at all, so there
+        // is no need to parse it again.
         let is_this = config.auto_register || self.choice == SchemaChoice::Default && !config.use_latest;
         if is_this {
             return WriterSchema::new(&details, parsed, &self.rules);
@@ -179,7 +179,7 @@ impl WriterSettings {
     }
 }
 
-/// A registered schema that is used for reading.
+/// A registered schema used for reading.
 #[derive(Debug)]
 pub struct ReaderSchema {
     subject: String,
@@ -220,7 +220,7 @@ impl ReaderSchema {
 }
 
 impl ReaderSettings {
-    /// Fetches the schema that a record of `topic` was written with.
+    /// Fetches the schema that a record in `topic` was written with.
     ///
     /// # Errors
     /// Fails if the registry is unreachable or rejects the request.
@@ -283,8 +283,8 @@ impl ReaderSettings {
     }
 }
 
-/// Returns the record name of a schema: the full Avro name, the JSON Schema title, or the name of
-/// the first message in a Protobuf file.
+/// Returns a schema's record name: the full Avro name, the JSON Schema title, or the name of the
+/// first message in a Protobuf file.
 pub(crate) fn record_name(schema: &ParsedSchema, text: &str) -> Result<String, Error> {
     let name = match schema {
         ParsedSchema::Avro(schema) => match schema.kind(schema.root()) {

@@ -102,8 +102,7 @@ impl Serializer {
         ready.framed(&self.settings, Some(headers), |ready, out| ready.json(text, out))
     }
 
-    /// Prepends the schema ID to a Protobuf message that is already encoded, for example by
-    /// `prost`.
+    /// Prepends the schema ID to a pre-encoded Protobuf message, such as one from `prost`.
     pub async fn frame_message(&self, topic: &str, encoded: &[u8]) -> Result<Bytes, Error> {
         self.ready(topic).await?.framed(&self.settings, None, |_, out| append(encoded, out))
     }
@@ -150,7 +149,7 @@ impl Serializer {
 }
 
 impl PreparedSchema {
-    /// Frames the data that `write` appends with the schema ID.
+    /// Adds the schema ID framing to the data that `write` appends.
     fn framed(
         &self,
         settings: &WriterSettings,

@@ -59,7 +59,7 @@ pub(crate) enum SchemaChoice {
     WithMetadata(Properties),
 }
 
-/// The complete settings of a serializer.
+/// The full set of serializer settings.
 #[derive(Clone, Debug)]
 pub struct WriterSettings {
     pub(crate) config: SerializerConfig,
@@ -189,7 +189,7 @@ fn class<'a>(values: &'a Properties, key: &str) -> Option<&'a str> {
     Some(class.rsplit('.').next().unwrap_or(class)).filter(|class| !class.is_empty())
 }
 
-/// The complete settings of a deserializer.
+/// The full set of deserializer settings.
 #[derive(Clone, Debug)]
 pub struct ReaderSettings {
     field: Field,
@@ -268,7 +268,7 @@ impl ReaderSettings {
     }
 }
 
-/// Returns the schema ID that is configured for all records.
+/// Returns the schema ID configured for all records.
 fn known_id(values: &Properties) -> Result<IdSource, ConfigError> {
     const INDEXES: &str = "use.message.indexes";
     let missing = "ConfigSchemaIdDeserializer needs use.schema.id or use.schema.guid";
@@ -328,7 +328,7 @@ mod tests {
         let settings = "value.schema.id.deserializer=ConfigSchemaIdDeserializer use.schema.id=9 use.message.indexes=1,0";
         let settings =
             ReaderSettings::from_properties(Field::Value, &properties(settings)).expect("valid");
-        let framed = settings.split(None, b"data").expect("known");
+        let framed = settings.split(None, b"data").expect("the schema ID is configured");
         assert_eq!(framed.message(), Some((vec![1, 0], &b"data"[..])));
     }
 }

@@ -52,7 +52,7 @@ fn default_of(key: &Key) -> String {
     match key.default {
         None => "–".to_owned(),
         Some("") => "(empty)".to_owned(),
-        // The largest value of a type.
+        // The type's maximum value.
         Some(max @ ("2147483647" | "9223372036854775807" | "1.7976931348623157E308")) => {
             format!("`{max}` (no limit)")
         }

@@ -110,7 +110,7 @@ mod tests {
     fn review_reports_invalid_and_unknown_settings() {
         let errors = review(&properties(&[("idle.ms", "-1"), ("on", "maybe")]), KEYS.iter());
         let messages: Vec<String> =
-            errors.expect_err("wrong").iter().map(Invalid::to_string).collect();
+            errors.expect_err("the values are invalid").iter().map(Invalid::to_string).collect();
         assert_eq!(
             messages,
             [

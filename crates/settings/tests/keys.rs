@@ -130,7 +130,7 @@ fn reviews_name_what_is_unknown_idle_or_rejected() {
         ])
     );
     assert_eq!(provided(&[("idle.class", "a.b.Same"), ("known", "1")]), Ok(Vec::new()));
-    let rejected = provided(&[("known", "0"), ("mask", "x")]).expect_err("two are wrong");
+    let rejected = provided(&[("known", "0"), ("mask", "x")]).expect_err("two values are invalid");
     let rejected: Vec<String> = rejected.iter().map(Invalid::to_string).collect();
     assert_eq!(
         rejected,

@@ -99,7 +99,7 @@ fn combine(mut batches: Vec<StateBatch>) -> Vec<StateBatch> {
         while let Some(batch) = rest.next_if(|batch| batch.first_offset <= at) {
             open.push(batch);
         }
-        let furthest = open.peek().copied().expect("a batch has begun");
+        let furthest = open.peek().copied().expect("at least one batch is open");
         let next = rest.peek().map_or(i64::MAX, |next| next.first_offset - 1);
         let piece = StateBatch {
             first_offset: at,

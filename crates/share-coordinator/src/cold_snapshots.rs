@@ -7,10 +7,10 @@ use ottla_time::MonotonicMillis;
 use super::coordinator::{ShareCoordinator, SoftChange, SoftStateUpdate};
 use super::record::{Change, Record};
 
-/// Maximum number of snapshots per decision. They share one batch, which must fit within the
+/// Maximum number of snapshots per operation. They share a single batch, which must fit within the
 /// topic's `max.message.bytes`.
 const SNAPSHOTS_MAX: usize = 500;
-/// Maximum number of state batches per decision, unless a single snapshot has more.
+/// Maximum number of state batches per operation, unless a single snapshot has more.
 const STATES_MAX: usize = 10_000;
 
 /// When to check for cold partitions next.

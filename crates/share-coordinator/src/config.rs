@@ -4,7 +4,7 @@ use ottla_metadata::config::BrokerValues;
 use ottla_state_machine::Millis;
 use ottla_time::MonotonicMillis;
 
-/// Configuration of share coordinators. The defaults are Kafka's.
+/// Share coordinator configuration. The defaults match Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
     /// `share.coordinator.snapshot.update.records.per.snapshot`

@@ -34,7 +34,7 @@ pub struct ShareCoordinator {
     wall_clock_offset: Millis,
 }
 
-/// A change of soft state.
+/// A change to soft state.
 #[derive(Debug)]
 pub struct SoftStateUpdate(pub(super) SoftChange);
 

@@ -1,4 +1,4 @@
-//! The state of one share partition.
+//! The state of a share partition.
 
 use ottla_ids::LeaderEpoch;
 use ottla_state_machine::{Millis, Offset};
@@ -9,7 +9,7 @@ use super::batches::{StateBatch, StateBatches};
 /// The state of a share partition, built by applying its records.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct SharePartition {
-    /// Number of the last snapshot.
+    /// Sequence number of the last snapshot.
     pub snapshot_epoch: i32,
     /// Increases when the state is reinitialized. Writes with an older epoch are rejected.
     pub state_epoch: i32,
@@ -30,7 +30,7 @@ pub(crate) struct SharePartition {
     pub state_epoch_max: i32,
     /// Number of updates that count toward the next snapshot.
     pub updates: i32,
-    /// Offset of the first record that is needed to load the state.
+    /// Offset of the first record needed to load the state.
     pub needed_from: Offset,
 }
 

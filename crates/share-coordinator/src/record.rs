@@ -19,7 +19,7 @@ const UPDATE: i16 = 1;
 /// Version of all keys and values.
 const VERSION: i16 = 0;
 
-/// A record in the log of a share coordinator.
+/// A record in a share coordinator's log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
     pub key: PartitionKey,

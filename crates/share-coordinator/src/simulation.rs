@@ -25,11 +25,11 @@ type Progress = (i16, i8);
 const TOPIC: Uuid = Uuid::from_halves(3, 3);
 const PARTITIONS: usize = 2;
 
-/// A share partition as its leaders know it.
+/// A share partition as seen by its leaders.
 #[derive(Default)]
 struct Share {
     state_epoch: i32,
-    /// Leader epoch of the last leader that may have read.
+    /// Epoch of the last leader that may have read the state.
     leader_epoch: i32,
     /// Leader epoch of the last successful read. Writes from earlier epochs must be rejected.
     fenced_below: i32,
@@ -102,7 +102,7 @@ impl World {
         }
         for token in self.pending.keys().copied().collect::<Vec<_>>() {
             if let Some(response) = self.harness.take_response(token) {
-                let pending = self.pending.remove(&token).expect("it was asked");
+                let pending = self.pending.remove(&token).expect("the request should be pending");
                 self.check(pending, response);
             }
         }
@@ -129,7 +129,7 @@ impl World {
                     self.rejected += 1;
                     return;
                 }
-                assert!(!is_fenced, "a former leader has written: {part:?}");
+                assert!(!is_fenced, "accepted a write from a fenced leader: {part:?}");
                 self.accepted += 1;
                 self.shares[share].accept(&part);
             }
@@ -150,7 +150,7 @@ impl World {
     fn check_state(&self, share: usize, read: &read_share_group_state_response::PartitionResult) {
         let share = &self.shares[share];
         let start = read.start_offset;
-        assert!(start >= share.position.0, "the start went back to {start}");
+        assert!(start >= share.position.0, "the start offset moved back to {start}");
         let mut states = BTreeMap::new();
         for batch in &read.state_batches {
             for offset in batch.first_offset..=batch.last_offset {
@@ -164,7 +164,7 @@ impl World {
         }
         for (offset, accepted) in share.accepted.range(start..) {
             let state = states.get(offset).copied();
-            assert!(state >= Some(*accepted), "{offset} lost {accepted:?}, it has {state:?}");
+            assert!(state >= Some(*accepted), "{offset} regressed from {accepted:?} to {state:?}");
         }
     }
 
@@ -289,7 +289,7 @@ impl World {
             self.begin(share);
             self.read(share);
             let fenced_below = self.shares[share].fenced_below;
-            assert_eq!(fenced_below, self.shares[share].leader_epoch, "the last leader has read");
+            assert_eq!(fenced_below, self.shares[share].leader_epoch, "the latest leader should have read the state");
         }
         let (running, loaded) = self.harness.running_and_replayed();
         for (key, known) in &running.partitions {

@@ -1,4 +1,4 @@
-//! Tests that compare the share coordinator with Apache Kafka's, and tests of behavior driven by
+//! Tests that compare the share coordinator with Apache Kafka's, and tests for behavior driven by
 //! time and metadata.
 
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl Subject for ShareSubject {
 
     fn round_trip(record: &Record) -> Record {
         let (key, value) = record.encode().expect("records encode");
-        Record::decode(&key, value.as_ref()).expect("records decode").expect("its type is known")
+        Record::decode(&key, value.as_ref()).expect("records decode").expect("a known record type")
     }
 }
 
@@ -71,7 +71,7 @@ fn hex(text: &str) -> Bytes {
 fn kafka_records() -> Vec<(Bytes, Option<Bytes>)> {
     let batches = Batches::new(Bytes::from_static(KAFKA_LOG));
     let records = batches.flat_map(|batch| {
-        let batch = batch.expect("a whole batch").records(1 << 20).expect("records");
+        let batch = batch.expect("a complete batch").records(1 << 20).expect("records");
         let records = batch.iter().map(|record| record.expect("a record"));
         records.map(|record| (record.key.expect("a key"), record.value)).collect::<Vec<_>>()
     });
@@ -87,7 +87,7 @@ fn replayed<R: StateRequest>(
     now: MonotonicMillis,
 ) -> (Bytes, Vec<Record>) {
     let (group, parts) = R::decode_exact(body, version).expect("a request").into_parts();
-    let [(topic_id, part)] = &parts[..] else { panic!("one part") };
+    let [(topic_id, part)] = &parts[..] else { panic!("expected exactly one partition") };
     let request = R::coordinator_request(R::key(&group, *topic_id, part), part.clone());
     let step = runner.submit(Token(0), request, now).expect("not busy");
     let mut replies = step.replies;
@@ -96,7 +96,7 @@ fn replayed<R: StateRequest>(
         runner.appended(end);
         replies = runner.committed(end);
     }
-    let outcome = R::extract_outcome(replies.remove(0).response).expect("its answer");
+    let outcome = R::extract_outcome(replies.remove(0).response).expect("a response of the matching type");
     let response = R::response(vec![(*topic_id, outcome)]);
     (response.encode_to_bytes(version).expect("a response"), step.records)
 }
@@ -115,7 +115,7 @@ fn responses_and_records_match_kafka_byte_for_byte() {
         let [api, version, body, response] = fields[..] else { panic!("{line}") };
         // Use the time of the next snapshot, because no other record contains a timestamp.
         let now = expected.clone().find_map(|(key, value)| {
-            match Record::decode(key, value.as_ref()).expect("it is understood")?.change {
+            match Record::decode(key, value.as_ref()).expect("the record should decode")?.change {
                 Change::Snapshot(value) => Some(value.write_timestamp),
                 _ => None,
             }
@@ -133,16 +133,16 @@ fn responses_and_records_match_kafka_byte_for_byte() {
             replay(&mut runner, version, &hex(body), MonotonicMillis(now.unwrap_or(0)));
         assert_eq!(actual, hex(response), "response {number}: {line}");
         for record in records {
-            let written = record.encode().expect("it is written");
-            assert_eq!(Some(&written), expected.next(), "record of request {number}: {record:?}");
+            let written = record.encode().expect("the record should encode");
+            assert_eq!(Some(&written), expected.next(), "record for request {number}: {record:?}");
         }
     }
-    assert_eq!(expected.next(), None, "Kafka has written more");
+    assert_eq!(expected.next(), None, "Kafka wrote more records");
 
     let mut loaded =
         Runner::new(ShareCoordinator::new(config, metadata(&[Uuid::from_bytes(topic)], 1)), 10);
     for (offset, (key, value)) in golden.iter().enumerate() {
-        let record = Record::decode(key, value.as_ref()).expect("understood").expect("known");
+        let record = Record::decode(key, value.as_ref()).expect("the record should decode").expect("a known record type");
         loaded.replay(offset as i64, &record);
     }
     assert_eq!(loaded.machine().partitions, runner.machine().partitions);
@@ -164,7 +164,7 @@ fn new_harness() -> MachineHarness<ShareSubject> {
 
 fn call(harness: &mut MachineHarness<ShareSubject>, request: Request) -> Response {
     let token = harness.submit(|_| request);
-    harness.take_response(token).expect("answered")
+    harness.take_response(token).expect("a response")
 }
 
 fn initialize(harness: &mut MachineHarness<ShareSubject>, key: PartitionKey) {
@@ -179,7 +179,7 @@ fn write(harness: &mut MachineHarness<ShareSubject>, key: PartitionKey) -> i16 {
     let part = write_share_group_state_request::PartitionData::default();
     match call(harness, Request::Write(key, part)) {
         Response::Written(replay) => replay.error_code,
-        other => panic!("not an answer to a write: {other:?}"),
+        other => panic!("expected a write response, got {other:?}"),
     }
 }
 
@@ -204,7 +204,7 @@ fn cold_partitions_get_snapshots_while_others_are_written() {
     assert_eq!(redundant(&mut harness), Response::RedundantOffset(6));
     let end = harness.log.len();
     harness.advance(100_000);
-    assert_eq!(harness.log.len(), end, "nothing is written, so nothing has to be shortened");
+    assert_eq!(harness.log.len(), end, "with no new writes, there is nothing to prune");
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn state_of_deleted_topics_is_removed() {
     assert_eq!(call(&mut harness, Request::RedundantOffset), Response::RedundantOffset(end));
 }
 
-/// A decision's records share one batch, so their number must be limited.
+/// Records from a single operation share a batch, so their number must be limited.
 #[test]
 fn many_cold_partitions_are_snapshotted_in_several_rounds() {
     let mut harness = new_harness();

@@ -29,7 +29,7 @@ pub struct Acknowledgement {
     pub kind: AcknowledgeType,
 }
 
-/// The reason why an acknowledgment is rejected.
+/// Why an acknowledgment was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AcknowledgeError {
     /// The whole range is past the acquired records.
@@ -71,8 +71,8 @@ impl fmt::Display for AcknowledgeError {
 }
 
 impl SharePartition {
-    /// Applies a member's acknowledgments atomically. Returns the number of the write that will
-    /// persist them, or `None` if there is nothing to persist.
+    /// Applies a member's acknowledgments atomically. Returns the sequence number of the write that
+    /// will persist them, or `None` if there is nothing to persist.
     ///
     /// # Errors
     /// Fails if the member does not currently hold one of the records.

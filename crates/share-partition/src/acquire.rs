@@ -42,7 +42,7 @@ pub struct AcquireRequest {
 pub struct AcquiredRange {
     pub first_offset: i64,
     pub last_offset: i64,
-    /// Number of deliveries, including this delivery.
+    /// The delivery count, including this delivery.
     pub delivery_count: i16,
 }
 
@@ -110,7 +110,7 @@ impl SharePartition {
         acquired.ranges
     }
 
-    /// Acquires the available records in one batch. Returns false if the member should get no more
+    /// Acquires the available records in a batch. Returns false if the member should get no more
     /// records.
     fn acquire_batch(&mut self, first: i64, batch: &LogBatch, acquired: &mut AcquireProgress<'_>) -> bool {
         let mut next = first;
@@ -257,7 +257,8 @@ mod tests {
         (0..count).map(|number| batch(number * 10)).collect()
     }
 
-    /// Acquires records of these batches, and returns first offsets, last offsets and delivery counts.
+    /// Acquires records from these batches, and returns each range's first offset, last offset and
+    /// delivery count.
     fn acquire(
         partition: &mut SharePartition,
         batches: &[LogBatch],
@@ -299,7 +300,7 @@ mod tests {
                 let write = partition.acknowledge("m", &[released], MonotonicTime::ZERO);
                 assert_eq!(write, Ok(partition.take_write().map(|write| write.number)));
                 partition.complete_write(
-                    write.expect("owned").expect("a write"),
+                    write.expect("the member holds the records").expect("a write"),
                     true,
                     MonotonicTime::ZERO,
                 );

@@ -9,7 +9,7 @@
 use crate::share_partition::SharePartition;
 use crate::window::RecordState;
 
-/// The reason why the group gave up on a record.
+/// Why the group gave up on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeadLetterCause {
     Rejected,
@@ -46,7 +46,7 @@ impl SharePartition {
             return;
         }
         self.window.update(first, undeliverable.last_offset, |run| {
-            assert!(matches!(run.state, RecordState::Archiving(_)), "only `archive` ends archiving");
+            assert!(matches!(run.state, RecordState::Archiving(_)), "only `archive` moves records out of the archiving state");
             run.state = RecordState::Archived;
             run.is_unsaved = true;
         });

@@ -7,7 +7,7 @@ use ottla_time::{ExponentialBackoff, MonotonicTime};
 use crate::dead_letters::DeadLetterCause;
 use crate::window::{DeliveryOutcome, RecordState};
 
-/// Limits of a share group.
+/// A share group's limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Maximum number of delivery attempts per record (`share.delivery.count.limit`).

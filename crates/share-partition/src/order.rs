@@ -15,7 +15,7 @@ use ottla_time::MonotonicTime;
 use crate::share_partition::SharePartition;
 use crate::window::RecordState;
 
-/// The key of a record.
+/// A record's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
     /// Keys with the same hash are treated as the same key.
@@ -152,7 +152,7 @@ mod tests {
         fn new(keys: &str) -> Self {
             let limits = Limits { is_ordered: true, ..Limits::default() };
             let mut partition = SharePartition::load(StoredWindow::default(), limits);
-            assert_eq!(partition.fetch_offset(), None, "no record is given out without its key");
+            assert_eq!(partition.fetch_offset(), None, "no record should be delivered before its key is known");
             let known = (0..).zip(keys.bytes()).filter_map(|(offset, key)| match key {
                 b'-' => None,
                 b'?' => Some((offset, Key::Unknown)),
@@ -179,7 +179,7 @@ mod tests {
 
         fn acknowledge(&mut self, offset: i64, kind: AcknowledgeType) {
             let acknowledgement = Acknowledgement { first_offset: offset, last_offset: offset, kind };
-            self.0.acknowledge("m", &[acknowledgement], MonotonicTime::ZERO).expect("the member's");
+            self.0.acknowledge("m", &[acknowledgement], MonotonicTime::ZERO).expect("the member holds the records");
             assert_eq!(self.acquire(), [], "the next record waits for the write");
             let write = self.0.take_write().expect("a change");
             self.0.complete_write(write.number, true, MonotonicTime::ZERO);

@@ -19,7 +19,7 @@ pub struct RangeBackoff {
     pub left: Duration,
 }
 
-/// The records of one partition that a share group has in flight.
+/// The records that a share group has in flight in a partition.
 #[derive(Debug)]
 pub struct SharePartition {
     pub(crate) window: Window,
@@ -92,7 +92,7 @@ impl SharePartition {
         let mut is_due = false;
         let mut is_ready = self.former_locks.take_if(|locks| locks.until <= now).is_some();
         while let Some((_, first)) = self.window.first_timer().filter(|(time, _)| *time <= now) {
-            let last = self.window.at(first).expect("timers belong to runs").1.last;
+            let last = self.window.at(first).expect("every timer belongs to a run").1.last;
             self.window.update(first, last, |run| match &mut run.state {
                 RecordState::Available { from } => {
                     *from = None;

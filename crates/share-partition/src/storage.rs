@@ -234,7 +234,7 @@ impl SharePartition {
     }
 }
 
-/// Applies the result of a write to records that were in it.
+/// Applies a write's result to the records it covered.
 fn end_write(run: &mut Run, number: u64, is_stored: bool, limits: &Limits, now: MonotonicTime) {
     let RecordState::Acquired(lock) = &mut run.state else {
         run.is_unsaved |= !is_stored;
@@ -316,7 +316,7 @@ mod tests {
         for is_stored in [false, true] {
             let write = partition.take_write().expect("a change");
             assert_eq!((write.start_offset, write.delivered), (0, 1));
-            let [undeliverable] = write.batches[..] else { panic!("one batch, not {write:?}") };
+            let [undeliverable] = write.batches[..] else { panic!("expected exactly one batch, got {write:?}") };
             assert_eq!((undeliverable.state, undeliverable.delivery_count), (StoredState::Archived, 1));
             assert_eq!((partition.start_offset(), partition.take_write()), (0, None));
             assert!(partition.complete_write(write.number, is_stored, expiry));

@@ -12,14 +12,15 @@ use crate::storage::{NO_START_OFFSET, StoredWindow, StateWrite};
 /// been applied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoredBounds {
-    /// The start offset that was loaded, or that of the last successful write.
+    /// The start offset from the last successful write, or else the loaded one.
     start_min: i64,
     /// The highest start offset that was loaded or sent.
     start_max: i64,
-    /// The first offset after everything that is known to be stored.
+    /// The first offset past everything known to be stored.
     end: i64,
-    /// The offset from which the group's lag is computed: the start offset plus the number of finished records after it.
-    /// A read does not return that number, so after a load this is the first offset that is not finished.
+    /// The offset from which the group's lag is computed: the start offset plus the number of
+    /// finished records after it. A read does not return that number, so after a load this is the
+    /// first unfinished offset.
     progress: i64,
 }
 
@@ -28,12 +29,12 @@ impl StoredBounds {
     pub const EMPTY: Self =
         Self { start_min: NO_START_OFFSET, start_max: NO_START_OFFSET, end: NO_START_OFFSET, progress: NO_START_OFFSET };
 
-    /// The bounds of a state that was loaded.
+    /// The bounds for a freshly loaded state.
     pub fn loaded(start_offset: i64, end: i64, progress: i64) -> Self {
         Self { start_min: start_offset, start_max: start_offset, end, progress }
     }
 
-    /// Records that a write is sent, and returns the bounds that apply if it succeeds.
+    /// Records that a write has been sent, and returns the bounds that apply if it succeeds.
     pub fn send(&mut self, write: &StateWrite) -> Self {
         assert!(write.start_offset >= self.start_max, "the start offset never decreases");
         self.start_max = write.start_offset;

@@ -20,7 +20,7 @@ pub struct Record {
     pub value: Option<Vec<u8>>,
 }
 
-/// Omits the padding of values.
+/// Omits the padding in values.
 impl fmt::Debug for Record {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = |bytes: &Option<Vec<u8>>| match bytes {
@@ -33,7 +33,7 @@ impl fmt::Debug for Record {
     }
 }
 
-/// Producer of a batch.
+/// A batch's producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub id: i64,
@@ -90,9 +90,9 @@ impl Batch {
             let value = record.value.as_deref();
             builder
                 .append_at(offset, record.timestamp, key, value, &[])
-                .expect("the workload makes records that fit");
+                .expect("generated records should fit");
         }
-        builder.build().expect("the workload makes batches that fit").freeze()
+        builder.build().expect("generated batches should fit").freeze()
     }
 
     /// Decodes a batch with a valid CRC.
@@ -144,7 +144,7 @@ pub fn decode_all(bytes: &[u8]) -> Result<Vec<Batch>, String> {
         .collect()
 }
 
-/// Reads all batches of a log, `max_bytes` at a time.
+/// Reads all batches in a log, `max_bytes` at a time.
 pub fn read_all(log: &Log, max_bytes: usize) -> Result<Vec<Batch>, String> {
     let mut found: Vec<Batch> = Vec::new();
     let mut next = log.log_start_offset();

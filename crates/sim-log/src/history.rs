@@ -19,7 +19,7 @@ pub struct SentBatch {
     pub removed: BTreeSet<i64>,
 }
 
-/// State of a producer after its batches.
+/// A producer's state after its batches have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerState {
     /// Epoch of the last batch or marker.
@@ -28,7 +28,7 @@ pub struct ProducerState {
     pub next_sequence: i32,
     /// First offset of the open transaction.
     pub open: Option<i64>,
-    /// Base offset of the last data batch of this epoch.
+    /// Base offset of the last data batch in this epoch.
     pub last: Option<i64>,
     /// Timestamp of the producer's last batch.
     pub last_timestamp_ms: i64,
@@ -49,10 +49,10 @@ impl ProducerState {
     }
 }
 
-/// Offsets of a transaction.
+/// A transaction's offset range.
 #[derive(Clone, Copy, Debug)]
 pub struct TransactionRange {
-    /// Producer id.
+    /// Producer ID.
     pub producer_id: i64,
     /// First offset.
     pub first_offset: i64,
@@ -60,7 +60,7 @@ pub struct TransactionRange {
     pub marker_offset: i64,
 }
 
-/// A run of the cleaner that took effect, or may have.
+/// A cleaner run that took effect, or may have.
 #[derive(Clone, Copy, Debug)]
 pub struct CleanerRun {
     /// End offset of the compacted range.
@@ -96,7 +96,7 @@ pub struct History {
     pub committed: i64,
     /// End offset of the records that are durable on disk.
     pub synced: i64,
-    /// Runs of the cleaner.
+    /// The cleaner runs.
     pub cleaner_runs: Vec<CleanerRun>,
     /// The leader's epoch.
     pub leader_epoch: LeaderEpoch,

@@ -63,7 +63,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Lists the files of the partitions.
+    /// Lists the partitions' files.
     fn files(&self) -> String {
         let mut listed = Vec::new();
         for partition in &self.partitions {

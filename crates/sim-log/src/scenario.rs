@@ -1,10 +1,10 @@
-//! Draws the settings of the disk, the partitions and the write-ahead log (WAL) from a seed.
+//! Derives the disk, partition and write-ahead log (WAL) settings from a seed.
 use ottla_log::{
     BrokerCompression, CleanupPolicy, Durability, WalSize, LogConfig, TimestampType,
 };
 use ottla_sim::SimRng;
 
-/// Start of the simulated clock.
+/// Start time of the simulated clock.
 pub const EPOCH_MS: i64 = 1_700_000_000_000;
 
 /// The parameters of a simulation.
@@ -13,9 +13,9 @@ pub struct Scenario {
     /// Whether a crash loses unsynced directory operations newest first. Otherwise it can lose any
     /// of them.
     pub ordered_directory_ops: bool,
-    /// Settings of each partition.
+    /// Per-partition settings.
     pub partitions: Vec<LogConfig>,
-    /// The default `ottla.durability` of the partitions.
+    /// The default `ottla.durability` for the partitions.
     pub durability: Durability,
     /// The size of the WAL, if there is one.
     pub wal: WalSize,
@@ -26,7 +26,7 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Draws a random scenario.
+    /// Generates a random scenario.
     pub fn new(rng: &SimRng, durability: Durability) -> Scenario {
         let ordered_directory_ops = !rng.one_in(4);
         let mut partitions: Vec<LogConfig> = (0..1 + rng.below(2)).map(|_| config(rng)).collect();
@@ -58,7 +58,8 @@ impl Scenario {
     }
 }
 
-/// Draws a configuration with small files, so that rolls, retention and compaction happen early.
+/// Generates a configuration with small files, so that rolls, retention and compaction happen
+/// early.
 fn config(rng: &SimRng) -> LogConfig {
     let (delete, compact) = rng.pick(&[
         (true, false),

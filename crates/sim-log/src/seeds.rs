@@ -16,7 +16,7 @@ pub struct Finding {
     pub detail: String,
 }
 
-/// Results of many seeds.
+/// Combined results from many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct SeedResults {
     /// Number of seeds that ran.
@@ -43,14 +43,14 @@ pub fn run_seed(seed: u64, durability: Durability, is_verbose: bool) -> Result<R
     outcome.map_err(|detail| Finding { seed, detail })
 }
 
-/// Range of seeds and options.
+/// The seed range and run options.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeds {
     /// The first seed.
     pub first: u64,
     /// Number of seeds.
     pub count: u64,
-    /// `ottla.durability` of the logs.
+    /// The logs' `ottla.durability`.
     pub durability: Durability,
     /// Number of seeds to run in parallel.
     pub threads: usize,

@@ -19,7 +19,7 @@ use crate::scenario::{EPOCH_MS, Scenario};
 
 const TOPIC: &str = "topic";
 
-/// The reason why a run of the node was interrupted.
+/// Why the node's run was interrupted.
 #[derive(Debug)]
 pub(crate) enum Interruption {
     /// An injected disk fault.
@@ -28,12 +28,12 @@ pub(crate) enum Interruption {
     Violation(String),
 }
 
-/// Counters of a simulation.
+/// Simulation counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Number of disk operations.
     pub operations: u64,
-    /// Batches that were acknowledged.
+    /// Number of acknowledged batches.
     pub batches: u64,
     /// Number of power losses.
     pub crashes: u64,
@@ -41,7 +41,7 @@ pub struct Report {
     pub kills: u64,
     /// Number of clean shutdowns.
     pub closes: u64,
-    /// Runs of the cleaner that took effect.
+    /// Number of cleaner runs that took effect.
     pub cleaner_runs: u64,
     /// Number of write-ahead log commits.
     pub commits: u64,
@@ -77,13 +77,13 @@ pub struct Simulation {
     faults: bool,
     /// Whether the injected faults can prevent a file from being created.
     directory_ops_may_fail: bool,
-    /// Current faults of the disk.
+    /// The currently active disk faults.
     disk_faults: Faults,
     /// Whether the logs have not been checked since the last power loss.
     pub(crate) is_unchecked: bool,
 }
 
-/// How a run of the node ended.
+/// How the node's run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ShutdownKind {
     Closed,

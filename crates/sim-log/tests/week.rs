@@ -38,9 +38,9 @@ impl TestLog {
         change(&mut config);
         let disk = MemoryDisk::new(1);
         let clock = ManualClock::new(START_MS);
-        disk.create_dir_all(Path::new("/data")).expect("nothing fails here");
+        disk.create_dir_all(Path::new("/data")).expect("no faults are injected");
         let options = OpenLogOptions::new(DIRECTORY, Arc::new(config), clock.now_ms());
-        let log = Log::open(Arc::new(disk.clone()), options).expect("nothing fails here");
+        let log = Log::open(Arc::new(disk.clone()), options).expect("no faults are injected");
         TestLog { log, disk, clock, cleaned_to: None }
     }
 
@@ -50,36 +50,36 @@ impl TestLog {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         builder
             .append(now_ms, Some(key.as_bytes()), Some(&[7; 100]), &[])
-            .expect("nothing fails here");
+            .expect("no faults are injected");
         let options = LeaderAppendOptions {
             leader_epoch: LeaderEpoch(0),
             now_ms,
             transaction_version: 0,
             verification: Verification::NotRequired,
         };
-        let records = builder.build().expect("nothing fails here").freeze();
+        let records = builder.build().expect("no faults are injected").freeze();
         let appended =
-            self.log.append(records, AppendOrigin::Client, options).expect("nothing fails here");
-        self.log.update_high_watermark(self.log.log_end_offset()).expect("nothing fails here");
+            self.log.append(records, AppendOrigin::Client, options).expect("no faults are injected");
+        self.log.update_high_watermark(self.log.log_end_offset()).expect("no faults are injected");
         appended.bytes
     }
 
-    /// Runs the broker's timers: flush, retention, removal of files, compaction.
+    /// Runs the broker's periodic tasks: flushing, retention, file removal and compaction.
     fn run_maintenance(&mut self) {
         let now_ms = self.clock.now_ms();
         if self.log.is_flush_due(now_ms) {
-            self.log.flush(now_ms).expect("nothing fails here");
+            self.log.flush(now_ms).expect("no faults are injected");
         }
-        self.log.delete_old_segments(now_ms).expect("nothing fails here");
-        self.log.remove_deleted_files(now_ms).expect("nothing fails here");
+        self.log.delete_old_segments(now_ms).expect("no faults are injected");
+        self.log.remove_deleted_files(now_ms).expect("no faults are injected");
         if let Some(plan) =
-            self.log.plan_compaction(self.cleaned_to, now_ms).expect("nothing fails here")
+            self.log.plan_compaction(self.cleaned_to, now_ms).expect("no faults are injected")
         {
             let cleaned = plan
                 .run(&CleanerMemory::default(), now_ms, &Unthrottled)
-                .expect("nothing fails here");
+                .expect("no faults are injected");
             let to = cleaned.cleaned_to();
-            assert!(self.log.install_compaction(cleaned, now_ms).expect("nothing fails here"));
+            assert!(self.log.install_compaction(cleaned, now_ms).expect("no faults are injected"));
             self.cleaned_to = Some(to);
         }
     }
@@ -95,7 +95,7 @@ impl TestLog {
     }
 
     fn files(&self, suffix: &str) -> usize {
-        let entries = self.disk.read_dir(Path::new(DIRECTORY)).expect("nothing fails here");
+        let entries = self.disk.read_dir(Path::new(DIRECTORY)).expect("no faults are injected");
         entries.iter().filter(|entry| entry.name.ends_with(suffix)).count()
     }
 }
@@ -105,7 +105,7 @@ fn record_stays_for_segment_age_and_retention() {
     let batch_bytes = TestLog::new(|_| {}).append("key");
     let mut fixture = TestLog::new(|config| {
         config.segment_ms = i64::MAX;
-        config.segment_bytes = i32::try_from(240 * batch_bytes).expect("nothing fails here");
+        config.segment_bytes = i32::try_from(240 * batch_bytes).expect("no faults are injected");
         config.segment_index_bytes = 1 << 20;
         config.retention_ms = 7 * DAY_MS;
     });
@@ -116,11 +116,11 @@ fn record_stays_for_segment_age_and_retention() {
         fixture.run_maintenance();
         let age_ms = fixture.clock.now_ms() - START_MS;
         gone_after_ms = (fixture.log.log_start_offset() > 0).then_some(age_ms);
-        assert!(age_ms < 30 * DAY_MS, "the first record is there after thirty days");
+        assert!(age_ms < 30 * DAY_MS, "the first record still exists after thirty days");
         fixture.clock.advance(Duration::from_secs(3600));
     }
     assert_eq!(gone_after_ms, Some(17 * DAY_MS));
-    assert_eq!(fixture.log.log_start_offset(), 240, "ten days' worth goes at once");
+    assert_eq!(fixture.log.log_start_offset(), 240, "ten days of records should be deleted together");
 }
 
 #[test]
@@ -131,14 +131,14 @@ fn retention_keeps_one_day_of_hourly_segments() {
     // segment.
     assert!((23..=25).contains(&fixture.log.segment_count()), "{}", fixture.log.segment_count());
     let oldest =
-        fixture.log.offset_for_timestamp(0).expect("nothing fails here").expect("nothing fails here");
+        fixture.log.offset_for_timestamp(0).expect("no faults are injected").expect("no faults are injected");
     let age_ms = fixture.clock.now_ms() - oldest.timestamp;
-    assert!((DAY_MS..=DAY_MS + 2 * HOUR_MS).contains(&age_ms), "the oldest is {age_ms} ms old");
+    assert!((DAY_MS..=DAY_MS + 2 * HOUR_MS).contains(&age_ms), "the oldest record is {age_ms} ms old");
     assert_eq!(oldest.offset, fixture.log.log_start_offset());
     // `file.delete.delay.ms` is one minute, so the files are removed in the next round.
     assert!(fixture.files(".deleted") <= 5, "{}", fixture.files(".deleted"));
     fixture.clock.advance(Duration::from_secs(61));
-    fixture.log.remove_deleted_files(fixture.clock.now_ms()).expect("nothing fails here");
+    fixture.log.remove_deleted_files(fixture.clock.now_ms()).expect("no faults are injected");
     assert_eq!(fixture.files(".deleted"), 0);
     assert_eq!(fixture.files(".log"), fixture.log.segment_count());
 }
@@ -177,9 +177,9 @@ fn compacted_week_keeps_last_value_of_each_key() {
         config.cleanup_policy = CleanupPolicy { delete: false, compact: true };
     });
     fixture.run_for(7 * DAY_MS);
-    let cleaned_to = fixture.cleaned_to.expect("a week is enough for a run");
+    let cleaned_to = fixture.cleaned_to.expect("the cleaner should run within a week");
     assert!(fixture.log.log_end_offset() - cleaned_to <= 3 * 13, "cleaned to {cleaned_to}");
-    assert_eq!(fixture.log.log_start_offset(), 0, "compaction moves no start");
+    assert_eq!(fixture.log.log_start_offset(), 0, "compaction should not move the log start offset");
     let mut before = Vec::new();
     let mut next = 0;
     while next < fixture.log.log_end_offset() {
@@ -192,17 +192,17 @@ fn compacted_week_keeps_last_value_of_each_key() {
         let bytes = fixture
             .log
             .read(options)
-            .expect("nothing fails here")
+            .expect("no faults are injected")
             .slice
             .read()
-            .expect("nothing fails here");
+            .expect("no faults are injected");
         for batch in BatchViews::new(&bytes) {
-            let batch = batch.expect("nothing fails here");
+            let batch = batch.expect("no faults are injected");
             next = batch.next_offset();
-            for record in batch.records(1 << 20).expect("nothing fails here").views() {
-                let record = record.expect("nothing fails here");
+            for record in batch.records(1 << 20).expect("no faults are injected").views() {
+                let record = record.expect("no faults are injected");
                 if record.offset < cleaned_to {
-                    before.push(record.key.expect("nothing fails here").to_vec());
+                    before.push(record.key.expect("no faults are injected").to_vec());
                 }
             }
         }
@@ -210,7 +210,7 @@ fn compacted_week_keeps_last_value_of_each_key() {
     before.sort();
     let found = before.len();
     before.dedup();
-    assert_eq!((found, before.len()), (20, 20), "each of the twenty keys once");
+    assert_eq!((found, before.len()), (20, 20), "each of the twenty keys should appear exactly once");
 }
 
 /// KIP-1161: `cleanup.policy=` neither deletes nor compacts; DeleteRecords still works.
@@ -225,7 +225,7 @@ fn empty_cleanup_policy_keeps_everything() {
     assert_eq!((fixture.log.log_start_offset(), fixture.log.log_end_offset()), (0, 7 * 288));
     assert_eq!(fixture.cleaned_to, None);
     assert!(fixture.log.segment_count() > 150);
-    fixture.log.increment_log_start_offset(1_000).expect("nothing fails here");
+    fixture.log.increment_log_start_offset(1_000).expect("no faults are injected");
     fixture.run_maintenance();
     assert_eq!(fixture.log.log_start_offset(), 1_000);
     assert!(fixture.log.segment_count() < 90, "{}", fixture.log.segment_count());

@@ -12,7 +12,7 @@ use ottla_time::MonotonicMillis;
 /// Maximum number of responses waiting for a commit. No simulation reaches it.
 const PARKED_MAX: usize = 10_000;
 
-/// Machine under test, with its initial state and the encoding of its records.
+/// The machine under test, with its initial state and record encoding.
 pub trait Subject {
     /// The machine.
     type Machine: Machine + Clone;
@@ -29,11 +29,11 @@ pub trait Subject {
     fn round_trip(record: &RecordOf<Self>) -> RecordOf<Self>;
 }
 
-/// The records of a subject's machine.
+/// The record type of a subject's machine.
 pub type RecordOf<S> = <<S as Subject>::Machine as Machine>::Record;
-/// The requests of a subject's machine.
+/// The request type of a subject's machine.
 pub type RequestOf<S> = <<S as Subject>::Machine as Machine>::Request;
-/// The responses of a subject's machine.
+/// The response type of a subject's machine.
 pub type ResponseOf<S> = <<S as Subject>::Machine as Machine>::Response;
 
 /// A broker crash during an append.
@@ -52,7 +52,7 @@ pub struct MachineHarness<S: Subject> {
     pub subject: S,
     /// The running machine.
     pub runner: Runner<S::Machine>,
-    /// The decoded records of the log.
+    /// The log's decoded records.
     pub log: Vec<RecordOf<S>>,
     /// The clock.
     pub now: MonotonicMillis,
@@ -69,7 +69,8 @@ pub struct MachineHarness<S: Subject> {
     uncommitted: VecDeque<usize>,
     next_token: u64,
     responses: BTreeMap<Token, ResponseOf<S>>,
-    /// A machine with the committed records up to this offset applied. Loading resumes from there.
+    /// A machine that has applied the committed records up to this offset. Loading resumes from
+    /// there.
     base: (S::Machine, usize),
     /// The machine for [`MachineHarness::running_and_replayed`], and the number of records it has applied.
     standby: Option<(Runner<S::Machine>, usize)>,
@@ -114,7 +115,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
             return token;
         }
         let step = self.runner.submit(token, request, self.now);
-        self.apply_step(step.unwrap_or_else(|_| panic!("{PARKED_MAX} answers wait")));
+        self.apply_step(step.unwrap_or_else(|_| panic!("{PARKED_MAX} responses are already pending")));
         while self.runner.next_deadline().is_some_and(|at| at <= self.now) {
             self.tick();
         }
@@ -140,15 +141,15 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
     pub fn await_response(&mut self, token: Token) {
         while !self.responses.contains_key(&token) {
             let Some(deadline) = self.runner.next_deadline() else {
-                panic!("nothing will ever answer {token:?}")
+                panic!("{token:?} will never get a response")
             };
-            assert!(deadline < self.now + 1_000_000, "never answered: {token:?}");
+            assert!(deadline < self.now + 1_000_000, "no response for {token:?}");
             self.now = self.now.max(deadline);
             self.tick();
         }
     }
 
-    /// Commits everything that is in the log.
+    /// Commits everything in the log.
     pub fn commit_all(&mut self) {
         self.commit_appends(usize::MAX);
     }
@@ -280,7 +281,7 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
 
     fn deliver(&mut self, replies: Vec<Answer<ResponseOf<S>>>) {
         for Answer { token, response } in replies {
-            assert!(self.responses.insert(token, response).is_none(), "answered twice: {token:?}");
+            assert!(self.responses.insert(token, response).is_none(), "duplicate response for {token:?}");
         }
     }
 }
@@ -364,7 +365,7 @@ mod tests {
             harness.change_leader(kept);
             assert_eq!(harness.machine().0, sum, "{kept} kept");
             harness.commit_all();
-            assert_eq!(harness.take_response(lost), None, "nobody is answered by the next leader");
+            assert_eq!(harness.take_response(lost), None, "the next leader should not respond to earlier requests");
         }
     }
 

@@ -165,14 +165,14 @@ mod tests {
     #[test]
     fn options_may_appear_anywhere() {
         let parsed = parse(&["-o", "csv", "http://a:1/", "--execute=SHOW TABLES;", "-d", "x=a=b"])
-            .unwrap_or_else(|_| panic!("valid"));
+            .unwrap_or_else(|_| panic!("expected valid arguments"));
         assert_eq!((&parsed.url[..], parsed.format), ("http://a:1", Format::Csv));
         assert_eq!(parsed.source, InputSource::Text("SHOW TABLES;".to_owned()));
         assert_eq!(parsed.variables, [("x".to_owned(), "a=b".to_owned())]);
         let parsed = parse(&["-u", "alice", "--password=secret", "-e", "x"])
-            .unwrap_or_else(|_| panic!("valid"));
+            .unwrap_or_else(|_| panic!("expected valid arguments"));
         assert_eq!(parsed.authorization, Some(HeaderValue::from_static("Basic YWxpY2U6c2VjcmV0")));
-        assert!(!format!("{parsed:?}").contains("YWx"), "passwords stay out of logs");
+        assert!(!format!("{parsed:?}").contains("YWx"), "passwords must not appear in logs");
         for invalid in [
             &["-e"][..],
             &["-o", "xml"],

@@ -5,8 +5,7 @@ use ottla_sql::json::Json;
 use crate::output::cell;
 use crate::table::{table, terminal_width};
 
-/// Entities that are displayed as tables: the entity type, the field with the items, and the
-/// columns.
+/// Entities displayed as tables: the entity type, the field that holds the items, and the columns.
 const LISTS: [(&str, &str, &[(&str, &str)]); 14] = [
     ("streams", "streams", SOURCES),
     ("tables", "tables", SOURCES),

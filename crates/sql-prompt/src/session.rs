@@ -31,7 +31,7 @@ pub(crate) struct Session {
     command_offset: Option<i64>,
     /// Current nesting depth of scripts.
     script_depth: usize,
-    /// The latest warning of the running query, which is printed after its rows.
+    /// The running query's latest warning, printed after its rows.
     warning: Option<String>,
 }
 
@@ -346,7 +346,7 @@ mod tests {
                 }
                 let mut body = vec![0; length];
                 stream.read_exact(&mut body).expect("a body");
-                let body = std::str::from_utf8(&body).expect("text");
+                let body = std::str::from_utf8(&body).expect("valid UTF-8");
                 // A request that validates a setting has no body.
                 let body = if body.is_empty() {
                     Json::Null
@@ -390,7 +390,7 @@ mod tests {
             .expect("written");
 
         let (url, bodies) = server(7);
-        let arguments = Arguments::parse(&[url]).unwrap_or_else(|_| panic!("valid arguments"));
+        let arguments = Arguments::parse(&[url]).unwrap_or_else(|_| panic!("expected valid arguments"));
         let mut session = Session::new(&arguments);
         let run = format!("RUN SCRIPT '{}'; DROP STREAM c;", file("outer.sql"));
         session.run(&run, false).await.expect("accepted");

@@ -1,4 +1,4 @@
-//! The command topic, which is the source of truth for all servers of a service.
+//! The command topic, which is the source of truth for all servers in a service.
 //!
 //! Each record holds a statement's text and the plan made by the server that accepted the
 //! statement. Every server executes the statement from that plan, both immediately and after each
@@ -39,7 +39,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONFIGS: [(&str, &str); 3] =
     [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
 
-/// ID of `ALTER SYSTEM` commands, which change a setting on all servers.
+/// The ID for `ALTER SYSTEM` commands, which change a setting on all servers.
 pub(crate) const ALTER_SYSTEM: &str = "cluster/ksql/alter";
 
 /// A statement that changes the service's state.
@@ -51,14 +51,14 @@ pub(crate) struct Command {
     pub statement: String,
     /// Session settings.
     pub properties: BTreeMap<String, String>,
-    /// Sizes of the statement's topics at the time. Replay must give the same result even if the
-    /// topics have been deleted.
+    /// Sizes of the statement's topics when the command was written. Replay must give the same
+    /// result even if the topics have been deleted.
     pub topics: BTreeMap<String, TopicSize>,
     /// The statement's plan, or `None` for a command from an earlier release.
     pub planned: Option<CommandPlan>,
 }
 
-/// The planning result of the server that accepted a statement.
+/// The planning result from the server that accepted a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CommandPlan {
     /// The plan, or why this release cannot read it.
@@ -138,7 +138,7 @@ pub(crate) struct CommandLog {
 }
 
 impl CommandLog {
-    /// Creates the topic unless it exists. The returned consumer reads the topic from the
+    /// Creates the topic if it does not exist. The returned consumer reads the topic from the
     /// beginning.
     pub async fn open(config: &SqlConfig, admin: &Admin) -> Result<(Self, Consumer), Error> {
         let topic = config.command_topic();

@@ -1,4 +1,4 @@
-//! Server configuration, using the setting names of `ksql-server.properties`.
+//! Server configuration, using the setting names from `ksql-server.properties`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::keys;
 use crate::limits::ProducerLimits;
 use crate::overrides::OverridePolicy;
 
-/// Settings of one server.
+/// A server's settings.
 #[derive(Clone)]
 pub struct SqlConfig {
     /// `bootstrap.servers` and the other Kafka client settings.
@@ -89,7 +89,7 @@ const RECORD_OVERHEAD_MAX: i64 = 21;
 /// Paths that require no authentication, as in ksqlDB.
 const UNAUTHENTICATED_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
 
-/// Prefix of settings that are passed to Kafka Streams.
+/// Prefix for settings passed to Kafka Streams.
 pub(crate) const STREAMS_PREFIX: &str = "ksql.streams.";
 
 /// Removes the `ksql.streams.` prefix from a setting name.
@@ -242,7 +242,7 @@ impl SqlConfig {
         self.settings.get(key).map_or("", String::as_str)
     }
 
-    /// Returns the directory of user-defined functions, if configured.
+    /// Returns the directory containing user-defined functions, if configured.
     pub(crate) fn extension_dir(&self) -> Option<&Path> {
         Some(self.setting("ksql.extension.dir")).filter(|path| !path.is_empty()).map(Path::new)
     }
@@ -252,7 +252,7 @@ impl SqlConfig {
         self.setting("ksql.service.id")
     }
 
-    /// Returns the size limit and compression of the queries' producers.
+    /// Returns the size limit and compression used by query producers.
     pub(crate) fn producer_limits(&self) -> ProducerLimits {
         let producer_setting = |key: &str| match self.setting(&format!("producer.{key}")) {
             "" => self.setting(key).to_owned(),

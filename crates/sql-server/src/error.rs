@@ -19,9 +19,9 @@ pub(crate) struct ApiError {
 pub(crate) const BAD_REQUEST: u32 = 40000;
 /// A statement that cannot be run.
 pub(crate) const BAD_STATEMENT: u32 = 40001;
-/// A query that was sent to the endpoint for statements.
+/// A query sent to the statement endpoint.
 pub(crate) const QUERY_ENDPOINT: u32 = 40002;
-/// More push queries than are allowed.
+/// The push query limit was exceeded.
 pub(crate) const TOO_MANY_QUERIES: u32 = 40003;
 pub(crate) const UNAUTHORIZED: u32 = 40100;
 pub(crate) const FORBIDDEN: u32 = 40300;

@@ -200,7 +200,7 @@ impl ModuleInstance {
     }
 }
 
-/// Loads the functions of all modules in a directory.
+/// Loads the functions from all modules in a directory.
 pub(crate) fn load(directory: &Path, functions: &mut FunctionRegistry) -> Result<(), StartError> {
     let message = |path: &Path| format!("cannot load functions from {}", path.display());
     let entries = std::fs::read_dir(directory).map_err(|error| {
@@ -218,7 +218,7 @@ pub(crate) fn load(directory: &Path, functions: &mut FunctionRegistry) -> Result
     Ok(())
 }
 
-/// Adds the functions of a module; returns their names.
+/// Adds a module's functions and returns their names.
 fn add(module: &[u8], functions: &mut FunctionRegistry) -> Result<Vec<String>, String> {
     let mut config = Config::default();
     config.consume_fuel(true);

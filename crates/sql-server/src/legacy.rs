@@ -376,7 +376,7 @@ mod tests {
 
     /// Executes a statement as every server does, and returns its query ID.
     fn execute(metastore: &mut Metastore, entry: &HistoryEntry, evidence: &Evidence) -> Option<String> {
-        let PlanDecision::New(plan) = plan_command(metastore, entry, evidence) else { panic!("no plan") };
+        let PlanDecision::New(plan) = plan_command(metastore, entry, evidence) else { panic!("expected a new plan") };
         let parsed = metastore.engine.parse(&entry.command.statement).expect("a statement");
         metastore.engine.execute_plan(&parsed[0], &plan).expect("executed");
         plan.query.map(|query| query.id)
@@ -417,11 +417,11 @@ mod tests {
         let traces = QueryTraces(traces.map(str::to_owned).into());
         let evidence = Evidence { traces, ..Evidence::default() };
         let PlanDecision::Provisional(plan, wait) = plan_command(&metastore, &query, &evidence) else {
-            panic!("it does not wait")
+            panic!("expected the statement to wait")
         };
         assert_eq!(plan.query.expect("a query").id, "CSAS_B_0");
         assert!(wait.cause.ends_with("incompatible") && wait.outage.is_none(), "{wait:?}");
-        let PlanDecision::New(plan) = plan_command(&metastore, &query, &nothing) else { panic!("it waits") };
+        let PlanDecision::New(plan) = plan_command(&metastore, &query, &nothing) else { panic!("the statement should not wait") };
         assert!(plan.rejection.is_some_and(|refusal| refusal.ends_with("incompatible")));
     }
 

@@ -1,6 +1,6 @@
 //! A streaming SQL server that implements ksqlDB's API and runs its queries on Kafka Streams.
 //!
-//! Statements that change state are written to a command topic, which every server of the service
+//! Statements that change state are written to a command topic, which every server in the service
 //! reads. All servers therefore have the same streams and tables, and they share the work of each
 //! query. The language itself is implemented in `ottla-sql`.
 //!

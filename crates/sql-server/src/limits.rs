@@ -17,7 +17,7 @@ const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-/// Interval between refreshes of the topic configurations.
+/// Topic configuration refresh interval.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Default)]

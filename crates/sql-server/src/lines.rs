@@ -4,14 +4,15 @@ use bytes::{Bytes, BytesMut};
 
 /// Maximum line length.
 const LINE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// After a longer line the buffer is replaced, so that an idle stream does not keep its capacity.
+/// The buffer is replaced after any line longer than this, so that an idle stream does not hold on
+/// to the capacity.
 const RETAINED_BYTES_MAX: usize = 64 * 1024;
 
 /// A buffer of received bytes that have not been consumed yet.
 #[derive(Default)]
 pub(crate) struct LineBuffer {
     buffer: BytesMut,
-    /// Length of the prefix that is known to contain no newline.
+    /// Length of the prefix known to contain no newline.
     searched: usize,
 }
 

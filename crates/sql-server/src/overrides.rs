@@ -43,7 +43,7 @@ const SERVER_ONLY_PREFIXES: [&str; 15] = [
     "listener",
     "org.apache.kafka.",
     "response.http.",
-    // With `ssl.` and `sasl.` these decide how the server connects to Kafka.
+    // Together with `ssl.` and `sasl.`, these control how the server connects to Kafka.
     "security.",
 ];
 const CLIENT_SECURITY_PREFIXES: [&str; 2] = ["sasl.", "ssl."];
@@ -101,7 +101,7 @@ pub(crate) enum OverridePolicy {
 }
 
 impl OverridePolicy {
-    /// Reads the settings of the server.
+    /// Reads the server's settings.
     pub fn from_settings(settings: &Settings) -> Result<Self, String> {
         let text = |key: &str| settings.get(key).map_or("", |value| value.trim());
         let list = |key: &str| {
@@ -154,8 +154,8 @@ pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), S
     check_stored(settings, key, value)
 }
 
-/// Validates the setting of a stored `ALTER SYSTEM`. Earlier releases accepted names of any form,
-/// such as `acks`.
+/// Validates the setting in a stored `ALTER SYSTEM` command. Earlier releases accepted names of any
+/// form, such as `acks`.
 pub(crate) fn check_stored(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
     if !OverridePolicy::from_settings(settings)?.is_permitted(key) {
         return Err(rejection_message(key));

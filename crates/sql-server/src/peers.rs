@@ -1,4 +1,4 @@
-//! Heartbeats and lag reports between the servers of a service.
+//! Heartbeats and lag reports between the servers in a service.
 //!
 //! They are enabled by `ksql.heartbeat.enable` and `ksql.lag.reporting.enable`.
 

@@ -1,7 +1,7 @@
 //! Runs and supervises persistent queries.
 //!
-//! Each query is a Kafka Streams application whose tasks are shared among the servers of the
-//! service. A failed query is restarted with exponential backoff.
+//! Each query is a Kafka Streams application whose tasks are shared among the service's servers. A
+//! failed query is restarted with exponential backoff.
 
 mod partitioning;
 
@@ -44,7 +44,7 @@ enum DesiredState {
     Terminate,
 }
 
-/// A failure of a query.
+/// A query failure.
 #[derive(Clone, Debug)]
 pub(crate) struct QueryError {
     /// Milliseconds since the Unix epoch.
@@ -57,7 +57,7 @@ pub(crate) struct QueryHandle {
     pub query: PersistentQuery,
     /// Text of the query's statement.
     pub statement: String,
-    /// A query whose join misses matches continues to run, and its state is `ERROR`.
+    /// A query whose join misses matches keeps running, but reports its state as `ERROR`.
     pub partitioning: PartitioningCheck,
     desired_state: watch::Sender<DesiredState>,
     has_stopped: watch::Sender<bool>,
@@ -242,7 +242,7 @@ impl QueryHandle {
                 "query failed"
             );
             self.record_error(causes.join("\nCaused by: "));
-            // A change of the desired state also ends the wait.
+            // A change to the desired state also ends the wait.
             let _ = tokio::time::timeout(delay, desired_states.changed()).await;
             if !is_outage {
                 backoff = (backoff * 2).min(self.backoff.1);

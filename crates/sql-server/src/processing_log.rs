@@ -142,7 +142,7 @@ pub(crate) async fn create_topic(config: &SqlConfig, admin: &Admin) -> Result<()
         ),
         ..NewTopic::default()
     };
-    // The servers of a service share the topic, so it may already exist.
+    // All servers in a service share the topic, so it may already exist.
     admin.create_topics(&[new], CreateTopicsOptions::default()).await.map(drop)
 }
 

@@ -24,7 +24,7 @@ struct HttpRegistry {
     runtime: Handle,
 }
 
-/// A stub that is used if no registry is configured.
+/// A stub used when no registry is configured.
 struct NoRegistry;
 
 impl Schemas for NoRegistry {
@@ -69,7 +69,7 @@ impl HttpRegistry {
     ) -> Result<T, String> {
         let (sender, receiver) = sync_channel(1);
         self.runtime.spawn(async move {
-            // The caller waits, unless its thread has panicked.
+            // The caller is still waiting, unless its thread has panicked.
             let _ = sender.send(request.await);
         });
         let response = receiver.recv().map_err(|_| "the server is stopping".to_owned())?;
@@ -91,7 +91,7 @@ impl HttpRegistry {
     }
 }
 
-/// Returns true for the not-found error codes of subjects, versions and schemas.
+/// Returns true if the error code means that a subject, version or schema was not found.
 fn is_missing(code: u32) -> bool {
     code == 404 || code / 100 == 404
 }

@@ -112,7 +112,7 @@ impl ServiceState {
 #[derive(Default)]
 struct Outcomes {
     by_offset: BTreeMap<i64, (String, CommandOutcome)>,
-    /// Last outcome of each command id.
+    /// The latest outcome for each command ID.
     by_id: BTreeMap<String, CommandOutcome>,
 }
 
@@ -122,7 +122,7 @@ pub(crate) struct Server {
     pub admin: Admin,
     pub cluster_id: String,
     pub producer: Producer,
-    /// Client for the other servers of the service.
+    /// Client for the other servers in the service.
     pub http: HttpClient,
     pub client_queries: ClientQueries,
     /// The command topic, or `None` if the statements come from a file.
@@ -281,7 +281,7 @@ impl Server {
         self.state.metastore()
     }
 
-    /// Returns a setting's current value, including changes by `ALTER SYSTEM`.
+    /// Returns a setting's current value, including changes made by `ALTER SYSTEM`.
     pub fn setting(&self, key: &str) -> String {
         self.metastore().engine.settings.get(key).cloned().unwrap_or_default()
     }

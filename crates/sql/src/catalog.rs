@@ -44,9 +44,9 @@ pub struct TimestampColumn {
 pub struct TopicFormat {
     /// Topic name.
     pub topic: String,
-    /// Format of the keys.
+    /// Key format.
     pub key: Format,
-    /// Format of the values.
+    /// Value format.
     pub value: Format,
     /// Whether a single key column is unwrapped, that is, serialized without an enclosing object.
     pub is_key_unwrapped: bool,

@@ -133,7 +133,7 @@ pub struct RunningQuery {
     pub materialization: Option<Materialization>,
 }
 
-/// Streams, tables and queries of a session.
+/// A session's streams, tables and queries.
 #[derive(Clone)]
 pub struct Engine {
     /// Streams, tables and types.
@@ -142,7 +142,7 @@ pub struct Engine {
     pub functions: FunctionRegistry,
     /// Session settings.
     pub settings: Settings,
-    /// Topics of the cluster.
+    /// The cluster's topics.
     pub topics: BTreeMap<String, TopicSize>,
     /// Schema registry.
     pub schemas: Arc<dyn Schemas>,
@@ -157,7 +157,7 @@ pub struct Engine {
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
-    /// Number of the next query.
+    /// The next query number.
     next_query_number: usize,
     /// Numbers that the stored plan assigns to the next query's state stores and internal topics.
     node_numbers: BTreeMap<String, u32>,
@@ -166,7 +166,7 @@ pub struct Engine {
     /// Whether a previously accepted statement is being replayed. Checks added by later releases
     /// must not reject it.
     is_replaying: bool,
-    /// The rules by which the next statement is planned, unless it replaces a running query.
+    /// The planning rules for the next statement, unless it replaces a running query.
     version: PlanVersion,
 }
 
@@ -177,7 +177,7 @@ struct QueryLayout {
     /// Numbers in the names of the query's state stores and internal topics.
     node_numbers: BTreeMap<String, u32>,
     version: PlanVersion,
-    /// Source topics of its joins whose sides are not co-partitioned.
+    /// Source topics for any of the query's joins whose sides are not co-partitioned.
     mispartitioned_topics: Vec<String>,
 }
 

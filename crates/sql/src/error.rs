@@ -14,7 +14,7 @@ pub enum ErrorKind {
     Statement,
 }
 
-/// The reason why a statement was rejected.
+/// Why a statement was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     /// Stage at which the statement was rejected.

@@ -71,11 +71,11 @@ impl Default for FunctionContext {
     }
 }
 
-/// One overload of a function.
+/// A function overload.
 #[derive(Clone)]
 pub struct Overload {
     pub signature: Signature,
-    /// Type of the result.
+    /// Return type.
     result: ResultType,
     /// Whether the result is null if any argument is null.
     is_strict: bool,
@@ -88,7 +88,7 @@ enum ResultType {
     Computed(ResultRule),
 }
 
-/// A function overload that was resolved for specific argument types.
+/// A function overload resolved for specific argument types.
 #[derive(Clone)]
 pub struct ResolvedFunction {
     /// Type that each argument is converted to, or `None` if it needs no conversion.

@@ -6,10 +6,10 @@ use std::sync::{Arc, OnceLock};
 
 /// Size of a record batch header.
 const BATCH_HEADER_BYTES: usize = 61;
-/// Maximum overhead of a record: four single-byte fields and three lengths of up to ten bytes each.
+/// Maximum per-record overhead: four single-byte fields and three lengths of up to ten bytes each.
 const RECORD_HEADER_BYTES_MAX: usize = 34;
 
-/// The known limits of a topic. They may change while queries run.
+/// A topic's known limits. They may change while queries run.
 #[derive(Debug)]
 pub struct TopicLimits {
     /// Maximum size of a record batch.
@@ -24,10 +24,10 @@ impl Default for TopicLimits {
     }
 }
 
-/// Looks up the limits of a topic.
+/// Looks up a topic's limits.
 pub type LimitsLookup = Arc<dyn Fn(&str) -> Arc<TopicLimits> + Send + Sync>;
 
-/// Limits of all topics that a query writes to, including its internal topics.
+/// Limits for all topics that a query writes to, including its internal topics.
 #[derive(Clone)]
 pub(crate) struct QueryLimits {
     lookup: LimitsLookup,
@@ -40,7 +40,7 @@ impl QueryLimits {
         Self { lookup, all: Arc::default() }
     }
 
-    /// Returns the limits of one topic.
+    /// Returns a topic's limits.
     pub fn for_topic(&self, topic: &str) -> Arc<TopicLimits> {
         (self.lookup)(topic)
     }

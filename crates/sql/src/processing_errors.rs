@@ -67,7 +67,7 @@ pub(crate) struct ReportingHandler {
     pub reporter: ErrorReporter,
 }
 
-/// Name of the handler in the settings of Kafka Streams.
+/// The handler's name in the Kafka Streams settings.
 pub(crate) const HANDLER: &str = "ottla.ReportUnreadable";
 
 impl ErrorHandler for ReportingHandler {

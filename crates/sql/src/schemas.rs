@@ -33,7 +33,7 @@ pub struct SchemaRestrictions {
 
 /// Access to a schema registry.
 pub trait Schemas: Send + Sync {
-    /// Returns the latest schema of a subject.
+    /// Returns the latest schema for a subject.
     fn latest(&self, subject: &str) -> Option<RegisteredSchema>;
 
     /// Returns the schema with this ID.
@@ -47,7 +47,7 @@ pub trait Schemas: Send + Sync {
         Err(format!("the registry does not support deleting subject {subject}"))
     }
 
-    /// Returns the latest schema of a subject. Fails if the registry is unavailable.
+    /// Returns the latest schema for a subject. Fails if the registry is unavailable.
     fn try_latest(&self, subject: &str) -> Result<Option<RegisteredSchema>, String> {
         Ok(self.latest(subject))
     }
@@ -69,7 +69,7 @@ pub trait Schemas: Send + Sync {
     }
 }
 
-/// Prefix of errors caused by an unavailable registry. These errors must not cause records to be
+/// Prefix for errors caused by an unavailable registry. These errors must not cause records to be
 /// skipped.
 pub(crate) const OUTAGE: &str = "The schema registry does not answer";
 

@@ -1,8 +1,9 @@
 //! Stack growth for deep recursion. An expression such as `a OR b OR c …` is a tree with one level
 //! per operator.
 
-/// Stack that must remain before a function recurses. It covers the functions that walk a nested type or value without a
-/// check of their own, at the parser's maximum depth and in an unoptimized build.
+/// Stack space that must remain before a function recurses. It is enough for the functions that
+/// walk a nested type or value without checking the stack themselves, even at the parser's maximum
+/// depth in an unoptimized build.
 const RED_ZONE_BYTES: usize = 1024 * 1024;
 /// Size of each additional stack segment.
 const STACK_SEGMENT_BYTES: usize = 4 * 1024 * 1024;

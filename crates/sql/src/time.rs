@@ -165,7 +165,7 @@ pub fn parse(pattern: &Pattern, text: &str, zone: &TimeZone) -> Result<i64, Stri
     })
 }
 
-/// Abbreviations of standard time and daylight saving time, and the region that each pair stands for.
+/// Standard and daylight saving time abbreviations, and the region that each pair stands for.
 const ABBREVIATIONS: [(&[&str], &str); 24] = [
     (&["PST", "PDT", "PT"], "America/Los_Angeles"),
     (&["MST", "MDT", "MT"], "America/Denver"),

@@ -59,7 +59,7 @@ pub(crate) struct TopologyBuilder<'b> {
     /// Application ID, which is the prefix of the internal topic names.
     pub application_id: String,
     pub schemas: Arc<dyn Schemas>,
-    /// All sources of the query.
+    /// All of the query's sources.
     pub sources: Vec<Arc<Source>>,
     /// Whether a record with an invalid timestamp fails the query.
     pub fails_on_invalid_time: bool,
@@ -84,7 +84,7 @@ pub(crate) struct TopologyBuilder<'b> {
 /// numbers.
 #[derive(Debug, Default)]
 pub(crate) struct NodeNumbers {
-    /// First number of each step that has numbered names, under a key such as `join-0`.
+    /// The first number for each step that has numbered names, under a key such as `join-0`.
     pub planned: BTreeMap<String, u32>,
     steps: BTreeMap<&'static str, usize>,
 }

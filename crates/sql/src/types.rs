@@ -99,7 +99,7 @@ impl SqlType {
         }
     }
 
-    /// Returns the narrowest decimal type that holds both pairs of precision and scale.
+    /// Returns the narrowest decimal type that accommodates both (precision, scale) pairs.
     pub fn widest_decimal(left: (u32, u32), right: (u32, u32)) -> Self {
         let scale = left.1.max(right.1);
         let integer_digits = left.0.saturating_sub(left.1).max(right.0.saturating_sub(right.1));

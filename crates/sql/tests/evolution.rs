@@ -18,8 +18,8 @@ const EMAIL: &str =
 const PHONE: &str =
     r#"{"type":"record","name":"Phone","fields":[{"name":"phone","type":"string"}]}"#;
 
-/// Returns a codec for a subject whose versions have the IDs 1, 2 and so on. It has the declared column `X`, or else the
-/// columns of the latest version.
+/// Returns a codec for a subject whose versions have the IDs 1, 2 and so on. It uses the declared
+/// column `X` if there is one, or else the latest version's columns.
 fn codec_for(kind: SchemaType, versions: &[&str], declared: Option<SqlType>) -> CodecRef {
     let schemas: Arc<dyn Schemas> = Arc::new(MemorySchemas::default());
     for version in versions {
@@ -53,7 +53,7 @@ fn struct_type(names: &[&str], field_type: &SqlType) -> SqlType {
     SqlType::Struct(names.iter().map(|name| ((*name).to_owned(), field_type.clone())).collect())
 }
 
-/// Lists the values of a row that are not null, with their paths within the columns.
+/// Lists a row's non-null values, with their paths within the columns.
 fn leaves(row: Result<Row, String>) -> String {
     fn add(path: &str, value: &Datum, actual: &mut Vec<String>) {
         match value {
@@ -74,7 +74,7 @@ fn leaves(row: Result<Row, String>) -> String {
     actual.join(" ")
 }
 
-/// Reads a value of the type `old` into the column that is inferred from the type `new`.
+/// Reads a value of type `old` into the column inferred from type `new`.
 fn read_older_avro(old: &str, new: &str, data: &[u8]) -> String {
     let codec = codec_for(SchemaType::Avro, &[&avro_record(old), &avro_record(new)], None);
     leaves(codec.read(&add_framing(1, data)))

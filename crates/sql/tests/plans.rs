@@ -72,7 +72,7 @@ fn execute_plan(engine: &mut Engine, (statement, plan): &(String, String)) -> Ex
 
 fn query(executed: ExecutedPlan) -> PersistentQuery {
     assert_eq!(executed.error, None);
-    let StatementOutcome::Query(query) = executed.outcome else { panic!("no query") };
+    let StatementOutcome::Query(query) = executed.outcome else { panic!("expected a query") };
     *query
 }
 
@@ -189,7 +189,7 @@ fn unbuildable_query_stays_registered() {
     let broken = execute_plan(&mut second, &stored[1]);
     let error = broken.error.expect("a problem").message;
     assert!(error.contains("SHOUT"), "{error}");
-    let StatementOutcome::Query(broken) = broken.outcome else { panic!("no query") };
+    let StatementOutcome::Query(broken) = broken.outcome else { panic!("expected a query") };
     assert_eq!((&broken.id[..], &broken.sink_topic[..]), ("CSAS_UPPER_0", "UPPER"));
     assert_eq!(query(execute_plan(&mut second, &stored[2])).id, "CSAS_AGAIN_1");
 }
@@ -202,7 +202,7 @@ fn times_stay_in_the_zone_that_a_query_was_planned_in() {
         "CREATE STREAM times AS SELECT STRINGTOTIMESTAMP(at, 'yyyy-MM-dd HH') AS t FROM clicks;",
     ];
     let mut first = engine(Arc::new(MemorySchemas::default()));
-    first.set_zone("CET-1CEST,M3.5.0,M10.5.0/3").expect("a rule");
+    first.set_zone("CET-1CEST,M3.5.0,M10.5.0/3").expect("a valid time zone rule");
     let by_rule = plan(&mut first.clone(), &statements);
     first.set_zone("Europe/Berlin").expect("a zone");
     let named = plan(&mut first, &statements);
@@ -284,7 +284,7 @@ fn queries_from_earlier_releases_skip_newer_checks() {
     let error =
         engine.clone().plan(&parse(&engine, wild)).expect_err("a conditional table function");
     assert!(error.error.message.contains("conditional arguments"), "{}", error.error);
-    let again = engine.clone().plan_legacy(&parse(&engine, wild)).expect("it ran before");
+    let again = engine.clone().plan_legacy(&parse(&engine, wild)).expect("an earlier release ran it");
     let executed = engine.execute_plan(&parse(&engine, wild), &again).expect("a query");
     assert_eq!(query(executed).id, "CSAS_B_0");
     assert_eq!(columns(&engine, "B"), ["X"]);
@@ -332,7 +332,7 @@ fn replacements_inherit_their_predecessors_state() {
         ),
         (("TABLE b AS SELECT id, COUNT(x) AS n FROM a WHERE x > 0 GROUP BY id", "TABLE b AS SELECT id, COUNT(x) AS n FROM a WHERE id > 1 GROUP BY id"), ""),
         (("STREAM b AS SELECT * FROM a PARTITION BY x", "STREAM b AS SELECT * FROM a WHERE x > 0 PARTITION BY x"), ""),
-        // Columns of the result.
+        // Result columns.
         (
             ("STREAM b AS SELECT id, x, y FROM a", "STREAM b AS SELECT id, y, x FROM a"),
             "(The following columns are changed, missing or reordered: [`X` INTEGER, `Y` INTEGER])",
@@ -414,7 +414,7 @@ fn replacements_inherit_their_predecessors_state() {
         "INSERT INTO b WITH (QUERY_ID='i') SELECT id, x FROM a;",
         "INSERT INTO b WITH (QUERY_ID='i') SELECT id, x FROM other;",
     ];
-    let error = rejection(&inserts).expect("another source");
+    let error = rejection(&inserts).expect("a different source should be rejected");
     assert!(error.contains("must have matching topicName"), "{error}");
     // A terminated query leaves no state to inherit.
     let changed = [
@@ -423,7 +423,7 @@ fn replacements_inherit_their_predecessors_state() {
         "TERMINATE CTAS_B_0;",
         "CREATE OR REPLACE TABLE b AS SELECT id, SUM(y) AS n FROM a GROUP BY id;",
     ];
-    let error = rejection(&changed).expect("another type");
+    let error = rejection(&changed).expect("a different type should be rejected");
     assert!(error.starts_with("Cannot upgrade data source"), "{error}");
 }
 
@@ -436,11 +436,11 @@ fn replaced_sources_keep_their_topic_and_their_first_columns() {
     };
     let with_clause = "KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON'";
     assert_eq!(replace("id INT KEY, x INT, y INT", with_clause), None);
-    let error = replace("id INT KEY", with_clause).expect("a column is gone");
+    let error = replace("id INT KEY", with_clause).expect("removing a column should be rejected");
     assert!(error.ends_with("missing or reordered: [`X` INTEGER])"), "{error}");
     let moved = replace("id INT KEY, x INT", "KAFKA_TOPIC='orders', VALUE_FORMAT='JSON'");
     assert!(
-        moved.expect("another topic").contains("has topic = KsqlTopic{kafkaTopicName='clicks'")
+        moved.expect("a different topic should be rejected").contains("has topic = KsqlTopic{kafkaTopicName='clicks'")
     );
 }
 

@@ -74,12 +74,12 @@ fn rejection(statement: &str) -> (ErrorKind, String) {
         Err(error) => return (error.kind, error.message),
     };
     match engine.execute(&parsed[0]) {
-        Ok(_) => panic!("not refused: {statement}"),
+        Ok(_) => panic!("should have been rejected: {statement}"),
         Err(error) => (error.kind, error.message),
     }
 }
 
-/// Key, value and timestamp of a record.
+/// A record's key, value and timestamp.
 type TestRecord = (Option<Bytes>, Option<Bytes>, i64);
 
 /// Returns the records that a query writes.
@@ -240,7 +240,7 @@ fn explained_statements_show_their_steps_and_start_nothing() {
     let statement = "EXPLAIN CREATE TABLE t WITH (VALUE_FORMAT='AVRO') AS SELECT user_id, COUNT(*) AS n FROM clicks
                      WHERE page LIKE '/%' GROUP BY user_id;";
     let parsed = engine.parse(statement).expect("a statement");
-    let Ok(StatementOutcome::Explained(text)) = engine.execute(&parsed[0]) else { panic!("no explanation") };
+    let Ok(StatementOutcome::Explained(text)) = engine.execute(&parsed[0]) else { panic!("expected an explanation") };
     for part in ["COUNT(*) N", "\naggregate: table of", "\n  filter: stream of", "Sub-topology: 1"]
     {
         assert!(text.contains(part), "{part} is missing:\n{text}");
@@ -309,7 +309,7 @@ fn topics_are_joined_partition_by_partition() {
     let by_key = "CREATE STREAM keyed (id INT KEY, page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
                   CREATE STREAM a AS SELECT k.id, name FROM keyed k JOIN users u ON k.id = u.id;";
     let query = run(&mut engine, by_key).expect("a query");
-    let expected_error = engine.check_partitions(&query).expect_err("different numbers").message;
+    let expected_error = engine.check_partitions(&query).expect_err("the partition counts differ").message;
     assert_eq!(
         expected_error,
         "Can't join `KEYED` with `USERS` since the number of partitions don't match. `KEYED` partitions = 1; `USERS` \
@@ -381,7 +381,8 @@ fn records_beyond_topic_limits_are_skipped() {
         "CREATE STREAM lists (k INT, v ARRAY<INT>) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
     );
     for (statement, counts, error) in [
-        // The second row is too large for the repartition topic, the last list for the changelog.
+        // The second row is too large for the repartition topic, and the last list is too large for
+        // the changelog.
         (
             "COUNT(*) AS n, COLLECT_LIST(v) AS all FROM lists GROUP BY k",
             vec![1, 2, 3, 4],
@@ -517,7 +518,7 @@ fn long_expressions_are_computed_and_longer_ones_rejected() {
 fn deeply_nested_collections_do_not_overflow_the_stack() {
     let input = [("clicks", &b"p"[..], r#"{"user_id":900}"#, 5)];
     for (open, close) in [("ARRAY[", "]"), ("MAP('k' := ", ")"), ("STRUCT(f := ", ")")] {
-        // The operators leave the nested value with different amounts of stack.
+        // Varying the operator count changes how much stack is left for the nested value.
         for (depth, operators) in [(160, 0), (40, 500), (40, 540), (100, 800)] {
             let nested = format!("{}user_id{}", open.repeat(depth), close.repeat(depth));
             let column = format!("ARRAY_LENGTH(ARRAY[{nested}]){}", "+1".repeat(operators));
@@ -574,7 +575,7 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
         let statement =
             format!("CREATE STREAM s WITH (VALUE_FORMAT='{format}') AS SELECT * FROM plain;");
         let parsed = engine.parse(&statement).expect("valid").remove(0);
-        let expected_error = engine.execute(&parsed).map(|_| ()).expect_err("not encrypted");
+        let expected_error = engine.execute(&parsed).map(|_| ()).expect_err("the output would not be encrypted");
         assert!(expected_error.message.contains("no executor"), "{format}: {expected_error}");
 
         let statements = format!(
@@ -583,7 +584,7 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
         );
         let query = run(&mut engine, &statements).expect("a query");
         let insert = engine.parse("INSERT INTO r SELECT * FROM plain;").expect("valid").remove(0);
-        let expected_error = engine.execute(&insert).map(|_| ()).expect_err("not encrypted");
+        let expected_error = engine.execute(&insert).map(|_| ()).expect_err("the output would not be encrypted");
         assert!(expected_error.message.contains("no executor"), "{format}: {expected_error}");
         let value = Bytes::from_static(b"\0\0\0\0\x01{\"A\":1}");
         assert!(output(&query, [("t".to_owned(), (None, Some(value), 0))]).is_empty(), "{format}");

@@ -22,7 +22,7 @@ use ottla_sql_server::{SqlConfig, SqlServer};
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Server that can be stopped and started again.
+/// A server that can be stopped and restarted.
 struct TestServer<'c> {
     cluster: &'c Cluster,
     config: SqlConfig,
@@ -157,7 +157,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
     let id = Json::parse_exact(&id).expect("JSON").get("id").and_then(Json::as_i64).expect("an id");
     let id = u32::try_from(id).expect("an id").to_be_bytes();
     cluster.runtime.block_on(registry.stop());
-    // Framed, with 5 as V and no W.
+    // A framed value with V set to 5 and no W.
     let value = [&[0], &id[..], &[2, 10, 0]].concat();
     let record = ProducerRecord::new("new", value).with_key(vec![0, 0, 0, 1]);
     cluster.runtime.block_on(async {
@@ -168,7 +168,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
         if let Some(cause) = sql.queries()[0].1.clone() {
             break cause;
         }
-        assert!(start.elapsed() < WAIT_TIMEOUT, "the record was passed over");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the record was skipped");
         std::thread::park_timeout(POLL_INTERVAL);
     };
     assert!(cause.contains("The schema registry does not answer"), "{cause}");
@@ -249,10 +249,10 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let registry = cluster.registry(2, &address);
     let start = Instant::now();
     while servers.iter().any(|sql| sql.queries()[0].1.is_some()) {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "the query still waits");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the query is still waiting");
         std::thread::park_timeout(POLL_INTERVAL);
     }
-    // Servers that change something at the same time see each other's changes.
+    // Servers that make concurrent changes see each other's changes.
     std::thread::scope(|scope| {
         for (number, sql) in servers.iter().enumerate() {
             scope.spawn(move || {
@@ -264,7 +264,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     });
     let start = Instant::now();
     while servers.iter().any(|sql| sql.ids().len() < 18) {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "a server lacks queries");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "a server is missing queries");
         std::thread::park_timeout(POLL_INTERVAL);
     }
     let ids = servers[0].ids();
@@ -279,7 +279,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     cluster.stop();
 }
 
-/// A service that is upgraded from an earlier release.
+/// A service being upgraded from an earlier release.
 struct LegacyService<'c> {
     cluster: &'c Cluster,
     service: &'static str,
@@ -434,7 +434,7 @@ fn queries_keep_their_ids_after_a_statement_that_never_ran() {
     cluster.stop();
 }
 
-/// Writes a command as a fully caught-up server of a later release would.
+/// Writes a command as a fully caught-up server running a later release would.
 fn write_newer_command(cluster: &Cluster, service: &str, offset: usize, statement: &str, plan: &str) {
     let text = Json::String(statement.to_owned());
     let value = format!(r#"{{"statement":{text},"after":{offset},"plan":{plan}}}"#);
@@ -476,7 +476,7 @@ fn commands_from_a_newer_release_are_not_interpreted() {
                 assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
                 std::thread::park_timeout(POLL_INTERVAL);
             }
-            let [(_, None), (_, Some(cause))] = &sql.queries()[..] else { panic!("no cause") };
+            let [(_, None), (_, Some(cause))] = &sql.queries()[..] else { panic!("expected a failure cause") };
             assert!(cause.contains("later release"), "{cause}");
             let error = sql.rejection("CREATE STREAM e AS SELECT * FROM a;");
             assert!(error.contains("later release"), "{error}");
@@ -508,7 +508,7 @@ fn query_waits_for_its_predecessor_with_the_same_id() {
         let start = Instant::now();
         while !sql.server.as_ref().expect("a running server").is_running() {
             assert_eq!(sql.queries(), running(&["I"]));
-            assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
+            assert!(start.elapsed() < WAIT_TIMEOUT, "the query is not running");
             std::thread::park_timeout(POLL_INTERVAL);
         }
     };
@@ -547,7 +547,7 @@ fn a_start_that_fails_leaves_no_query() {
     let mut sql = TestServer { cluster: &cluster, config, server: Some(server) };
     while !sql.server.as_ref().expect("a running server").is_running() {
         assert_eq!(sql.queries(), running(&["CTAS_C_0"]));
-        assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the query is not running");
         std::thread::park_timeout(POLL_INTERVAL);
     }
     sql.stop();
@@ -613,7 +613,7 @@ fn delayed_drop_keeps_a_topic_that_is_now_in_use() {
     assert!(response.contains("QUEUED"), "{response}");
     wait_for_stream(&sql, "B");
     let topics = cluster.runtime.block_on(cluster.admin.list_topics(true)).expect("a response");
-    assert!(topics.iter().any(|topic| topic.name == "late_"), "the topic of B is gone");
+    assert!(topics.iter().any(|topic| topic.name == "late_"), "B's topic was deleted");
     sql.stop();
     cluster.stop();
 }
@@ -621,7 +621,8 @@ fn delayed_drop_keeps_a_topic_that_is_now_in_use() {
 #[test]
 fn tables_have_what_was_written_while_their_server_was_down() {
     const KEYS: u32 = 10;
-    // Several polls, which a debug build on a busy machine processes within the five seconds that a pull query waits.
+    // Enough rows for several polls, but few enough for a debug build on a busy machine to process
+    // within a pull query's five-second wait.
     const ROWS: u32 = 300;
     let cluster = Cluster::start();
     let mut config = cluster.config("down_", "http://127.0.0.1:9", "down");
@@ -633,7 +634,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
     );
     let start = Instant::now();
     while !sql.server.as_ref().expect("a running server").is_running() {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "the query does not run");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "the query is not running");
         std::thread::park_timeout(POLL_INTERVAL);
     }
     sql.stop();

@@ -45,7 +45,7 @@ pub trait Machine {
     /// Returns the earliest time at which `expire` has work to do.
     fn next_deadline(&self) -> Option<MonotonicMillis>;
 
-    /// Applies one log record. This is the only way that durable state changes.
+    /// Applies a log record. This is the only way that durable state changes.
     fn apply(&mut self, offset: Offset, record: &Self::Record);
 
     /// Applies consecutive records, with the same result as calling [`Machine::apply`] on each.
@@ -57,7 +57,7 @@ pub trait Machine {
         records.for_each(|(offset, record)| self.apply(offset, record));
     }
 
-    /// Applies one change of soft state, after the records of the same decision.
+    /// Applies a soft state change, after the records from the same decision.
     fn touch(&mut self, touch: Self::Touch);
 
     /// Sets how far the wall clock is ahead of the time passed to the machine. Used by machines

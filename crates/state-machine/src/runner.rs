@@ -1,4 +1,4 @@
-//! Runs one state machine over one log.
+//! Runs a state machine on top of a log.
 //!
 //! The driver appends the records of every [`Step`] in order, each step atomically, and then calls
 //! [`Runner::appended`]. It may batch several steps. When the committed offset advances, it calls
@@ -46,7 +46,7 @@ pub struct Runner<M: Machine> {
     written: Offset,
     /// All records before this offset are committed.
     committed: Offset,
-    /// Number of records that were returned in steps and not yet reported as appended.
+    /// Number of records returned in steps but not yet reported as appended.
     unappended: usize,
     /// Responses that may depend on the unappended records.
     unwritten: Vec<Answer<M::Response>>,
@@ -71,29 +71,29 @@ impl<M: Machine> Runner<M> {
         }
     }
 
-    /// Applies a record that the log already holds, while loading.
+    /// Applies an existing log record during loading.
     pub fn replay(&mut self, offset: Offset, record: &M::Record) {
         self.replay_all(std::iter::once((offset, record)));
     }
 
-    /// Applies records that the log already holds, in its order, while loading.
+    /// Applies existing log records, in log order, during loading.
     pub fn replay_all<'a>(&mut self, records: impl Iterator<Item = (Offset, &'a M::Record)>)
     where
         M::Record: 'a,
     {
         let Self { machine, written, committed, parked, .. } = self;
-        assert!(parked.is_empty(), "replay comes before the first request");
+        assert!(parked.is_empty(), "replay must precede the first request");
         machine.apply_all(records.inspect(|(offset, _)| {
-            assert!(*offset >= *written, "records are replayed in log order");
+            assert!(*offset >= *written, "records must be replayed in log order");
             *written = offset + 1;
         }));
         *committed = *written;
     }
 
-    /// Ends the replay: the log is written and committed up to `end`. [`Runner::tick`] must follow before the first
-    /// request: it starts the machine's session timers.
+    /// Ends the replay: the log is written and committed up to `end`. Call [`Runner::tick`] before
+    /// the first request to start the machine's session timers.
     pub fn loaded(&mut self, end: Offset) {
-        assert!(end >= self.written, "the log ends at or after its last record");
+        assert!(end >= self.written, "the log must end at or after its last record");
         self.written = end;
         self.committed = end;
     }
@@ -105,7 +105,7 @@ impl<M: Machine> Runner<M> {
         self.committed = committed.min(end);
     }
 
-    /// Processes one request.
+    /// Processes a request.
     ///
     /// # Errors
     /// Returns [`Busy`] if `parked_max` responses are already waiting.
@@ -119,7 +119,7 @@ impl<M: Machine> Runner<M> {
         taken.map_err(|_| Busy)
     }
 
-    /// Processes one request, unless `admit` rejects the resulting records. Any other requests that
+    /// Processes a request, unless `admit` rejects the resulting records. Any other requests that
     /// the rejected decision would have completed keep waiting.
     ///
     /// # Errors
@@ -139,8 +139,8 @@ impl<M: Machine> Runner<M> {
         Ok(self.take(decision))
     }
 
-    /// Drops the responses that are waiting for a commit up to `end`, and returns their tokens in
-    /// log order. The records stay in the log and may still be committed.
+    /// Drops the responses waiting for a commit up to `end`, and returns their tokens in log order.
+    /// The records stay in the log and may still be committed.
     pub fn abandon(&mut self, end: Offset) -> Vec<Token> {
         let mut abandoned = Vec::new();
         while self.parked.front().is_some_and(|(needed, _)| *needed <= end) {
@@ -162,7 +162,7 @@ impl<M: Machine> Runner<M> {
 
     /// Reports that all records returned so far are in the log, which now ends at `end`.
     pub fn appended(&mut self, end: Offset) {
-        assert!(self.unappended > 0, "an append follows a step with records");
+        assert!(self.unappended > 0, "an append must follow a step with records");
         assert!(end >= self.next_offset(), "every returned record is appended");
         self.unappended = 0;
         self.written = end;
@@ -171,7 +171,7 @@ impl<M: Machine> Runner<M> {
 
     /// Reports that the log has grown to `end` with records that this machine did not produce.
     pub fn passed_over(&mut self, end: Offset) {
-        assert!(self.unappended == 0 && end >= self.written, "the log grows at its end");
+        assert!(self.unappended == 0 && end >= self.written, "the log can only grow at its end");
         self.written = end;
     }
 
@@ -217,7 +217,7 @@ impl<M: Machine> Runner<M> {
     /// Returns the offset of the next record.
     fn next_offset(&self) -> Offset {
         let unappended = Offset::try_from(self.unappended);
-        self.written + unappended.expect("the records are in memory, so an offset can count them")
+        self.written + unappended.expect("the number of in-memory records fits in an offset")
     }
 }
 
@@ -415,7 +415,7 @@ mod tests {
         assert_eq!(refused.map(|_| ()), Err(NotTaken::TurnedAway("five")));
         assert_eq!(runner.machine().total, 0);
         for (number, by) in [(2, 1), (3, 2)] {
-            let step = runner.submit_if(Token(number), Ask::Add(by), NOW, refuse).expect("taken");
+            let step = runner.submit_if(Token(number), Ask::Add(by), NOW, refuse).expect("accepted");
             assert_eq!(step.records, [by]);
             runner.appended(by);
         }

@@ -68,8 +68,8 @@ impl Follower {
     }
 
     /// Waits until everything currently in the topic has been applied. With `ReadUncommitted`, this
-    /// also waits for open transactions to complete. The transaction of a dead writer completes
-    /// when its successor fences it.
+    /// also waits for open transactions to complete. A dead writer's transaction completes when its
+    /// successor fences it.
     ///
     /// # Errors
     /// Fails if the cluster is unreachable.

@@ -95,7 +95,8 @@ pub fn configs<'a>(
     })
 }
 
-/// Returns true for the error of a state topic that was deleted. Only a restart of the service resolves it.
+/// Returns true if the error means that a state topic was deleted. Only restarting the service
+/// resolves it.
 #[must_use]
 pub fn is_deleted(error: &Error) -> bool {
     error.code() == Some(ErrorCode::InconsistentTopicId)
@@ -106,7 +107,7 @@ pub fn is_deleted(error: &Error) -> bool {
 pub struct StateTopic {
     pub name: String,
     pub partitions: Vec<TopicPartition>,
-    /// Zero if the brokers are too old to have topic ids.
+    /// Zero if the brokers are too old to support topic IDs.
     id: Uuid,
     admin: Admin,
     client: ClientConfig,
@@ -251,7 +252,7 @@ impl StateTopic {
     /// Runs a write, unless the topic was deleted.
     ///
     /// # Errors
-    /// The write has failed, or the topic was deleted before or during it.
+    /// Returns an error if the write fails, or if the topic was deleted before or during the write.
     pub fn with_verification<'a, T: Send + 'a>(
         &'a self,
         write: BoxFuture<'a, Result<T, Error>>,

@@ -1,8 +1,8 @@
-//! The error type, whose kinds mirror the exception classes of Kafka Streams.
+//! The error type, whose kinds mirror the Kafka Streams exception classes.
 
 use std::fmt;
 
-/// The result type of this crate.
+/// This crate's result type.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// An error with an optional cause. Its kind corresponds to the exception that Kafka Streams throws
@@ -17,7 +17,7 @@ struct Inner {
     cause: Option<Error>,
 }
 
-/// The kind of an error, corresponding to a Java exception class.
+/// The kind of error, corresponding to a Java exception class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
@@ -107,7 +107,7 @@ impl Error {
         self.0.kind
     }
 
-    /// Returns the message of this error, without its causes.
+    /// Returns this error's message, without its causes.
     pub fn message(&self) -> &str {
         &self.0.message
     }

@@ -1,11 +1,11 @@
-//! Timestamp extractors, which determine the event time of a record.
+//! Timestamp extractors, which determine a record's event time.
 
 use std::sync::Arc;
 
 use crate::error::{Error, Result};
 use crate::value::Value;
 
-/// A record that was read from a topic, before it is processed.
+/// A record read from a topic but not yet processed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ConsumedRecord {
@@ -23,7 +23,7 @@ pub struct ConsumedRecord {
     pub wall_clock: i64,
 }
 
-/// Determines the timestamp of a record. A negative result drops the record.
+/// Determines a record's timestamp. A negative result drops the record.
 pub trait TimestampExtractor: Send + Sync {
     /// Returns the timestamp in milliseconds since the Unix epoch. `partition_time` is the highest
     /// timestamp seen in the partition, or -1.

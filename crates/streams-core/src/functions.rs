@@ -41,7 +41,7 @@ pub type RowMapper = Arc<
         + Sync,
 >;
 
-/// Returns the initial aggregate of a key.
+/// Returns the initial aggregate for a key.
 pub type Initializer = Arc<dyn Fn() -> Result<Option<Value>> + Send + Sync>;
 
 /// Combines a key and two values into a new value. The two values are:

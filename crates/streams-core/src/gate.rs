@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::error::{Error, ErrorKind};
 use crate::record::RecordMetadata;
 
-/// A record that is about to be written to a topic.
+/// A record about to be written to a topic.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct LeavingRecord<'a> {

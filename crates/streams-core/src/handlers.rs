@@ -28,9 +28,9 @@ pub struct Failure<'a> {
     pub error: &'a Error,
     /// Origin of the record that was being processed.
     pub source: RecordMetadata,
-    /// Headers of the record.
+    /// The record's headers.
     pub headers: Headers,
-    /// Timestamp of the record.
+    /// The record's timestamp.
     pub timestamp: i64,
     /// Name of the node that failed.
     pub node: &'a str,

@@ -1,4 +1,4 @@
-//! Meters for the rate and size of events, and metrics in the form that Kafka Streams reports them.
+//! Meters for the rate and size of events, and metrics in the format that Kafka Streams reports.
 
 /// Sample length in milliseconds. Rates and averages cover the last two samples, as with Kafka's
 /// defaults.

@@ -11,7 +11,7 @@ use crate::value::Value;
 /// A header key and its nullable value.
 pub type Header = (String, Option<Bytes>);
 
-/// The headers of a record. Clones share the same list, so a change is visible through all of them.
+/// A record's headers. Clones share the same list, so a change is visible through all of them.
 #[derive(Clone, Debug, Default)]
 pub struct Headers(Arc<SharedHeaders>);
 
@@ -163,7 +163,7 @@ pub(crate) struct RawRecord {
 }
 
 impl RecordContext {
-    /// Creates the context of a punctuation, which has no source record.
+    /// Creates the context for a punctuation, which has no source record.
     pub fn for_punctuation(timestamp: i64) -> Self {
         let metadata = RecordMetadata { topic: None, partition: -1, offset: -1 };
         Self { timestamp, headers: Headers::default(), metadata, raw: None }

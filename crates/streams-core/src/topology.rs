@@ -42,7 +42,7 @@ pub(crate) type OperatorSupplier = Arc<dyn Fn() -> Box<dyn Operator> + Send + Sy
 /// of this type.
 #[derive(Clone, Default)]
 pub struct Topology {
-    /// Nodes in the order in which they were added, parents first.
+    /// Nodes in insertion order, parents first.
     nodes: Vec<NodeSpec>,
     indexes: HashMap<String, usize>,
     stores: Vec<StoreEntry>,
@@ -52,7 +52,7 @@ pub struct Topology {
     global_topics: HashSet<String>,
     /// Names of sources whose topics must have the same number of partitions.
     copartitioned: Vec<HashSet<String>>,
-    /// The duration-based offset reset of each topic that has one.
+    /// The duration-based offset reset for each topic that has one.
     reset_ages: BTreeMap<String, Duration>,
 }
 
@@ -78,7 +78,7 @@ enum NodeKind {
     },
 }
 
-/// Source of a topology.
+/// A source in a topology.
 #[derive(Clone)]
 pub(crate) struct SourceSpec {
     pub topics: TopicSelection,
@@ -88,7 +88,7 @@ pub(crate) struct SourceSpec {
     pub reset: Option<AutoOffsetReset>,
 }
 
-/// Sink of a topology.
+/// A sink in a topology.
 #[derive(Clone)]
 pub(crate) struct SinkSpec {
     pub topic: TopicChoice,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// A type-erased key or value, whose concrete type only serdes and user functions know.
+/// A type-erased key or value. Only serdes and user functions know its concrete type.
 ///
 /// A `Value` is never null. Wherever Kafka allows null, this crate uses `Option<Value>`.
 #[derive(Clone)]
@@ -62,7 +62,7 @@ impl Value {
         (*self.0).as_any().downcast_ref()
     }
 
-    /// Returns the content for modification, or `None` if it is shared or is not a `T`.
+    /// Returns a mutable reference to the content, or `None` if it is shared or is not a `T`.
     pub fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
         Arc::get_mut(&mut self.0)?.as_any_mut().downcast_mut()
     }
@@ -119,7 +119,7 @@ impl Change {
         Some(Value::new(self))
     }
 
-    /// Extracts the update from the value of a table record.
+    /// Extracts the update from a table record's value.
     pub(crate) fn from_value(value: Option<&Value>) -> Result<Change> {
         match value {
             Some(value) => value.cast::<Change>().cloned(),
@@ -128,7 +128,7 @@ impl Change {
     }
 }
 
-/// A value and the time of the record that set it.
+/// A value and the timestamp of the record that set it.
 #[derive(Clone, Debug)]
 pub struct Stamped {
     /// The value.

@@ -64,13 +64,13 @@ impl Window {
 /// Key of a windowed aggregate.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WindowedKey {
-    /// Key of the records.
+    /// The record key.
     pub key: Value,
-    /// Window that the aggregate is for.
+    /// The window covered by the aggregate.
     pub window: Window,
 }
 
-/// Windows of a fixed size: tumbling, or hopping if they advance by less than their size.
+/// Fixed-size windows: tumbling, or hopping if they advance by less than their size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeWindows {
     pub(crate) size: i64,
@@ -171,7 +171,7 @@ impl SessionWindows {
     }
 }
 
-/// One window that never ends.
+/// A single window that never ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UnlimitedWindows {
     pub(crate) start: i64,
@@ -190,7 +190,7 @@ impl UnlimitedWindows {
     }
 }
 
-/// The maximum time difference between two records that are joined.
+/// The maximum time difference between joined records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinWindows {
     pub(crate) before: i64,

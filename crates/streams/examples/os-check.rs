@@ -27,7 +27,7 @@ const SYSTEMS: [(&str, &str); 6] = [
     ("Linux", "linux"),
 ];
 
-/// A line with the envelope of Kafka Connect's `JsonConverter`.
+/// A line wrapped in Kafka Connect's `JsonConverter` envelope.
 #[derive(Deserialize)]
 struct Envelope {
     payload: String,

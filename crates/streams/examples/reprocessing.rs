@@ -1,8 +1,8 @@
 //! Corrects results by running a second version of an application alongside the first.
 //!
-//! Version 1 has a bug: it counts the views of a page separately for each query string. Version 2
-//! has a different `application.id`, so it starts at the earliest retained record, and it writes to
-//! a separate topic. Once it has caught up, consumers switch to the new topic and version 1 is
+//! Version 1 has a bug: it counts page views separately for each query string. Version 2 has a
+//! different `application.id`, so it starts at the earliest retained record, and it writes to a
+//! separate topic. Once it has caught up, consumers switch to the new topic and version 1 is
 //! stopped. Run with `cargo run --example reprocessing`.
 
 use ottla_streams::{KStream, Result, StreamsBuilder, StreamsConfig, Topology};

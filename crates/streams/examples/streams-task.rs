@@ -1,4 +1,5 @@
-//! Runs one task of a benchmark X1 application without a cluster, to profile instruction counts:
+//! Runs a single task from an X1 benchmark application without a cluster, to profile instruction
+//! counts:
 //!
 //! ```text
 //! valgrind --tool=callgrind --collect-atstart=no --toggle-collect='*measured*' streams-task APPLICATION RECORDS
@@ -23,7 +24,7 @@ use ottla_streams::task::{InputRecord, Task};
 use ottla_streams::topology::TaskOptions;
 use ottla_streams::{Result, StreamsBuilder, StreamsConfig};
 
-/// Number of keys in one of the four partitions.
+/// Number of keys in each of the four partitions.
 const KEYS: usize = 25_000;
 /// Number of records that the task receives and processes before its output is collected.
 const FETCH_RECORDS: usize = 250;
@@ -37,8 +38,8 @@ fn main() -> ExitCode {
         eprintln!("usage: [CACHES=BYTES] streams-task APPLICATION RECORDS");
         return ExitCode::from(2);
     };
-    let records = records.parse().expect("a number of records");
-    let produced = run(application, records).expect("the task runs");
+    let records = records.parse().expect("expected a record count");
+    let produced = run(application, records).expect("the task should run");
     println!("{application}: {records} records, {produced} written");
     ExitCode::SUCCESS
 }
@@ -90,7 +91,7 @@ fn input(topic: &str, records: usize) -> Vec<InputRecord> {
     (0..records).map(record).collect()
 }
 
-/// Returns the changelog records of a count by key.
+/// Returns the changelog records for a count-by-key aggregation.
 fn changelog(records: usize) -> Vec<InputRecord> {
     let mut input = input("changelog", records);
     for (number, record) in input.iter_mut().enumerate() {

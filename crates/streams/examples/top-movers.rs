@@ -1,8 +1,8 @@
 //! Finds the ten stocks with the largest price change of the day.
 //!
-//! No instance sees all trades, so there are two stages. The first stage tracks each stock, on up
-//! to one instance per partition. Its output is small and goes through a single-partition topic to
-//! the second stage, which ranks the stocks. Run with `cargo run --example top-movers`.
+//! No instance sees all trades, so there are two stages. The first stage tracks each stock and
+//! scales up to one instance per partition. Its output is small and goes through a single-partition
+//! topic to the second stage, which ranks the stocks. Run with `cargo run --example top-movers`.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ const OUTPUT: &str = "top-movers";
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const RANKING_SIZE: usize = 10;
 
-/// First and last price of a stock on a day.
+/// A stock's first and last price of the day.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Prices {
     first: Option<f64>,
     last: f64,
 }
 
-/// A stock and the change of its price, in percent.
+/// A stock and its percentage price change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Mover {
     symbol: String,
@@ -44,7 +44,7 @@ fn topology(config: &StreamsConfig) -> Result<Topology> {
         })
         .to_stream()
         .filter_non_null()
-        // The second stage is keyed by the timestamp of the start of the day.
+        // The second stage is keyed by the start-of-day timestamp.
         .map(|stock, prices| {
             let first = prices.first.unwrap_or(prices.last);
             let change = (prices.last - first) / first * 100.0;

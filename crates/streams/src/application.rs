@@ -51,7 +51,7 @@ pub(crate) struct Application {
     pub listeners: Listeners,
     /// The reason why this instance, as group leader, failed to assign the tasks.
     pub assignment_error: Mutex<Option<Error>>,
-    /// Start of the current run of assignments in which a source topic was missing.
+    /// When assignments started failing on a missing source topic, if they still are.
     pub source_missing_since: Mutex<Option<Instant>>,
     pub sources: Mutex<KnownSources>,
     /// True while processing is paused. The threads keep running.
@@ -61,12 +61,12 @@ pub(crate) struct Application {
     state: watch::Sender<State>,
     /// The last error that terminated the instance or one of its threads.
     last_error: Mutex<Option<Error>>,
-    /// The error that a thread is currently retrying after.
+    /// The error that is currently causing a thread to retry.
     retriable_error: Mutex<Option<Error>>,
     failed_threads: AtomicU64,
     /// True once the uncaught exception handler has chosen to shut down all instances.
     shuts_down_all: AtomicBool,
-    /// True if the threads do not leave the group on shutdown.
+    /// True if the threads stay in the group on shutdown.
     remains_in_group: AtomicBool,
 }
 
@@ -228,7 +228,7 @@ impl Application {
         self.last_error.lock().clone()
     }
 
-    /// Records an error that a thread will retry after. `None` clears the error.
+    /// Records an error that causes a thread to retry. `None` clears the error.
     pub fn set_retriable_error(&self, error: Option<&Error>) {
         *self.retriable_error.lock() = error.cloned();
     }

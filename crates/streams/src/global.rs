@@ -74,7 +74,7 @@ impl GlobalStores {
         ids.filter(|(_, id)| *id != Uuid::ZERO).collect()
     }
 
-    /// Empties the stores of a topic that was deleted.
+    /// Clears the stores populated from a deleted topic.
     fn clear_topic(&self, topic: &str) -> Result<()> {
         let state = self.state.lock().clone();
         for store in self.stores.iter().filter(|store| *store.topic == *topic) {
@@ -226,7 +226,7 @@ struct GlobalThread<'a> {
     reader: GlobalConsumer<'a>,
     task: Task,
     topics: TopicIds,
-    /// The metadata image that was last checked for recreated topics.
+    /// The last metadata image checked for recreated topics.
     checked_image: Arc<MetadataImage>,
 }
 

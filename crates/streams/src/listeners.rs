@@ -30,7 +30,7 @@ pub trait StateRestoreListener: Send + Sync {
     fn on_restore_suspended(&self, _changelog: &TopicPartition, _store: &str, _records: u64) {}
 }
 
-/// Receives progress for the stores of standby tasks, like Kafka's interface of the same name.
+/// Receives update progress for standby tasks' stores, like Kafka's interface of the same name.
 ///
 /// The methods are called on the stream threads and block them.
 pub trait StandbyUpdateListener: Send + Sync {
@@ -67,7 +67,7 @@ pub enum SuspendReason {
     Promoted,
 }
 
-/// Listeners of an instance.
+/// An instance's listeners.
 #[derive(Default)]
 pub(crate) struct Listeners {
     pub restore: RwLock<Option<Arc<dyn StateRestoreListener>>>,

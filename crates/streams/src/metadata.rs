@@ -20,7 +20,7 @@ use crate::topics;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ThreadMetadata {
-    /// Name of the thread.
+    /// Thread name.
     pub thread_name: String,
     /// Tasks that process records.
     pub active_tasks: BTreeSet<TaskId>,
@@ -33,7 +33,7 @@ pub struct ThreadMetadata {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamsMetadata {
-    /// Address in `application.server`.
+    /// The `application.server` address.
     pub host_info: HostInfo,
     /// Stores of the instance's active tasks, plus the global stores.
     pub state_store_names: BTreeSet<String>,
@@ -53,7 +53,7 @@ pub struct KeyQueryMetadata {
     pub active_host: HostInfo,
     /// Instances with a standby replica, which may be stale.
     pub standby_hosts: BTreeSet<HostInfo>,
-    /// Partition of the key.
+    /// The key's partition.
     pub partition: i32,
     /// The topic that `partition` refers to: the store's first source topic.
     pub topic: String,
@@ -65,13 +65,13 @@ pub struct KeyQueryMetadata {
 pub struct LagInfo {
     /// Offset up to which the changelog has been applied to the store.
     pub current_offset_position: i64,
-    /// End offset of the changelog.
+    /// Changelog end offset.
     pub end_offset_position: i64,
     /// Difference between the end offset and the current offset.
     pub offset_lag: i64,
 }
 
-/// Returns the metadata of the live threads.
+/// Returns metadata for the live threads.
 pub(crate) fn thread_metadata(application: &Application) -> Vec<ThreadMetadata> {
     let threads = application.threads.lock().clone();
     let alive = threads.iter().filter(|thread| thread.is_alive());
@@ -151,9 +151,9 @@ pub(crate) fn instances(application: &Application) -> Result<Vec<StreamsMetadata
     Ok(metadata.collect())
 }
 
-/// Returns the first source topic of a store, using a repartition topic only if there is no
-/// external topic. The source topics are copartitioned, and repartition topics follow the
-/// partitioning of the external topics.
+/// Returns a store's first source topic, using a repartition topic only if there is no external
+/// topic. The source topics are copartitioned, and repartition topics follow the partitioning of
+/// the external topics.
 fn source_topic(application: &Application, store: &str) -> Result<Arc<str>> {
     let subtopologies = application.topology.topics(&application.config)?;
     let owner = subtopologies
@@ -173,7 +173,7 @@ fn source_topic(application: &Application, store: &str) -> Result<Arc<str>> {
     })
 }
 
-/// Returns the instances that host a key of a store, or `None` while its partition is unassigned.
+/// Returns the instances that host a key in a store, or `None` while its partition is unassigned.
 pub(crate) async fn for_key(
     application: &Application,
     store: &str,

@@ -41,7 +41,7 @@ impl Activity {
     }
 }
 
-/// Measurements of a stream thread.
+/// Meters for a stream thread.
 pub(crate) struct ThreadMeters {
     pub poll: Activity,
     pub process: Activity,
@@ -76,7 +76,7 @@ impl ThreadMeters {
     }
 }
 
-/// Returns all metrics of an instance.
+/// Returns all metrics for an instance.
 pub(crate) fn read(application: &Application) -> Vec<Metric> {
     let now = application.admin.cluster().now_ms();
     let threads = application.threads.lock().clone();

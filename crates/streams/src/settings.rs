@@ -1,4 +1,4 @@
-//! Parses and validates the runtime settings of an application.
+//! Parses and validates an application's runtime settings.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ pub const KEY_PREFIXES: [&str; 7] = [
 /// Kafka's internal setting for the interval between checks for closed windows.
 const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
 
-/// The validated settings of an application.
+/// Validated application settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub application_id: String,
@@ -38,7 +38,7 @@ pub(crate) struct Settings {
     pub has_streams_group: bool,
     pub commit_interval: Duration,
     pub poll_timeout: Duration,
-    /// Setting `ottla.repartition.keep.order`.
+    /// The `ottla.repartition.keep.order` setting.
     pub keeps_order: bool,
     /// Number of buffered records at which a partition is paused.
     pub buffered_records: usize,
@@ -217,8 +217,8 @@ fn list(config: &StreamsConfig, key: &str) -> Vec<String> {
     words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-/// Returns the settings with one of the prefixes, with the prefix removed. Later prefixes take
-/// precedence.
+/// Returns the settings that start with any of the prefixes, with the prefix stripped. Later
+/// prefixes take precedence.
 fn prefixed(config: &StreamsConfig, prefixes: &[&str]) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
     for prefix in prefixes {

@@ -69,7 +69,7 @@ mod tests {
         let is_new = |known: &KnownSources, image: &MetadataImage, topic: &str, partition| {
             known.is_new(&TopicPartition::new(topic, partition), image)
         };
-        assert!(!is_new(&known, &first, "a", 0), "nothing was seen yet");
+        assert!(!is_new(&known, &first, "a", 0), "no topics have been recorded yet");
         known.record(&first, false);
         let later = image(&[("a", 1, 3), ("b", 9, 1), ("c", 3, 1)]);
         let found = [("a", 1), ("a", 2), ("b", 0), ("c", 0), ("gone", 0)]

@@ -1,4 +1,4 @@
-//! Lifecycle states of an instance and of its threads.
+//! Instance and thread lifecycle states.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ pub enum State {
     Created,
     /// Tasks are being assigned or restored.
     Rebalancing,
-    /// All threads process their tasks.
+    /// All threads are processing their tasks.
     Running,
     /// Closing.
     PendingShutdown,
@@ -40,7 +40,7 @@ impl State {
         }
     }
 
-    /// True while tasks run or are about to.
+    /// True while tasks are running or about to run.
     pub fn is_running_or_rebalancing(self) -> bool {
         matches!(self, Self::Running | Self::Rebalancing)
     }
@@ -65,7 +65,7 @@ impl State {
     }
 }
 
-/// Kafka's name of the state, such as `PENDING_SHUTDOWN`.
+/// Kafka's name for the state, such as `PENDING_SHUTDOWN`.
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -83,13 +83,13 @@ impl fmt::Display for State {
 /// Stream thread state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ThreadState {
-    /// Has no tasks yet, or waits for them to be restored.
+    /// Has no tasks yet, or is waiting for them to be restored.
     Starting,
     Running,
     Dead,
 }
 
-/// Kafka's name of the state.
+/// Kafka's name for the state.
 impl fmt::Display for ThreadState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

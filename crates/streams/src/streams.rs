@@ -104,7 +104,7 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         Ok(())
     }
 
-    /// Deletes the local state of this instance. Fails while the instance is running.
+    /// Deletes this instance's local state. Fails while the instance is running.
     pub fn clean_up(&self) -> Result<()> {
         if !(self.state() == State::Created || self.state().has_completed_shutdown()) {
             return Err(Error::new(ErrorKind::IllegalState, "Cannot clean up while running."));
@@ -182,8 +182,8 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         }
     }
 
-    /// Runs a query against the local partitions of a store. Returns a result for each partition
-    /// and the input position that the results reflect.
+    /// Runs a query against a store's local partitions. Returns a result for each partition and the
+    /// input position that the results reflect.
     pub fn query<Q: Query>(
         &self,
         request: &StateQueryRequest<Q>,
@@ -191,7 +191,7 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         queries::execute(&self.application, request)
     }
 
-    /// Returns the metrics of this instance, with the same names and groups as in Kafka Streams.
+    /// Returns this instance's metrics, with the same names and groups as in Kafka Streams.
     pub fn metrics(&self) -> Vec<Metric> {
         meters::read(&self.application)
     }
@@ -217,7 +217,7 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         Ok(instances)
     }
 
-    /// Returns the stream threads of this instance and their tasks.
+    /// Returns this instance's stream threads and their tasks.
     pub fn metadata_for_local_threads(&self) -> Vec<ThreadMetadata> {
         metadata::thread_metadata(&self.application)
     }
@@ -229,7 +229,7 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         metadata::lags(&self.application).await
     }
 
-    /// Returns the instances that host `key` of `store`. Returns `None` if the key's partition is
+    /// Returns the instances that host `key` in `store`. Returns `None` if the key's partition is
     /// unassigned or its instance does not set `application.server`.
     pub async fn query_metadata_for_key(
         &self,
@@ -271,8 +271,8 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         live.filter_map(|thread| thread.lagging_since()).map(|since| since.elapsed()).max()
     }
 
-    /// Returns the error that keeps the instance from running while it retries, such as an outage
-    /// or a missing topic. Returns `None` unless the instance is rebalancing.
+    /// Returns the retriable error that is keeping the instance from running, such as an outage or
+    /// a missing topic. Returns `None` unless the instance is rebalancing.
     pub fn retriable_error(&self) -> Option<Error> {
         self.application.retriable_error().filter(|_| self.state() == State::Rebalancing)
     }

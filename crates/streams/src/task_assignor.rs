@@ -25,7 +25,7 @@ use crate::errors::client_error;
 use crate::thread::ThreadHandle;
 use crate::topics::{self, TOPIC_PROPAGATION_TIMEOUT};
 
-/// Assignor of a thread's consumer.
+/// The assignor used by a thread's consumer.
 pub(crate) struct TaskAssignor {
     pub application: Arc<Application>,
     pub thread: Arc<ThreadHandle>,
@@ -211,7 +211,7 @@ impl TaskAssignor {
     }
 }
 
-/// Returns the replica racks of each partition. Omits a partition if any of its replicas has no
+/// Returns the replica racks for each partition. Omits a partition if any of its replicas has no
 /// rack.
 fn partition_racks(image: &MetadataImage) -> BTreeMap<Partition, BTreeSet<String>> {
     let mut found = BTreeMap::new();

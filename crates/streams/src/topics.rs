@@ -122,8 +122,8 @@ async fn exists(admin: &Admin, topic: &str) -> Result<bool> {
     Ok(partition_counts(admin).await?.contains_key(topic))
 }
 
-/// Builds the creation request for a topic. `topic.` settings override the defaults of a
-/// repartition topic. A changelog's configuration already includes them.
+/// Builds the creation request for a topic. `topic.` settings override a repartition topic's
+/// defaults. A changelog's configuration already includes them.
 fn new_topic(topic: &InternalTopic, is_repartition: bool, settings: &Settings) -> NewTopic {
     let mut configs = topic.configs.clone();
     if is_repartition {

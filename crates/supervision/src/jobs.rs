@@ -1,10 +1,12 @@
 //! Background jobs that keep failing.
 //!
-//! The owner of a loop holds a [`Job`] and reports the outcome of each attempt for a *subject*, such as a partition or a
-//! group. A subject that has failed without a success for the grace period of its [`JobKind`] is listed by
-//! [`JobMonitor::failing`]. Dropping the [`Job`] withdraws its failures, so a job that has ended is never listed.
+//! Each background loop holds a [`Job`] and reports the outcome of every attempt for a *subject*,
+//! such as a partition or a group. [`JobMonitor::failing`] lists a subject once it has failed
+//! continuously for the grace period of its [`JobKind`]. Dropping the [`Job`] clears its failures,
+//! so a job that has ended is never listed.
 //!
-//! A job that does not fail stores nothing here. This module does not log: callers log an error where they handle it.
+//! A healthy job stores nothing here. This module does not log: callers log errors where they
+//! handle them.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -19,7 +21,8 @@ use parking_lot::Mutex;
 /// Maximum length of a stored error message, in bytes.
 const ERROR_BYTES_MAX: usize = 1000;
 
-/// The description of a kind of background work. Each is a constant next to the code that does the work.
+/// Describes a kind of background work. Each kind is defined as a constant next to the code that
+/// does the work.
 #[derive(Debug, PartialEq, Eq)]
 pub struct JobKind {
     /// The value of the metric's `job_name` label, such as `remote-copy`.
@@ -38,7 +41,7 @@ impl JobKind {
     pub const GRACE: Duration = Duration::from_secs(15);
 }
 
-/// The failures of one kind of job, over all its subjects.
+/// The failures for one kind of job, across all its subjects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailingJob {
     pub kind: &'static JobKind,
@@ -46,20 +49,20 @@ pub struct FailingJob {
     pub subjects: Vec<String>,
     /// Time since the oldest unresolved failure.
     pub failing_for: Duration,
-    /// Number of failed attempts since the last success of each subject.
+    /// Number of failed attempts since each subject last succeeded.
     pub attempts: u64,
     /// The most recent error.
     pub last_error: String,
 }
 
-/// The failures of all background jobs of a node. Clones share their state.
+/// Tracks failures across all of a node's background jobs. Clones share the same state.
 #[derive(Clone)]
 pub struct JobMonitor(Arc<Shared>);
 
 struct Shared {
     clock: Arc<dyn Clock>,
     next_job_id: AtomicU64,
-    /// The failing subjects of each job, by the job's id.
+    /// Each job's failing subjects, by job ID.
     failures: Mutex<BTreeMap<u64, BTreeMap<String, Failure>>>,
 }
 
@@ -72,7 +75,7 @@ struct Failure {
 }
 
 impl JobMonitor {
-    /// Creates a monitor without failures.
+    /// Creates a monitor with no recorded failures.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self(Arc::new(Shared { clock, next_job_id: AtomicU64::new(0), failures: Mutex::default() }))
@@ -85,7 +88,8 @@ impl JobMonitor {
         Job { monitor: self.clone(), id, kind }
     }
 
-    /// Lists the kinds of jobs that have failed for longer than their grace period, sorted by name.
+    /// Lists the job kinds that have been failing for longer than their grace period, sorted by
+    /// name.
     #[must_use]
     pub fn failing(&self) -> Vec<FailingJob> {
         let now = self.0.clock.monotonic_time();
@@ -127,7 +131,7 @@ impl fmt::Debug for JobMonitor {
     }
 }
 
-/// One running background job. A job that has only one thing to do reports with the empty subject.
+/// A running background job. A job that has only one thing to do reports with an empty subject.
 #[derive(Debug)]
 pub struct Job {
     monitor: JobMonitor,
@@ -181,7 +185,7 @@ impl Job {
         }
     }
 
-    /// Withdraws the failures of subjects that this job no longer works on, such as deleted partitions.
+    /// Clears failures for subjects that this job no longer works on, such as deleted partitions.
     /// `is_current` runs under the monitor's lock and must not report to a job.
     pub fn retain(&self, mut is_current: impl FnMut(&str) -> bool) {
         let mut failures = self.monitor.0.failures.lock();
@@ -193,7 +197,7 @@ impl Job {
         }
     }
 
-    /// Records a whole round over all subjects: those in `errors` have failed, and no other subject has.
+    /// Records a full pass over all subjects. Only those in `errors` count as failed.
     pub fn finish_round<S: Display, E: Display>(&self, errors: impl IntoIterator<Item = (S, E)>) {
         let errors: BTreeMap<String, E> =
             errors.into_iter().map(|(subject, error)| (subject.to_string(), error)).collect();

@@ -1,8 +1,10 @@
 //! Failures that no client sees directly: background jobs that keep failing, and panics.
 //!
 //! # Layout
-//! - [`jobs`]: the one place where background jobs report failures. `ottla status`, the console and the metrics read it.
-//! - [`panics`]: decides whether a panic ends the process or only one task, and counts the latter.
+//! - [`jobs`]: the central place where background jobs report failures. `ottla status`, the console
+//!   and the metrics read from it.
+//! - [`panics`]: decides whether a panic terminates the process or just one task, and counts the
+//!   latter.
 
 pub mod jobs;
 pub mod panics;

@@ -1,13 +1,15 @@
-//! Decides whether a panic ends the process or only one task.
+//! Decides whether a panic terminates the process or just one task.
 //!
-//! A panic is fatal by default, so a new worker cannot be forgotten: the node's panic hook ends the process unless the
-//! panicking code runs in a [`Scope`]. A scope is work whose state nothing else depends on, such as one connection.
+//! Panics are fatal by default, so a newly added worker cannot be overlooked: the node's panic hook
+//! terminates the process unless the panicking code runs in a [`Scope`]. A scope is a unit of work
+//! whose state nothing else depends on, such as a connection.
 //!
-//! Such work also changes shared state, for example when a connection appends to a log. The locks that Ottla uses are
-//! not poisoned, so other tasks would continue with a half-finished change. Such state is therefore behind a
-//! [`CriticalMutex`]: while a thread holds one, every panic on that thread is fatal again.
+//! Such work can still modify shared state, for example when a connection appends to a log. Ottla's
+//! locks have no poisoning, so other tasks would carry on with a half-finished change. That state
+//! is therefore guarded by a [`CriticalMutex`]: while a thread holds one, every panic on that
+//! thread is fatal again.
 //!
-//! Panic hooks belong to the process, so the state of this module does too.
+//! Panic hooks are process-wide, so this module's state is too.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -20,12 +22,13 @@ use std::time::Instant;
 use futures_util::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
 
-/// Work that may panic without ending the process.
+/// Work that may panic without terminating the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// One connection of a Kafka or HTTP client.
+    /// A Kafka or HTTP client connection.
     Connection,
-    /// A task of a server that runs next to the node as its client: schema registry, SQL, console or table writer.
+    /// A task in a service that runs alongside the node as its client: schema registry, SQL,
+    /// console or table writer.
     Service,
 }
 
@@ -48,7 +51,7 @@ impl Scope {
         COUNTS[self as usize].load(Ordering::Relaxed)
     }
 
-    /// Puts the current thread into this scope for the rest of its life.
+    /// Puts the current thread into this scope for the rest of its lifetime.
     pub fn adopt_thread(self) {
         SCOPE.set(Some(self));
     }
@@ -75,7 +78,7 @@ thread_local! {
     static CRITICAL_LOCKS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// A mutex for state that must never be used after a panic interrupted a change to it.
+/// A mutex for state that must never be used once a panic has interrupted an update.
 #[derive(Debug, Default)]
 pub struct CriticalMutex<T>(Mutex<T>);
 
@@ -96,7 +99,7 @@ impl<T> CriticalMutex<T> {
     }
 }
 
-/// The guard of a locked [`CriticalMutex`]. It cannot be sent to another thread.
+/// The guard for a locked [`CriticalMutex`]. It cannot be sent to another thread.
 #[derive(Debug)]
 #[must_use]
 pub struct CriticalGuard<'a, T>(MutexGuard<'a, T>);
@@ -128,8 +131,8 @@ impl<T> DerefMut for CriticalGuard<'_, T> {
     }
 }
 
-/// Counts the panic of the current thread and returns the scope that contains it, or `None` if it is fatal.
-/// The panic hook calls this function.
+/// Counts the current thread's panic and returns the scope that contains it, or `None` if it is
+/// fatal. Called by the panic hook.
 #[must_use]
 pub fn record_panic() -> Option<Scope> {
     let scope = SCOPE.get().filter(|_| CRITICAL_LOCKS.get() == 0)?;

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 
 use crate::Mistake;
 
-/// Characters of the bytes 0x80 to 0x9F in Windows-1252. Latin-1 has control characters there, which no text file
-/// contains.
+/// The Windows-1252 characters for bytes 0x80 to 0x9F. Latin-1 maps these to control characters,
+/// which never appear in text files.
 const WINDOWS_1252: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
     '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
@@ -118,7 +118,7 @@ mod tests {
             (b"\xff\xfea\0\x00\xd8b\0", "line 1, column 2: incomplete character"),
             (b"ab\nc\0\0", "line 2, column 2: unexpected NUL character"),
         ] {
-            let error = decode(bytes).expect_err("unreadable").to_string();
+            let error = decode(bytes).expect_err("decoding should fail").to_string();
             assert!(error.starts_with(cause), "{error}");
         }
     }

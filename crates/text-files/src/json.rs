@@ -176,7 +176,7 @@ mod tests {
         }
         let mut pieces = JsonPieces::default();
         assert!(pieces.add(b"{}").is_empty());
-        assert_eq!(pieces.end(), b"{}", "a short text is whole at its end");
+        assert_eq!(pieces.end(), b"{}", "short input should be flushed at the end");
     }
 
     #[test]

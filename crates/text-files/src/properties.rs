@@ -7,7 +7,7 @@ use crate::Mistake;
 /// Length of `\uXXXX`.
 const ESCAPE_LEN: usize = 6;
 
-/// One entry, with the line that it begins on.
+/// An entry and the line it starts on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
     pub line: usize,
@@ -49,7 +49,7 @@ pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
     Ok(properties)
 }
 
-/// Returns the characters of a line after its indentation.
+/// Returns a line's characters, skipping its indentation.
 fn positioned_chars(index: usize, line: &str) -> Vec<PositionedChar> {
     let all = line.chars().enumerate().map(|(at, character)| PositionedChar {
         character,

@@ -24,8 +24,8 @@ pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// signature after 15 minutes.
 const REQUEST_DELAY_MAX: Duration = Duration::from_secs(30 * 60);
 
-/// Deletes the segments of one partition. Reuse it across rounds, because it remembers which
-/// objects it has deleted.
+/// Deletes a partition's segments. Reuse it across rounds, because it remembers which objects it
+/// has deleted.
 #[derive(Debug)]
 pub struct Deleter {
     storage: Arc<RemoteStorage>,

@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::metadata::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState};
 use crate::objects::{SegmentKeys, Manifest, parse_segment_metadata};
 
-/// One partition's objects, grouped into segments.
+/// A partition's objects, grouped into segments.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct FoundSegments {
@@ -27,7 +27,7 @@ pub struct FoundSegments {
     pub damaged: Vec<Error>,
 }
 
-/// A segment, and the time at which the last of its objects was written.
+/// A segment and the time its last object was written.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct FoundSegment {

@@ -10,7 +10,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[error("cannot use __remote_log_metadata: {0}")]
 pub struct MetadataError(pub String);
 
-/// Failure of a round or a read.
+/// An error from a round or a read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -35,7 +35,7 @@ pub enum Error {
     /// A segment could not be copied.
     #[error("the segment at offset {base_offset} was not copied: {reason}")]
     NotCopied { base_offset: i64, reason: &'static str },
-    /// The leader did not return the end offset of a leader epoch.
+    /// The leader did not return the end offset for a leader epoch.
     #[error("cannot ask the leader for the end of a leader epoch: {0}")]
     Leader(String),
 }

@@ -12,7 +12,7 @@ use crate::objects::SegmentKeys;
 use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
-/// The offsets of a leader that returned `OFFSET_MOVED_TO_TIERED_STORAGE`.
+/// Offsets reported by a leader that returned `OFFSET_MOVED_TO_TIERED_STORAGE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderStart {
     /// The leader's log start offset (ListOffsets -2).

@@ -1,4 +1,4 @@
-//! Entry point for the fuzz target of segment manifests.
+//! Entry point for the segment manifest fuzz target.
 
 use bytes::Bytes;
 use ottla_wire::Uuid;

@@ -1,10 +1,10 @@
 //! Tiered storage (KIP-405): copies log segments to object storage, reads them back, and expires
 //! them.
 //!
-//! Objects use the names and formats of Aiven's plugin, and `__remote_log_metadata` uses Kafka's
-//! format. This crate has no background tasks of its own. The replica manager runs the periodic
-//! work, called *rounds*, and the broker reads and writes the topic. Every future can safely be
-//! dropped at any point, which is equivalent to a crash.
+//! Objects use the same names and formats as Aiven's plugin, and `__remote_log_metadata` uses
+//! Kafka's format. This crate has no background tasks of its own. The replica manager runs the
+//! periodic work, called *rounds*, and the broker reads and writes the topic. Every future can
+//! safely be dropped at any point, which is equivalent to a crash.
 //!
 //! # Layout
 //! - `metadata`: segments, their events, the per-partition index and the node's catalog

@@ -21,7 +21,7 @@ pub(crate) struct Lineage {
     pub(crate) log_end: i64,
 }
 
-/// The range of a log's offsets that is read from one remote segment.
+/// A range of log offsets served by a single remote segment.
 #[derive(Clone, Debug)]
 pub(crate) struct SegmentRange {
     pub(crate) segment: Arc<RemoteSegment>,

@@ -14,7 +14,7 @@ use crate::metadata::{Catalog, SegmentChange, SegmentEvent, PartitionId, Writer}
 use crate::reader::IndexCache;
 use crate::traits::{LockedLog, MetadataLog, Observer};
 
-/// Timeout for one object storage request.
+/// Timeout for each object storage request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// Timeout for `__remote_log_metadata` operations, matching Kafka's
 /// `remote.log.metadata.consume.wait.ms`.
@@ -22,7 +22,7 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(120);
 /// Part size for multipart uploads. A copy holds about three parts in memory.
 const PART_BYTES: usize = 8 << 20;
 
-/// The dependencies of tiered storage on one node.
+/// A node's tiered storage dependencies.
 pub struct TieredStorageParts {
     pub store: Arc<dyn ObjectStore>,
     pub catalog: Arc<Catalog>,
@@ -33,8 +33,8 @@ pub struct TieredStorageParts {
     pub broker_id: NodeId,
 }
 
-/// Tiered storage on one node, shared by every [`crate::Leader`] and [`crate::Deleter`]. Most of
-/// its methods are in `follower` and `reader`.
+/// A node's tiered storage, shared by every [`crate::Leader`] and [`crate::Deleter`]. Most of its
+/// methods are in `follower` and `reader`.
 pub struct RemoteStorage {
     pub(crate) parts: TieredStorageParts,
     pub(crate) cache: Mutex<IndexCache>,
@@ -59,7 +59,7 @@ impl RemoteStorage {
         Self { parts, cache: Mutex::default(), part_bytes: PART_BYTES, has_threads: true }
     }
 
-    /// Creates a single-threaded instance for simulations that uploads in parts of `part_bytes`.
+    /// Creates a single-threaded instance for simulations. It uploads in parts of `part_bytes`.
     #[must_use]
     pub fn simulated(parts: TieredStorageParts, part_bytes: usize) -> Self {
         Self { part_bytes: part_bytes.max(1), has_threads: false, ..Self::new(parts) }
@@ -140,7 +140,7 @@ impl RemoteStorage {
     }
 }
 
-/// Runs `work` under the lock of a log that is still tiered.
+/// Runs `work` under the log's lock, provided that the log is still tiered.
 pub(crate) fn with_tiered<T>(
     log: &impl LockedLog,
     work: impl FnOnce(&mut Log) -> Result<T>,

@@ -22,7 +22,7 @@ pub trait MetadataLog: Send + Sync {
     async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError>;
 }
 
-/// Locked access to one replica's log.
+/// Locked access to a replica's log.
 pub trait LockedLog: Send + Sync {
     /// Runs `work` under the lock. Returns `None` if the log is closed or offline. For a
     /// [`crate::Leader`] or a follower's round, also returns `None` if the leader epoch has changed

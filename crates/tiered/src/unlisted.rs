@@ -42,8 +42,9 @@ impl RemoteStorage {
         let store = self.parts.store.as_ref();
         let mut found =
             FoundSegments::list_where(store, partition, &[], |id| !listed.contains(&id)).await?;
-        // A restore from a backup leaves segments of the discarded history under the same offsets and leader epochs. They
-        // are older than those of the current history, so each offset is taken from the newest segment that holds it.
+        // Restoring from a backup leaves behind segments from the discarded history, with the same
+        // offsets and leader epochs. They predate the current history's segments, so each offset is
+        // taken from the newest segment that holds it.
         found.complete.sort_by_key(|found| Reverse(found.written_ms));
         let mut gaps = gaps.to_vec();
         found.complete.retain(|found| {
@@ -101,7 +102,7 @@ impl RemoteStorage {
     }
 }
 
-/// Returns the parts of `ranges` that are outside of `removed`.
+/// Returns the parts of `ranges` outside `removed`.
 fn subtract(ranges: &[Range<i64>], removed: &Range<i64>) -> Vec<Range<i64>> {
     let parts = ranges.iter().flat_map(|range| {
         [range.start..range.end.min(removed.start), range.start.max(removed.end)..range.end]

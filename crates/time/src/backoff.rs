@@ -22,7 +22,8 @@ impl ExponentialBackoff {
         self.delay_after(self.failures)
     }
 
-    /// Returns the delay after `failures` consecutive failures, for callers that count them.
+    /// Returns the delay after `failures` consecutive failures, for callers that keep their own
+    /// count.
     #[must_use]
     pub fn delay_after(&self, failures: u32) -> Duration {
         let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
@@ -35,7 +36,7 @@ impl ExponentialBackoff {
         self.failures
     }
 
-    /// Returns to the initial delay. Call this after a successful attempt.
+    /// Resets to the initial delay. Call this after a successful attempt.
     pub fn reset(&mut self) {
         self.failures = 0;
     }

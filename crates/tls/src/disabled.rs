@@ -1,4 +1,4 @@
-//! Stub client types for builds without the Cargo feature `tls`.
+//! Stub client types for builds without the `tls` Cargo feature.
 //!
 //! Loading the settings always fails, so the types are uninhabited. Other crates keep the same
 //! fields and signatures, and need no conditional compilation.
@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use crate::{Settings, TlsError};
 
-/// TLS for connections to servers, which this build does not support.
+/// Client-side TLS, which this build does not support.
 #[derive(Clone, Debug)]
 pub struct ClientTls(Infallible);
 
@@ -22,7 +22,7 @@ impl ClientTls {
         Err(TlsError::Setup(reason.to_owned()))
     }
 
-    /// Cannot be called, because the type has no values.
+    /// Cannot be called, because the type is uninhabited.
     pub async fn connect<S>(&self, _host: &str, _stream: S) -> io::Result<S> {
         match self.0 {}
     }
@@ -33,7 +33,7 @@ impl ClientTls {
 pub struct TlsFailure(Infallible);
 
 impl TlsFailure {
-    /// Returns `None`, because no error comes from TLS.
+    /// Returns `None`, because TLS errors cannot occur.
     #[must_use]
     pub fn of(_error: &io::Error) -> Option<Self> {
         None

@@ -46,7 +46,7 @@ pub enum TlsError {
     /// `ssl.principal.mapping.rules` are malformed, or none of them matches.
     #[error(transparent)]
     Principal(#[from] RulesError),
-    /// rustls rejects the combination of settings, or the Cargo feature `tls` is disabled.
+    /// rustls rejects the combination of settings, or the `tls` Cargo feature is disabled.
     #[error("TLS can't be set up: {0}")]
     Setup(String),
 }

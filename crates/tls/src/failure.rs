@@ -32,7 +32,7 @@ impl TlsFailure {
         Some(Self::new(source.clone()))
     }
 
-    /// Replaces a rustls error message with a clearer message.
+    /// Replaces a rustls error message with a clearer one.
     pub(crate) fn explain(error: io::Error) -> io::Error {
         match Self::of(&error) {
             Some(failure) => io::Error::new(error.kind(), failure),

@@ -15,7 +15,7 @@ use crate::session::{RECORD_MAX, Session, record_end};
 /// accepts.
 const INCOMING_BYTES_MAX: usize = 128 << 10;
 
-/// The next step of a handshake.
+/// The next handshake step.
 enum Step {
     Continue,
     Send,

@@ -13,7 +13,7 @@ use rustls::sign::{CertifiedKey, SigningKey};
 
 use crate::error::TlsError;
 
-/// The keys of a store, in store order. Never empty.
+/// A store's keys, in store order. Never empty.
 #[derive(Debug)]
 pub(crate) struct Identity(Vec<Arc<CertifiedKey>>);
 

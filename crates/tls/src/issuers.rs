@@ -17,7 +17,7 @@ const SIGNATURES_MAX: usize = 32;
 /// Maximum number of intermediate CAs.
 const INTERMEDIATES_MAX: u32 = 6;
 
-/// The search for an issuer.
+/// State for an issuer search.
 pub(crate) struct IssuerSearch<'a> {
     trusted: Vec<Details<'a>>,
     sent: Vec<Details<'a>>,

@@ -33,7 +33,7 @@ const HEADER: usize = 5;
 const EXPLICIT_NONCE: usize = 8;
 const TAG: usize = 16;
 
-/// Maximum record size excluding the header. This is the TLS 1.2 limit, which is the larger.
+/// Maximum record size excluding the header. This is the TLS 1.2 limit, the larger of the two.
 const BODY_MAX: usize = PLAINTEXT_MAX + 2048;
 
 /// Maximum record size in bytes.
@@ -180,7 +180,7 @@ impl Session {
         self.writing.seal(DATA, length, buffer).map_err(TlsFailure::new)
     }
 
-    /// Writes the `close_notify` record that ends the session, and returns its length.
+    /// Writes the `close_notify` record that ends the session, and returns the record's length.
     ///
     /// # Errors
     /// Fails if `buffer` is too small.
@@ -238,7 +238,7 @@ impl Keys {
         HEADER + if self.format == Format::ExplicitNonce { EXPLICIT_NONCE } else { 0 }
     }
 
-    /// Returns the nonce of the next record.
+    /// Returns the nonce for the next record.
     fn nonce(&self) -> [u8; 12] {
         let mut nonce = self.iv;
         for (byte, number) in nonce[4..].iter_mut().zip(self.next.to_be_bytes()) {

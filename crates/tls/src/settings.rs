@@ -85,7 +85,7 @@ pub(crate) fn provider(settings: Settings<'_>) -> Result<Arc<CryptoProvider>, Tl
     }
     if suites.is_empty() {
         suites = ALL_CIPHER_SUITES.to_vec();
-        // Prefer 128-bit keys, which are just as adequate and 25% faster.
+        // Prefer 128-bit keys, which are strong enough and 25% faster.
         suites.sort_by_key(|suite| !java_name(suite).contains("AES_128_GCM"));
     }
     provider.cipher_suites = suites;

@@ -9,7 +9,7 @@ use ottla_security::stores::{Keystore, KeystoreConfig, StoreError, Truststore, T
 use crate::Settings;
 use crate::error::TlsError;
 
-/// The stores of one side, and the state of their files when they were read.
+/// A client's or server's stores, and the state of their files at load time.
 #[derive(Debug)]
 pub(crate) struct Stores {
     pub(crate) keystore: Option<Keystore>,
@@ -96,8 +96,8 @@ fn warn_if_world_readable(path: &Path) {
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Mutex;
     const READABLE_BY_ALL: u32 = 0o004;
-    /// Paths that have been warned about. Listeners may share a store, and stores are reloaded
-    /// repeatedly.
+    /// Paths for which a warning has been logged. Listeners may share a store, and stores are
+    /// reloaded repeatedly.
     static WARNED_PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
     let mode = fs::metadata(path).map_or(0, |metadata| metadata.permissions().mode());
     if mode & READABLE_BY_ALL != 0

@@ -9,7 +9,7 @@ use super::*;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
-/// Builds a settings lookup from name and value pairs.
+/// Builds a settings lookup from name-value pairs.
 fn settings<'a>(pairs: &'a [(&str, &str)]) -> impl Fn(&str) -> Option<String> + 'a {
     move |key: &str| {
         pairs.iter().find(|(known, _)| *known == key).map(|(_, value)| (*value).to_owned())
@@ -203,8 +203,8 @@ async fn clients_are_known_by_their_certificates() {
                     assert!(connected.is_ok(), "{case}");
                 }
                 Err(reason) => {
-                    assert!(accepted.expect_err("refused").contains(reason), "{case}");
-                    let alert = connected.map(|_| ()).expect_err("refused");
+                    assert!(accepted.expect_err("should be rejected").contains(reason), "{case}");
+                    let alert = connected.map(|_| ()).expect_err("should be rejected");
                     assert!(
                         alert.starts_with("Received fatal alert: certificate_"),
                         "{case} {alert}"
@@ -240,11 +240,11 @@ async fn protocol_mismatch_and_plaintext_peers_get_distinct_errors() {
     let server = server("server.pem", &[("ssl.enabled.protocols", "TLSv1.3")]);
     let client = client("root.pem", &[("ssl.enabled.protocols", "TLSv1.2")]);
     let (accepted, connected) = handshake(&server, &client, "localhost").await;
-    assert!(accepted.expect_err("no version").contains("no version of TLS in common"));
-    assert!(connected.map(|_| ()).expect_err("no version").contains("protocol_version"));
+    assert!(accepted.expect_err("should fail without a common protocol version").contains("no version of TLS in common"));
+    assert!(connected.map(|_| ()).expect_err("should fail without a common protocol version").contains("protocol_version"));
 
     let request = |mut plain: tokio::io::DuplexStream| async move {
-        plain.write_all(&[0, 0, 0, 9, 0, 18, 0, 4, 0, 0, 0, 1, 0]).await.expect("room");
+        plain.write_all(&[0, 0, 0, 9, 0, 18, 0, 4, 0, 0, 0, 1, 0]).await.expect("the write should succeed");
     };
     let (plain, far) = tokio::io::duplex(16 << 10);
     let (accepted, ()) = tokio::join!(server.accept(far), request(plain));
@@ -281,7 +281,7 @@ fn settings_that_are_not_supported_are_rejected_by_name() {
         let error = ServerTls::load(&settings(&pairs)).expect_err(key).to_string();
         assert!(error.contains(reason), "{error}");
     }
-    let error = ServerTls::load(&settings(&[])).expect_err("no certificate").to_string();
+    let error = ServerTls::load(&settings(&[])).expect_err("should fail without a certificate").to_string();
     assert!(error.contains("set ssl.keystore.location"), "{error}");
     let pairs = [("ssl.endpoint.identification.algorithm", "ldaps")];
     assert!(ClientTls::load(&settings(&pairs)).is_err());
@@ -301,14 +301,14 @@ async fn ciphers_match_the_server() {
 
 #[tokio::test]
 async fn reloads_apply_to_new_connections_and_must_keep_the_names() {
-    let directory = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("server.pem");
     let location = path.to_str().expect("UTF-8");
     let install = |file: &str| {
         // Replace the file by renaming, as certificate tools do.
         let new = directory.path().join("new");
-        std::fs::copy(fixture(file), &new).expect("a copy");
-        std::fs::rename(new, &path).expect("a new file");
+        std::fs::copy(fixture(file), &new).expect("the copy should succeed");
+        std::fs::rename(new, &path).expect("the rename should succeed");
     };
     install("server.pem");
     let pairs = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", location)];
@@ -318,18 +318,18 @@ async fn reloads_apply_to_new_connections_and_must_keep_the_names() {
 
     // The same subject from a different CA.
     install("below-authority.pem");
-    server.check(&settings(&pairs)).expect("the same names");
+    server.check(&settings(&pairs)).expect("a certificate with the same names should be accepted");
     assert!(server.has_changed_files());
-    server.reload(&settings(&pairs)).expect("the same names");
+    server.reload(&settings(&pairs)).expect("a certificate with the same names should be accepted");
     assert!(!server.has_changed_files());
     let (_, connected) = handshake(&server, &client, "localhost").await;
     let chain = connected.expect("valid").get_ref().1.peer_certificates().map(<[_]>::len);
     assert_eq!(chain, Some(2));
 
     install("version-1.pem");
-    let error = server.reload(&settings(&pairs)).expect_err("another subject").to_string();
+    let error = server.reload(&settings(&pairs)).expect_err("a different subject should be rejected").to_string();
     assert!(error.starts_with("Keystore DistinguishedName does not match"), "{error}");
-    assert!(handshake(&server, &client, "localhost").await.1.is_ok(), "the old one goes on");
+    assert!(handshake(&server, &client, "localhost").await.1.is_ok(), "the old certificate should stay in use");
     let allowed = ["ssl.allow.dn.changes", "ssl.allow.san.changes"].map(|key| (key, "true"));
     let pairs = [&pairs[..], &allowed].concat();
     server.reload(&settings(&pairs)).expect("allowed");
@@ -347,10 +347,10 @@ fn trial_handshake_reports_whether_both_sides_accept_each_other() {
     let known = [("ssl.keystore.type", "PEM"), ("ssl.keystore.location", leaf.as_str())];
     for protocol in BOTH {
         let server = server("server.pem", &[&demands[..], &[protocol]].concat());
-        server.try_with(&client("root.pem", &known)).expect("both are known");
-        let error = server.try_with(&client("root.pem", &[])).expect_err("an unknown client");
+        server.try_with(&client("root.pem", &known)).expect("both sides should trust each other");
+        let error = server.try_with(&client("root.pem", &[])).expect_err("an unknown client should be rejected");
         assert!(error.to_string().contains("no certificate"), "{error}");
-        let error = server.try_with(&client("old-root.pem", &known)).expect_err("not trusted");
+        let error = server.try_with(&client("old-root.pem", &known)).expect_err("an untrusted certificate should be rejected");
         assert!(error.to_string().contains("not issued by a trusted authority"), "{error}");
     }
 }
@@ -360,7 +360,7 @@ async fn plaintext_bytes_get_an_alert() {
     let server = server("server.pem", &[]);
     for sent in [&b"\0\0\0\x10\0\x12\0\x04\0\0\0\0\0\x05ottla"[..], b"GET / HTTP/1.1\r\n\r\n"] {
         let (mut ours, mut theirs) = tokio::io::duplex(1 << 16);
-        theirs.write_all(sent).await.expect("room in the pipe");
+        theirs.write_all(sent).await.expect("the write should succeed");
         let request = async {
             let mut alert = Vec::new();
             theirs.read_to_end(&mut alert).await.expect("readable");
@@ -369,7 +369,7 @@ async fn plaintext_bytes_get_an_alert() {
         };
         let (opened, alert) = tokio::join!(server.open(&mut ours), request);
         assert!(alert.starts_with(&[0x15, 3]), "{alert:?}");
-        let error = opened.map(|_| ()).expect_err("no client of TLS");
+        let error = opened.map(|_| ()).expect_err("a non-TLS client should be rejected");
         assert!(error.to_string().contains("does not speak TLS"), "{error}");
     }
 }

@@ -178,8 +178,8 @@ fn certificate_error(error: webpki::Error) -> CertificateError {
 pub(crate) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
     static ALGORITHMS: OnceLock<Vec<&'static dyn SignatureVerificationAlgorithm>> = OnceLock::new();
     ALGORITHMS.get_or_init(|| {
-        // The first algorithm that matches a signature decides. The legacy algorithms go first,
-        // because they also accept longer keys.
+        // The first algorithm that matches a signature determines the result. The legacy algorithms
+        // go first, because they also accept longer keys.
         let older = LEGACY_RSA.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm);
         older.chain(webpki::ALL_VERIFICATION_ALGS.iter().copied()).collect()
     })

@@ -38,7 +38,7 @@ fn public_key<'a>(
     Ok(details.public_key.into())
 }
 
-/// Tries every algorithm of the scheme, because a TLS 1.2 scheme does not specify the key's curve.
+/// Tries every algorithm for the scheme, because a TLS 1.2 scheme does not specify the key's curve.
 fn verify_tls12(
     algorithms: &WebPkiSupportedAlgorithms,
     message: &[u8],

@@ -1,9 +1,10 @@
-//! Standard output for bytes that may not be text, such as the keys and values of records.
+//! Standard output for bytes that may not be text, such as record keys and values.
 
 use std::io::{self, IsTerminal as _, StdoutLock, Write};
 
-/// A writer that passes bytes on unchanged, except to a Windows console. Writing invalid UTF-8 to a console fails, so
-/// there it is replaced by U+FFFD. Each write must therefore hold whole characters.
+/// A writer that passes bytes through unchanged, except on a Windows console. The console rejects
+/// invalid UTF-8, so it is replaced with U+FFFD there. Each write must therefore contain only
+/// complete characters.
 pub struct BinaryOutput<W> {
     inner: W,
     requires_utf8: bool,

@@ -29,12 +29,12 @@ pub fn command_config(path: Option<&str>) -> Result<Properties, EarlyExit> {
 
 /// Reads a `.properties` file of client settings.
 pub fn properties_file(path: &str) -> Result<Properties, EarlyExit> {
-    // The message of the Java exception is just the path.
+    // The Java exception's message is just the path.
     let entries = files::properties(path).map_err(|error| EarlyExit::error(error.message(path)))?;
     Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
 }
 
-/// Sets the bootstrap brokers or controllers, overriding any that are in `properties`.
+/// Sets the bootstrap brokers or controllers, overriding any in `properties`.
 pub fn set_bootstrap_servers(properties: &mut Properties, brokers: Option<&str>, controllers: Option<&str>) {
     let (own, other, servers) = match controllers {
         Some(controllers) => (CONTROLLERS, BROKERS, Some(controllers)),

@@ -1,4 +1,4 @@
-//! Runtime errors of a tool, in the two forms that the Apache tools print: message and exception.
+//! A tool's runtime errors, in the two forms that the Apache tools print: message and exception.
 
 use ottla_client::{ApiError, Error};
 

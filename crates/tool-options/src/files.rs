@@ -47,7 +47,7 @@ pub fn text(path: impl AsRef<Path>) -> Result<String, FileError> {
     read(path.as_ref(), Ok)
 }
 
-/// Reads all of standard input as [`text`] reads a file.
+/// Like [`text`], but reads all of standard input.
 pub fn standard_input() -> Result<String, FileError> {
     parse_bytes("standard input", stdin_bytes(), Ok)
 }
@@ -69,7 +69,8 @@ pub fn json<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<String, FileE
 }
 
 fn read<T>(path: &Path, parse: impl Fn(String) -> Result<T, Mistake>) -> Result<T, FileError> {
-    // Windows has neither of these devices, but commands in the manual and in the web console name them.
+    // Windows has neither of these devices, but commands shown in the manual and the web console
+    // use them.
     let bytes = match path.to_str() {
         Some("/dev/stdin") if cfg!(windows) => stdin_bytes(),
         Some("/dev/null") if cfg!(windows) => Ok(Vec::new()),
@@ -171,7 +172,7 @@ mod tests {
 
     #[test]
     fn files_in_utf16_are_read_and_malformed_ones_are_named() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("client.properties");
         let save = |text: &str| {
             let units = std::iter::once(0xfeff).chain(text.encode_utf16());

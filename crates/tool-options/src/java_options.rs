@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The system property that holds the path of the JAAS file.
+/// The system property that holds the JAAS file path.
 pub const JAAS_FILE_PROPERTY: &str = "java.security.auth.login.config";
 
 /// The system property that lists the URLs from which clients may request tokens.
@@ -46,7 +46,8 @@ fn find(name: &str, options: &str) -> Option<String> {
     })
 }
 
-/// Splits at whitespace outside double quotes, and removes the quotes. Paths on Windows often contain spaces.
+/// Splits on whitespace outside double quotes, and removes the quotes. Windows paths often contain
+/// spaces.
 fn split_options(options: &str) -> Vec<String> {
     let mut is_quoted = false;
     let is_separator = |character: char| {

@@ -16,8 +16,8 @@ use crate::output;
 /// How long to wait for a node that may have just been started.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// Windows retries a refused connection for about two seconds before it reports the refusal. A loopback port with a
-/// listener accepts at once, so on Windows a short timeout counts as a refusal.
+/// Windows retries a refused connection for about two seconds before reporting it. A listening
+/// loopback port accepts immediately, so on Windows a short timeout counts as a refused connection.
 const TIMEOUT_MEANS_REFUSED: bool = cfg!(windows);
 const CONNECT_TIMEOUT: Duration =
     Duration::from_millis(if TIMEOUT_MEANS_REFUSED { 250 } else { 1000 });
@@ -45,7 +45,7 @@ pub fn wait_until_listening(servers: &[String]) -> Result<(), EarlyExit> {
     Ok(())
 }
 
-/// Returns an error message if it is certain that none of the servers is reachable right now.
+/// Returns an error message if all the servers are definitely unreachable right now.
 fn unreachable_message(servers: &[String]) -> Option<String> {
     let (reason, hint) = if is_refused(servers) {
         (

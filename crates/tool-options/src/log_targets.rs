@@ -1,4 +1,4 @@
-//! Former names of log targets, which scripts and configurations still use.
+//! Former log target names that scripts and configurations still use.
 
 use std::borrow::Cow;
 

@@ -33,12 +33,12 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// Sets the mode of this process. Only the first call has an effect.
+    /// Sets the mode for this process. Only the first call has an effect.
     pub fn set_current(self) {
         MODE.get_or_init(|| self);
     }
 
-    /// Returns the mode of this process, which defaults to Apache mode.
+    /// Returns the mode for this process, which defaults to Apache mode.
     #[must_use]
     pub fn current() -> Self {
         MODE.get().copied().unwrap_or_default()

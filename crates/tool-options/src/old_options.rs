@@ -6,7 +6,7 @@ use crate::output;
 /// The broker port to assume when only a ZooKeeper address is given.
 const BROKER_PORT: u16 = 9092;
 
-/// The options that specified ZooKeeper. The second belongs to `kafka-acls.sh`.
+/// The options formerly used to specify ZooKeeper. The second belongs to `kafka-acls.sh`.
 const ZOOKEEPER: [&str; 2] = ["--zookeeper", "--authorizer-properties"];
 
 /// Replaces `--zookeeper` and `--broker-list` with `--bootstrap-server`.
@@ -59,7 +59,7 @@ fn translate_with_warnings(arguments: &[String]) -> (Vec<String>, Vec<String>) {
     (kept, warnings)
 }
 
-/// Returns the hosts of a ZooKeeper connection string, each with the default broker port.
+/// Returns the hosts in a ZooKeeper connection string, each with the default broker port.
 fn brokers(zookeeper: &str) -> String {
     let hosts = zookeeper.split('/').next().unwrap_or_default().split(',');
     let brokers: Vec<String> = hosts

@@ -1,5 +1,4 @@
-//! Printing to a standard output that may be closed early, and logging in the format of the Apache
-//! tools.
+//! Printing to standard output, which may be closed early, and logging in the Apache tools' format.
 
 use std::fmt::{self, Display};
 use std::io::{self, Write as _};
@@ -31,7 +30,7 @@ pub fn text(text: impl Display) -> Result<(), EarlyExit> {
     Ok(out.flush()?)
 }
 
-/// Prints a warning on standard error.
+/// Prints a warning to standard error.
 pub fn warn(text: impl Display) {
     if Mode::current() != Mode::Complete {
         plain_error(format_args!("WARN: {text}"));
@@ -50,7 +49,7 @@ pub fn deprecation(text: impl Display) -> Result<(), EarlyExit> {
     }
 }
 
-/// Prints a line on standard error.
+/// Prints a line to standard error.
 pub fn plain_error(text: impl Display) {
     // An error has nowhere else to go when standard error is closed.
     let _ = writeln!(io::stderr().lock(), "{text}");
@@ -101,7 +100,7 @@ pub fn error_cell(exception: &str) -> String {
     if Mode::current() == Mode::Apache { exception.to_owned() } else { reason::reason(exception) }
 }
 
-/// Prints the line that introduces an error to standard output. Only Apache mode prints it.
+/// Prints an error's introductory line to standard output, in Apache mode only.
 pub fn announce_error(text: impl Display) -> Result<(), EarlyExit> {
     if Mode::current() == Mode::Apache { line(text) } else { Ok(()) }
 }

@@ -196,7 +196,7 @@ async fn names(admin: &Admin) -> Result<Vec<String>, ToolError> {
     Ok(resources.into_iter().map(|resource| resource.name).collect())
 }
 
-/// Returns the settings of a resource in the same order as the Java client.
+/// Returns a resource's settings in the same order as the Java client.
 async fn entries(admin: &Admin, name: &str) -> Result<Vec<ConfigEntry>, ToolError> {
     let options = DescribeConfigsOptions::default();
     let mut entries = Vec::new();

@@ -1,4 +1,4 @@
-//! `ottla delete-records`: deletes the records before given offsets, like
+//! `ottla delete-records`: deletes records before the given offsets, like
 //! `kafka-delete-records.sh`.
 
 use std::process::ExitCode;

@@ -209,7 +209,7 @@ fn parse_offset_spec(time: &str) -> Result<OffsetSpec, ToolError> {
     })
 }
 
-/// Returns the offsets of the selected partitions, sorted by partition name.
+/// Returns the offsets for the selected partitions, sorted by partition name.
 async fn fetch(
     admin: &Admin,
     query: &OffsetQuery,

@@ -10,7 +10,7 @@ use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
 use ottla_tool_options::output;
 
 const ABOUT: &str = "This tool helps to list groups of all types.";
-/// Types of groups, as they are printed.
+/// Group types, as printed.
 const TYPES: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
 /// Columns are at least this wide.
 const WIDTH_MIN: usize = 20;

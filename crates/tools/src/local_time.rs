@@ -47,7 +47,7 @@ mod tests {
         let ms = 1_795_275_002_042;
         let format = "%Y-%m-%dT%H:%M:%S,%3f";
         assert_eq!(format_in_zone(ms, TimeZone::UTC, format), "2026-11-21T15:30:02,042");
-        let berlin = TimeZone::get("Europe/Berlin").expect("in the database");
+        let berlin = TimeZone::get("Europe/Berlin").expect("the zone is in the time zone database");
         assert_eq!(format_in_zone(ms, berlin, format), "2026-11-21T16:30:02,042");
     }
 }

@@ -1,4 +1,4 @@
-//! `ottla status`: shows a cluster's nodes and the problems that need attention on a single screen.
+//! `ottla status`: a one-screen summary of a cluster's nodes and any problems that need attention.
 //!
 //! # Layout
 //! - `screen`: text output
@@ -28,12 +28,12 @@ const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 
 const NEEDS_ATTENTION: u8 = 1;
 const UNREACHABLE: u8 = 2;
 
-/// The default addresses of the broker and of the servers that may run alongside it.
+/// Default addresses for the broker and the servers that may run alongside it.
 const DEFAULT_BROKER: &str = "localhost:9092";
 const DEFAULT_SERVERS: [(ServiceKind, &str); 2] =
     [(ServiceKind::Connect, "http://localhost:8083"), (ServiceKind::Sql, "http://localhost:8088")];
 
-/// The refresh interval of `--watch`.
+/// The `--watch` refresh interval.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 /// Moves the cursor to the top, and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";

@@ -46,7 +46,7 @@ mod tests {
             let filter = TopicFilter::new(expression).expect("valid");
             assert_eq!(filter.allows(topic, true), allowed, "{expression} {topic}");
         }
-        let error = TopicFilter::new("a(").expect_err("not an expression");
+        let error = TopicFilter::new("a(").expect_err("an invalid regex should be rejected");
         assert_eq!(error.message, "a( is an invalid regex.");
     }
 }

@@ -4,7 +4,7 @@ use ottla_metadata::config::BrokerValues;
 use ottla_state_machine::Millis;
 use ottla_time::MonotonicMillis;
 
-/// Configuration of transactions. The defaults are Kafka's.
+/// Transaction settings. The defaults match Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// `transaction.max.timeout.ms`
@@ -17,7 +17,7 @@ pub struct Config {
     pub expiry_interval_ms: i32,
     /// `transaction.two.phase.commit.enable` (KIP-939)
     pub two_phase_commit: bool,
-    /// The level of the feature `transaction.version` when the coordinator is loaded.
+    /// The `transaction.version` feature level at the time the coordinator is loaded.
     pub transaction_version: i16,
 }
 
@@ -35,8 +35,8 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Reads the configuration from a broker's settings. `transaction_version` is the level of the
-    /// `transaction.version` feature.
+    /// Reads the configuration from a broker's settings. `transaction_version` is the
+    /// `transaction.version` feature level.
     #[must_use]
     pub fn from_config(values: &BrokerValues, transaction_version: i16) -> Self {
         Self {

@@ -16,23 +16,23 @@ use super::record::Record;
 use super::request::{Body, Partitions, Request, Response};
 use super::state::{TxnState, Transaction};
 
-/// Coordinates the transactions of one `__transaction_state` partition.
+/// Coordinates the transactions stored in a single `__transaction_state` partition.
 #[derive(Clone, Debug)]
 pub struct TransactionCoordinator {
     pub(super) config: Config,
     pub(super) transactions: BTreeMap<String, Transaction>,
     /// Transactions whose markers are being written, keyed by the offset of their prepare record.
     pub(super) preparing: BTreeMap<Offset, String>,
-    /// When to check for timed-out transactions next. `None` until the first call to `expire`.
+    /// Time of the next check for timed-out transactions. `None` until the first call to `expire`.
     pub(super) next_abort_check: Option<MonotonicMillis>,
-    /// When to check for expired transactional IDs next.
+    /// Time of the next check for expired transactional IDs.
     pub(super) next_expiry_check: MonotonicMillis,
     pub(super) transaction_version: i16,
     /// Wall-clock time minus the monotonic time used for deadlines.
     wall_clock_offset: Millis,
 }
 
-/// A change of soft state.
+/// A change to soft state.
 #[derive(Debug)]
 pub struct SoftStateUpdate(pub(super) SoftChange);
 
@@ -165,8 +165,8 @@ impl TransactionCoordinator {
         self.transactions.get(transactional_id)
     }
 
-    /// Returns a transactional ID's transaction, or `INVALID_PRODUCER_ID_MAPPING` if the ID is
-    /// unknown.
+    /// Returns the transaction for a transactional ID, or `INVALID_PRODUCER_ID_MAPPING` if the ID
+    /// is unknown.
     pub(super) fn require_transaction(&self, transactional_id: &str) -> Result<&Transaction, ErrorCode> {
         self.find(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)
     }

@@ -93,7 +93,7 @@ fn description(transactional_id: String, transaction: &Transaction) -> Transacti
     }
 }
 
-/// Filters of ListTransactions.
+/// ListTransactions filters.
 struct Filter {
     producer_ids: BTreeSet<i64>,
     /// `None` for all states. A filter that names only unknown states matches nothing.
@@ -128,7 +128,7 @@ impl Filter {
     }
 }
 
-/// Compiles a pattern that must match the whole id.
+/// Compiles a pattern that must match the entire ID.
 fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
     RegexBuilder::new(&format!("^(?:{})$", escape_quoted(pattern)))
         .size_limit(PATTERN_BYTES_MAX)

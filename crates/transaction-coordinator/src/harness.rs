@@ -17,7 +17,7 @@ use super::{Body, Config, Markers, Producer, Record, Request, Response, Transact
 pub(super) const START_MS: Millis = 1_700_000_000_000;
 pub(super) const TIMEOUT_MS: i32 = 60_000;
 
-/// The transactional ids of one partition.
+/// A partition's transactional IDs.
 pub(super) struct TransactionSubject(Config);
 
 impl Subject for TransactionSubject {
@@ -28,8 +28,8 @@ impl Subject for TransactionSubject {
     }
 
     fn round_trip(record: &Record) -> Record {
-        let (key, value) = record.encode().expect("records encode");
-        Record::decode(key, value).expect("records decode")
+        let (key, value) = record.encode().expect("the record should encode");
+        Record::decode(key, value).expect("the record should decode")
     }
 }
 
@@ -117,7 +117,7 @@ impl Harness {
             enable_two_phase_commit: false,
             keep_prepared: true,
         };
-        self.call(Body::InitProducerId(request)).expect("answered")
+        self.call(Body::InitProducerId(request)).expect("expected a response")
     }
 
     pub(super) fn add(
@@ -131,7 +131,7 @@ impl Harness {
         let partitions = topic(partitions);
         match self.call(Body::AddPartitions { producer, partitions, client_version }) {
             Some(Response::Added(code)) => code,
-            other => panic!("not an answer to AddPartitions: {other:?}"),
+            other => panic!("expected an AddPartitions response, got {other:?}"),
         }
     }
 
@@ -167,6 +167,6 @@ pub(super) fn topic(partitions: &[i32]) -> Partitions {
 fn producer_of(response: Option<Response>) -> Result<ProducerIdAndEpoch, ErrorCode> {
     match response {
         Some(Response::Producer(result)) => result,
-        other => panic!("no producer in {other:?}"),
+        other => panic!("expected a producer response, got {other:?}"),
     }
 }

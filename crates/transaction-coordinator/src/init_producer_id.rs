@@ -144,7 +144,7 @@ fn keep(transaction: &Transaction, timeout_ms: i32, fresh: Option<i64>, now: Mil
     InitStep::Keep(transaction.kept(client, timeout_ms, now))
 }
 
-/// Returns true if the request's producer id and epoch belong to this transactional id.
+/// Returns true if the request's producer ID and epoch belong to this transactional ID.
 fn is_known(transaction: &Transaction, expected: ProducerIdAndEpoch) -> bool {
     let ProducerIdAndEpoch { producer_id, producer_epoch } = expected;
     // This is a retry if the ID was rotated because of epoch exhaustion and the response was lost.

@@ -1,9 +1,8 @@
 //! Pure. The transaction coordinator, which stores transaction state in `__transaction_state` (KIP-98,
 //! KIP-360, KIP-890).
 //!
-//! There is one [`TransactionCoordinator`] per partition of `__transaction_state`. It outputs the
-//! markers to write as [`Markers`]. The runtime writes them and reports back with
-//! [`Body::MarkersWritten`].
+//! There is one [`TransactionCoordinator`] per `__transaction_state` partition. It outputs pending
+//! markers as [`Markers`]. The runtime writes them and reports back with [`Body::MarkersWritten`].
 //!
 //! # Layout
 //! - [`coordinator`]: the state machine

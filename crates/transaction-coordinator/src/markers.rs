@@ -16,7 +16,7 @@ use super::coordinator::{SoftChange, SoftStateUpdate, TransactionCoordinator};
 use super::request::{Partitions, Response};
 use super::state::{MAX_EPOCH, TxnState};
 
-/// The markers to write for one transaction.
+/// The markers to write for a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Markers {
     pub transactional_id: String,
@@ -33,7 +33,7 @@ pub struct Markers {
 }
 
 impl TransactionCoordinator {
-    /// Returns the markers of all transactions whose prepare record has an offset in `from..to`.
+    /// Returns the markers for all transactions whose prepare record has an offset in `from..to`.
     #[must_use]
     pub fn markers(&self, from: Offset, to: Offset) -> Vec<Markers> {
         if from >= to {

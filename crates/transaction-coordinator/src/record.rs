@@ -1,4 +1,4 @@
-//! The record format of `__transaction_state`.
+//! The `__transaction_state` record format.
 //!
 //! Keys and values start with their version. A tombstone removes the transactional ID. Records with
 //! an unknown key version are preserved but ignored.
@@ -17,14 +17,14 @@ const VALUE_VERSION_WITHOUT_TAGS: i16 = 0;
 /// Value version for `transaction.version` 1 and later.
 const VALUE_VERSION: i16 = 1;
 
-/// A record in the log of a transaction coordinator.
+/// A record in a transaction coordinator's log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// Transactional id state, or its removal.
+    /// A transactional ID's state, or its removal.
     Transaction {
         key: TransactionLogKey,
         value: Option<TransactionLogValue>,
-        /// Version of the value's format.
+        /// The value's format version.
         value_version: i16,
     },
     /// A record written by a newer version.

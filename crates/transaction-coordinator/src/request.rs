@@ -22,7 +22,7 @@ pub type Partitions = BTreeMap<String, BTreeSet<i32>>;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
     pub body: Body,
-    /// A new producer id, set when the request is repeated after [`Response::NeedsProducerId`].
+    /// A new producer ID, set when the request is retried after [`Response::NeedsProducerId`].
     pub fresh_producer_id: Option<i64>,
 }
 
@@ -54,7 +54,7 @@ pub enum Body {
         /// 2 if the client supports KIP-890, otherwise 0.
         client_version: i16,
     },
-    /// Reports markers that are written, or whose partitions were deleted.
+    /// Reports markers that have been written, or whose partitions were deleted.
     MarkersWritten {
         transactional_id: String,
         prepared_at: Offset,
@@ -64,7 +64,7 @@ pub enum Body {
         transactional_id: String,
     },
     List(ListTransactionsRequest),
-    /// Changes the level of the feature `transaction.version`.
+    /// Changes the `transaction.version` feature level.
     TransactionVersion(i16),
 }
 
@@ -106,7 +106,7 @@ impl Body {
 pub struct InitProducerId {
     pub transactional_id: String,
     pub timeout_ms: i32,
-    /// Id and epoch that the producer had before an error (KIP-360).
+    /// The ID and epoch that the producer had before an error (KIP-360).
     pub expected: Option<ProducerIdAndEpoch>,
     /// Enables two-phase commit, which disables the transaction timeout (KIP-939).
     pub enable_two_phase_commit: bool,
@@ -114,7 +114,7 @@ pub struct InitProducerId {
     pub keep_prepared: bool,
 }
 
-/// The producer that sends a request.
+/// The producer that sent a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub transactional_id: String,
@@ -122,7 +122,7 @@ pub struct Producer {
     pub producer_epoch: ProducerEpoch,
 }
 
-/// Response of a transaction coordinator.
+/// A response from a transaction coordinator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
     /// For `InitProducerId` and `End`: the ID and epoch to use in subsequent requests.
@@ -133,7 +133,7 @@ pub enum Response {
         producer: ProducerIdAndEpoch,
         ongoing: ProducerIdAndEpoch,
     },
-    /// The request must be repeated with a new producer id.
+    /// The request must be retried with a new producer ID.
     NeedsProducerId,
     /// For `AddPartitions`: one error code for all partitions.
     Added(ErrorCode),
@@ -152,7 +152,7 @@ fn check(request: &InitProducerId, config: &Config, level: i16) -> Result<(), Er
     if request.enable_two_phase_commit && !config.two_phase_commit {
         return Err(ErrorCode::TransactionalIdAuthorizationFailed);
     }
-    // Only the records of `transaction.version` 2 can hold a prepared transaction.
+    // Only `transaction.version` 2 records can hold a prepared transaction.
     if request.keep_prepared && level < EPOCH_PER_TRANSACTION {
         return Err(ErrorCode::UnsupportedVersion);
     }

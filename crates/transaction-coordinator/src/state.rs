@@ -1,4 +1,4 @@
-//! The state of one transactional ID, and its transitions.
+//! A transactional ID's state and its transitions.
 //!
 //! A transition returns a modified copy, which takes effect when its record is applied. The last
 //! epoch is not persisted. As in Kafka, a producer that retries InitProducerId after a coordinator
@@ -16,7 +16,7 @@ use super::request::Partitions;
 pub(super) const NO_ID: i64 = -1;
 /// Reserved for fencing. It is never given to a producer.
 pub(super) const MAX_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX);
-/// The highest epoch that is given to a producer.
+/// The highest epoch ever given to a producer.
 pub(super) const MAX_USABLE_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
 /// Transaction state.
@@ -35,7 +35,7 @@ pub enum TxnState {
 }
 
 impl TxnState {
-    /// All states, indexed by their code in records.
+    /// All states, indexed by their record code.
     pub const ALL: [Self; 8] = [
         Self::Empty,
         Self::Ongoing,
@@ -53,7 +53,7 @@ impl TxnState {
         usize::try_from(id).ok().and_then(|id| Self::ALL.get(id)).copied()
     }
 
-    /// Returns the state's code in records.
+    /// Returns the state's record code.
     #[must_use]
     pub fn id(self) -> i8 {
         self as i8
@@ -92,13 +92,13 @@ impl TxnState {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
 
-    /// Returns true if the id may be removed once it has expired.
+    /// Returns true if the ID may be removed once it has expired.
     pub(super) fn may_expire(self) -> bool {
         matches!(self, Self::Empty | Self::CompleteCommit | Self::CompleteAbort)
     }
 }
 
-/// A transactional id with its latest transaction.
+/// A transactional ID and its latest transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Transaction {
     pub(super) producer_id: i64,
@@ -117,11 +117,11 @@ pub(super) struct Transaction {
     /// Start time; -1 before the first transaction.
     pub(super) started_at: Millis,
     pub(super) updated_at: Millis,
-    /// `transaction.version` of the client.
+    /// The client's `transaction.version`.
     pub(super) client_version: i16,
-    /// Offset of the record with this state.
+    /// Offset of the record that holds this state.
     pub(super) recorded_at: Offset,
-    /// Soft state: partitions whose marker may not be written yet.
+    /// Soft state: partitions whose marker may not have been written yet.
     pub(super) pending_markers: Partitions,
 }
 
@@ -213,7 +213,8 @@ impl Transaction {
         ProducerEpoch(self.client().producer_epoch)
     }
 
-    /// Returns true if a restarted producer has taken over the prepared transaction, which can then only be ended.
+    /// Returns true if a restarted producer has taken over the prepared transaction, which can then
+    /// only be committed or aborted.
     pub(super) fn is_kept(&self) -> bool {
         self.state == TxnState::Ongoing && self.next_producer_epoch != ProducerEpoch::NONE
     }

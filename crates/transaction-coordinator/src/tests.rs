@@ -1,4 +1,4 @@
-//! Tests of the lifecycle of a transactional ID.
+//! Tests for the transactional ID lifecycle.
 
 use bytes::Bytes;
 use ottla_ids::ProducerEpoch;
@@ -30,11 +30,11 @@ fn record_epoch(harness: &mut Harness, producer_epoch: i16) {
         Some(Record::Transaction { value: Some(value), .. }) => {
             value.producer_epoch = producer_epoch;
         }
-        _ => panic!("a record was written"),
+        _ => panic!("expected a transaction record"),
     });
 }
 
-/// Logs of some Kafka versions have producers with the epoch that is reserved for the coordinator.
+/// Logs written by some Kafka versions contain producers that use the coordinator's reserved epoch.
 #[test]
 fn abort_succeeds_without_a_free_epoch() {
     for times_out in [false, true] {
@@ -49,8 +49,8 @@ fn abort_succeeds_without_a_free_epoch() {
         }
         let markers = harness.write_markers();
         assert_eq!(markers[0].producer_epoch, ProducerEpoch(i16::MAX));
-        assert_eq!(markers[0].transaction_version, 0, "a log would want a newer epoch");
-        let next = harness.init(ID, None).expect("another id");
+        assert_eq!(markers[0].transaction_version, 0, "a higher version would make the log require a newer epoch");
+        let next = harness.init(ID, None).expect("expected a new producer ID");
         assert_ne!(next.producer_id, last.producer_id);
     }
 }
@@ -70,8 +70,8 @@ fn last_epoch_is_reserved_for_the_coordinator() {
         } else {
             harness.init(ID, Some(producer))
         };
-        let next = next.expect("it goes on");
-        assert_ne!(next.producer_id, producer.producer_id, "under another id");
+        let next = next.expect("the producer should recover");
+        assert_ne!(next.producer_id, producer.producer_id, "expected a new producer ID");
         assert_eq!(next.producer_epoch, 0);
     }
 }
@@ -81,11 +81,11 @@ fn init_producer_id_bumps_the_epoch_or_recovers() {
     let mut harness = Harness::new(Config::default());
     let first = harness.init(ID, None).expect("a new producer");
     assert_eq!(first.producer_epoch, 0);
-    assert_eq!(harness.init(ID, None), Ok(epoch(first, 1)), "the first one is fenced");
+    assert_eq!(harness.init(ID, None), Ok(epoch(first, 1)), "the first producer is fenced");
     assert_eq!(harness.init(ID, Some(first)), Err(ErrorCode::ProducerFenced));
     let current = epoch(first, 1);
     assert_eq!(harness.init(ID, Some(current)), Ok(epoch(first, 2)));
-    assert_eq!(harness.init(ID, Some(current)), Ok(epoch(first, 2)), "the answer was lost");
+    assert_eq!(harness.init(ID, Some(current)), Ok(epoch(first, 2)), "a retry after a lost response should get the same epoch");
     harness.reload();
     // As in Kafka, the last epoch is not in the log.
     assert_eq!(harness.init(ID, Some(current)), Err(ErrorCode::ProducerFenced));
@@ -93,7 +93,7 @@ fn init_producer_id_bumps_the_epoch_or_recovers() {
         harness.init(ID, Some(ProducerIdAndEpoch { producer_id: 7, producer_epoch: 0 })),
         Err(ErrorCode::ProducerFenced)
     );
-    assert_ne!(harness.init("other", None).expect("another").producer_id, first.producer_id);
+    assert_ne!(harness.init("other", None).expect("another producer").producer_id, first.producer_id);
 }
 
 #[test]
@@ -128,11 +128,11 @@ fn invalid_init_producer_id_is_rejected() {
     let mut harness = Harness::new(Config { two_phase_commit: true, ..Config::default() });
     let request = InitProducerId { enable_two_phase_commit: true, timeout_ms: 5, ..base };
     let Some(Response::Producer(Ok(producer))) = harness.call(Body::InitProducerId(request)) else {
-        panic!("two phases are allowed")
+        panic!("two-phase commit should be allowed")
     };
     assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
     harness.advance(i32::MAX);
-    assert_eq!(harness.state(ID), Some("Ongoing"), "a prepared transaction has no time-out");
+    assert_eq!(harness.state(ID), Some("Ongoing"), "a prepared transaction never times out");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
         let mut client = first;
         for restart in 1..=3 {
             before = client;
-            let Response::KeptPrepared { producer, ongoing } = harness.keep(ID) else { panic!("kept") };
+            let Response::KeptPrepared { producer, ongoing } = harness.keep(ID) else { panic!("the prepared transaction should be kept") };
             assert_eq!((producer, ongoing), (epoch(first, restart), first));
             client = producer;
             harness.reload();
@@ -165,7 +165,7 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
             assert_eq!(harness.init(ID, Some(late)), Err(ErrorCode::ProducerFenced));
         }
         assert_eq!(harness.add(ID, client, 2, &[2]), ErrorCode::InvalidTxnState);
-        let next = harness.end(ID, client, 2, is_commit).expect("it ends");
+        let next = harness.end(ID, client, 2, is_commit).expect("EndTxn should succeed");
         assert_eq!(next, epoch(client, 1));
         harness.reload();
         let markers = harness.write_markers();
@@ -186,7 +186,7 @@ fn prepared_transaction_is_aborted_by_init_without_keep() {
     let mut harness = Harness::new(Config::default());
     let first = harness.init(ID, None).expect("a new producer");
     harness.add(ID, first, 2, &[0]);
-    let Response::KeptPrepared { producer: client, .. } = harness.keep(ID) else { panic!("kept") };
+    let Response::KeptPrepared { producer: client, .. } = harness.keep(ID) else { panic!("the prepared transaction should be kept") };
     assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
     assert_eq!(harness.end(ID, client, 2, true), Err(ErrorCode::ConcurrentTransactions));
     harness.write_markers();
@@ -195,7 +195,7 @@ fn prepared_transaction_is_aborted_by_init_without_keep() {
     assert_eq!(harness.add(ID, client, 2, &[0]), ErrorCode::ProducerFenced);
     assert_eq!(harness.init(ID, None), Ok(epoch(client, 2)));
     // Without an open transaction there is nothing to keep.
-    let Response::Producer(Ok(next)) = harness.keep(ID) else { panic!("nothing is kept") };
+    let Response::Producer(Ok(next)) = harness.keep(ID) else { panic!("there should be no transaction to keep") };
     assert_eq!(next, epoch(client, 3));
 }
 
@@ -209,20 +209,20 @@ fn prepared_transaction_gets_a_new_producer_id_when_epochs_are_used_up() {
             first = harness.init(ID, None).expect("the next epoch");
         }
         harness.add(ID, first, 2, &[0]);
-        let Response::KeptPrepared { producer: client, ongoing } = harness.keep(ID) else { panic!("kept") };
+        let Response::KeptPrepared { producer: client, ongoing } = harness.keep(ID) else { panic!("the prepared transaction should be kept") };
         assert_eq!(ongoing, first);
         let rotates = first.producer_epoch == i16::MAX - 1;
         assert_eq!(client.producer_id != first.producer_id, rotates, "{start}");
         assert_eq!(client.producer_epoch, if rotates { 0 } else { i16::MAX - 1 });
         let fenced = harness.end(ID, first, 2, true);
         assert_eq!(fenced, Err(ErrorCode::ProducerFenced), "{start}");
-        let next = harness.end(ID, client, 2, true).expect("it ends");
+        let next = harness.end(ID, client, 2, true).expect("EndTxn should succeed");
         harness.reload();
         let markers = harness.write_markers();
         assert_eq!(markers[0].producer_epoch, ProducerEpoch(first.producer_epoch + 1));
         assert_ne!(next.producer_id, first.producer_id);
         assert_eq!(next.producer_epoch, if rotates { 1 } else { 0 });
-        assert_eq!(harness.end(ID, client, 2, true), Ok(next), "{start}: asked again");
+        assert_eq!(harness.end(ID, client, 2, true), Ok(next), "{start}: a retry should get the same result");
         assert_eq!(harness.add(ID, next, 2, &[0]), ErrorCode::None, "{start}");
     }
 }
@@ -238,8 +238,8 @@ fn transactions_of_every_version_commit_and_abort() {
             assert_eq!(harness.add(ID, producer, version, &[1, 2]), ErrorCode::None);
             let records = harness.log.len();
             assert_eq!(harness.add(ID, producer, version, &[0, 2]), ErrorCode::None);
-            assert_eq!(harness.log.len(), records, "known partitions need no record");
-            let ended = harness.end(ID, producer, version, is_commit).expect("it ends");
+            assert_eq!(harness.log.len(), records, "re-adding partitions should not write a record");
+            let ended = harness.end(ID, producer, version, is_commit).expect("EndTxn should succeed");
             let next = if version == 2 { epoch(producer, 1) } else { producer };
             assert_eq!(ended, if version == 2 { next } else { ProducerIdAndEpoch::NONE });
             assert_eq!(
@@ -248,8 +248,8 @@ fn transactions_of_every_version_commit_and_abort() {
             );
             for code in [
                 harness.add(ID, next, version, &[0]),
-                harness.end(ID, producer, version, is_commit).expect_err("markers are missing"),
-                harness.init(ID, None).expect_err("markers are missing"),
+                harness.end(ID, producer, version, is_commit).expect_err("should fail while markers are pending"),
+                harness.init(ID, None).expect_err("should fail while markers are pending"),
             ] {
                 assert_eq!(code, ErrorCode::ConcurrentTransactions, "round {round}");
             }
@@ -285,7 +285,7 @@ fn end_txn_without_an_open_transaction() {
             return producer;
         }
         assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
-        let next = harness.end(ID, producer, 2, state == "CompleteCommit").expect("it ends");
+        let next = harness.end(ID, producer, 2, state == "CompleteCommit").expect("EndTxn should succeed");
         harness.write_markers();
         assert_eq!(harness.state(ID), Some(state));
         next
@@ -331,7 +331,7 @@ fn unknown_producers_are_rejected() {
             assert_eq!(harness.end(id, producer, version, true), Err(code), "{id} {producer:?}");
             let body =
                 Body::VerifyPartitions { producer: named(id, producer), partitions: topic(&[4]) };
-            let Some(Response::Verified(codes)) = harness.call(body) else { panic!("not verified") };
+            let Some(Response::Verified(codes)) = harness.call(body) else { panic!("expected a verification response") };
             assert_eq!(codes["topic"][&4], code);
         }
     }
@@ -343,11 +343,11 @@ fn verification_finds_added_partitions() {
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 0, &[0]), ErrorCode::None);
     let body = Body::VerifyPartitions { producer: named(ID, producer), partitions: topic(&[0, 1]) };
-    let Some(Response::Verified(codes)) = harness.call(body.clone()) else { panic!("not verified") };
+    let Some(Response::Verified(codes)) = harness.call(body.clone()) else { panic!("expected a verification response") };
     assert_eq!(codes["topic"][&0], ErrorCode::None);
     assert_eq!(codes["topic"][&1], ErrorCode::TransactionAbortable);
-    harness.end(ID, producer, 0, true).expect("it ends");
-    let Some(Response::Verified(codes)) = harness.call(body) else { panic!("not verified") };
+    harness.end(ID, producer, 0, true).expect("EndTxn should succeed");
+    let Some(Response::Verified(codes)) = harness.call(body) else { panic!("expected a verification response") };
     assert_eq!(codes["topic"][&0], ErrorCode::ConcurrentTransactions);
 }
 
@@ -378,24 +378,24 @@ fn new_producer_aborts_the_open_transaction() {
 fn exhausted_producer_gets_a_new_id() {
     let mut harness = Harness::new(Config::default());
     let last = exhausted(&mut harness);
-    let fresh = harness.init(ID, None).expect("another id");
+    let fresh = harness.init(ID, None).expect("expected a new producer ID");
     assert!(fresh.producer_id != last.producer_id && fresh.producer_epoch == 0);
 
     let mut harness = Harness::new(Config::default());
     let last = exhausted(&mut harness);
-    let fresh = harness.init(ID, Some(last)).expect("another id");
+    let fresh = harness.init(ID, Some(last)).expect("expected a new producer ID");
     assert_ne!(fresh.producer_id, last.producer_id);
-    assert_eq!(harness.init(ID, Some(last)), Ok(fresh), "the answer was lost");
+    assert_eq!(harness.init(ID, Some(last)), Ok(fresh), "a retry after a lost response should get the same epoch");
 
     let mut harness = Harness::new(Config::default());
     let last = exhausted(&mut harness);
     assert_eq!(harness.add(ID, last, 2, &[0]), ErrorCode::None);
-    let fresh = harness.end(ID, last, 2, true).expect("another id");
+    let fresh = harness.end(ID, last, 2, true).expect("expected a new producer ID");
     assert!(fresh.producer_id != last.producer_id && fresh.producer_epoch == 0);
     harness.reload();
     let markers = harness.write_markers();
     assert_eq!((markers[0].producer_id, markers[0].producer_epoch.0), (last.producer_id, i16::MAX));
-    assert_eq!(harness.end(ID, last, 2, true), Ok(fresh), "the answer was lost");
+    assert_eq!(harness.end(ID, last, 2, true), Ok(fresh), "a retry after a lost response should get the same epoch");
     assert_eq!(harness.add(ID, fresh, 2, &[0]), ErrorCode::None);
 
     // Fencing uses the reserved epoch and assigns a new producer ID.
@@ -404,7 +404,7 @@ fn exhausted_producer_gets_a_new_id() {
     assert_eq!(harness.add(ID, last, 2, &[0]), ErrorCode::None);
     assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
     assert_eq!(harness.write_markers()[0].producer_epoch, ProducerEpoch(i16::MAX));
-    let next = harness.init(ID, None).expect("the next epoch of another id");
+    let next = harness.init(ID, None).expect("expected the next epoch under a new producer ID");
     assert!(next.producer_id != last.producer_id && next.producer_epoch == 1);
 }
 
@@ -431,7 +431,7 @@ fn markers_are_written_again_after_a_reload() {
     let mut harness = Harness::new(Config::default());
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 2, &[0, 1]), ErrorCode::None);
-    harness.end(ID, producer, 2, true).expect("it ends");
+    harness.end(ID, producer, 2, true).expect("EndTxn should succeed");
     let first = harness.markers();
     let one = Body::MarkersWritten {
         transactional_id: ID.to_owned(),
@@ -441,14 +441,14 @@ fn markers_are_written_again_after_a_reload() {
     harness.call(one);
     assert_eq!(harness.state(ID), Some("PrepareCommit"));
     harness.reload();
-    assert_eq!(harness.markers(), first, "a reload does not know which are written");
+    assert_eq!(harness.markers(), first, "all markers should be written again after a reload");
     let stale = Body::MarkersWritten {
         transactional_id: ID.to_owned(),
         prepared_at: 0,
         partitions: topic(&[0, 1]),
     };
     harness.call(stale);
-    assert_eq!(harness.state(ID), Some("PrepareCommit"), "the report is about another end");
+    assert_eq!(harness.state(ID), Some("PrepareCommit"), "a report for a different EndTxn should be ignored");
     for partition in [1, 0] {
         harness.call(Body::MarkersWritten {
             transactional_id: ID.to_owned(),
@@ -465,7 +465,7 @@ fn transactions_are_listed_by_filter() {
     for id in ["pay-1", "pay-2", "other"] {
         harness.init(id, None).expect("a new producer");
     }
-    let second = harness.runner.machine().find("pay-2").expect("it exists").producer();
+    let second = harness.runner.machine().find("pay-2").expect("the transaction should exist").producer();
     assert_eq!(harness.add("pay-2", second, 2, &[0]), ErrorCode::None);
     harness.now += 1_000;
     let base = ListTransactionsRequest { duration_filter: -1, ..Default::default() };
@@ -499,7 +499,7 @@ fn transactions_are_listed_by_filter() {
     ];
     for (request, expected) in cases {
         let Some(Response::Listed(listed)) = harness.call(Body::List(request.clone())) else {
-            panic!("not listed")
+            panic!("expected a list response")
         };
         let ids: Vec<&str> =
             listed.transaction_states.iter().map(|each| each.transactional_id.as_str()).collect();
@@ -522,7 +522,7 @@ fn describe_shows_known_ids_and_rejects_others() {
         let Some(Response::Described(described)) =
             harness.call(Body::Describe { transactional_id: id.to_owned() })
         else {
-            panic!("not described")
+            panic!("expected a describe response")
         };
         assert_eq!(described.error_code, code.code(), "{id}");
         if code == ErrorCode::None {
@@ -542,13 +542,13 @@ fn kafka_log_round_trips_byte_for_byte() {
     let mut runner = Runner::new(TransactionCoordinator::new(Config::default()), 10);
     let mut records = 0;
     for batch in Batches::new(Bytes::from_static(KAFKA_LOG)) {
-        let batch = batch.expect("a whole batch");
+        let batch = batch.expect("a complete batch");
         for record in batch.records(1 << 20).expect("records").iter() {
             let record = record.expect("a record");
             let key = record.key.expect("a key");
             let value = record.value;
-            let decoded = Record::decode(key.clone(), value.clone()).expect("it is understood");
-            let encoded = decoded.encode().expect("it is written");
+            let decoded = Record::decode(key.clone(), value.clone()).expect("the record should decode");
+            let encoded = decoded.encode().expect("the record should encode");
             assert_eq!(encoded, (key, value), "offset {}", record.offset);
             runner.replay(record.offset, &decoded);
             records += 1;
@@ -556,7 +556,7 @@ fn kafka_log_round_trips_byte_for_byte() {
     }
     assert_eq!(records, 19);
     let machine = runner.machine();
-    let transaction = machine.find("scene").expect("its transactional id");
+    let transaction = machine.find("scene").expect("the transactional ID should exist");
     assert_eq!(transaction.state.name(), "CompleteCommit");
     let rerecorded =
         super::state::Transaction::from_record(transaction.recorded_at, &transaction.to_record());

@@ -17,7 +17,7 @@ const SPARES_MAX: usize = 2;
 /// For entries of at least this size, the buffer grows by the exact amount instead of doubling.
 const LARGE_BYTES: usize = 256 << 10;
 
-/// Batches that a log wrote.
+/// Batches written by a log.
 #[derive(Clone, Copy, Debug)]
 pub struct WalAppend<'a> {
     /// Log end offset before the append.
@@ -37,23 +37,23 @@ pub struct WalAppend<'a> {
 /// A change to a log other than an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WalEvent {
-    /// The log was truncated to the offset.
+    /// The log was truncated to this offset.
     Truncated(i64),
-    /// The log start moved to the offset.
+    /// The log start moved to this offset.
     LogStartMoved(i64),
-    /// The log was emptied and continues at the offset.
+    /// The log was emptied and restarts at this offset.
     FullyTruncated(i64),
     /// The log was removed from the directory.
     Removed,
 }
 
-/// Entries of one commit, and the logs that it makes durable.
+/// A commit's entries, and the logs it makes durable.
 #[derive(Debug, Default)]
 pub(crate) struct PendingCommit {
     /// Space for the commit header, followed by the entries.
     bytes: Vec<u8>,
     pub(crate) entries: u64,
-    /// Bytes of records in the entries.
+    /// Total record bytes in the entries.
     pub(crate) record_bytes: u64,
     pub(crate) logs: HashMap<TopicIdPartition, DurablePosition>,
 }
@@ -169,7 +169,7 @@ impl CommitQueue {
             let spare = self.spares.pop().unwrap_or_default();
             self.waiting.push_back(PendingCommit::with_buffer(spare));
         }
-        self.waiting.back_mut().expect("one was there or was made")
+        self.waiting.back_mut().expect("the queue has at least one commit")
     }
 
     /// Dequeues as many commits as fit in `available_bytes` bytes. The first commit is returned even if it

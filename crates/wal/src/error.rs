@@ -1,4 +1,4 @@
-//! Errors of the write-ahead log (WAL).
+//! Write-ahead log (WAL) errors.
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -31,7 +31,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Builds an IO error with its path, for `map_err`.
+    /// Builds an I/O error with its path, for `map_err`.
     pub(crate) fn io<'a>(
         operation: &'static str,
         path: &'a Path,

@@ -1,4 +1,4 @@
-//! The file format of the write-ahead log (WAL). This module performs no I/O.
+//! The write-ahead log (WAL) file format. This module performs no I/O.
 //!
 //! The first block of a file holds its header. Commits follow, each aligned to a block boundary, so
 //! no block is written twice in a generation (one use of a file, `generation` in the code) and
@@ -11,7 +11,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::records::crc32c;
 use ottla_wire::{TopicIdPartition, Uuid};
 
-/// Alignment of commits.
+/// Commit alignment.
 pub(crate) const BLOCK_BYTES: u64 = 4096;
 /// Size of a commit's header.
 pub(crate) const COMMIT_HEADER_BYTES: usize = 48;
@@ -22,7 +22,7 @@ const MAGIC: [u8; 8] = *b"ottlajnl";
 const VERSION: u32 = 1;
 const FILE_HEADER_BYTES: usize = 72;
 
-/// Header of a file, in its first block.
+/// The file header, stored in the first block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileHeader {
     /// `directory.id` of the directory that owns the WAL.
@@ -76,16 +76,16 @@ impl FileHeader {
     }
 }
 
-/// Directory, generation and sequence of a commit.
+/// A commit's directory, generation and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommitId {
     pub(crate) directory_id: Uuid,
     pub(crate) generation: u64,
-    /// Numbers commits consecutively across generations.
+    /// Commits are numbered consecutively across generations.
     pub(crate) sequence: u64,
 }
 
-/// Writes the header before the entries of `commit`, and pads it to whole blocks.
+/// Writes the header in front of the entries in `commit`, and pads the commit to a block boundary.
 pub(crate) fn seal_commit(commit: &mut Vec<u8>, id: CommitId) {
     let entry_bytes = commit.len() - COMMIT_HEADER_BYTES;
     let entry_bytes = u32::try_from(entry_bytes).expect("a commit is smaller than its file");
@@ -128,7 +128,7 @@ pub(crate) const fn padded(len: u64) -> u64 {
     len.next_multiple_of(BLOCK_BYTES)
 }
 
-/// Content of an entry.
+/// An entry's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EntryKind {
     /// Batches follow.
@@ -139,11 +139,11 @@ pub(crate) enum EntryKind {
         last_offset: i64,
         leader_epoch: LeaderEpoch,
     },
-    /// The log was truncated to the offset.
+    /// The log was truncated to this offset.
     Truncated { offset: i64 },
-    /// The log start moved to the offset.
+    /// The log start moved to this offset.
     LogStartMoved { offset: i64 },
-    /// The log was emptied and continues at the offset.
+    /// The log was emptied and restarts at this offset.
     FullyTruncated { offset: i64 },
     /// The log was removed from the directory.
     Removed,
@@ -154,7 +154,7 @@ pub(crate) enum EntryKind {
 pub(crate) struct EntryHeader {
     pub(crate) key: TopicIdPartition,
     pub(crate) kind: EntryKind,
-    /// Bytes of records that follow.
+    /// Number of record bytes that follow.
     pub(crate) bytes: u32,
 }
 
@@ -216,7 +216,7 @@ impl EntryHeader {
     }
 }
 
-/// Reader of fixed-size fields; the caller has checked the length.
+/// Reads fixed-size fields. The caller has already checked the length.
 struct Fields<'a>(&'a [u8]);
 
 impl Fields<'_> {
@@ -273,11 +273,11 @@ mod tests {
         ] {
             let header = EntryHeader { key: KEY, kind, bytes: 3 };
             let mut bytes = header.encode().to_vec();
-            assert_eq!(EntryHeader::decode(&bytes), None, "its records are missing");
+            assert_eq!(EntryHeader::decode(&bytes), None, "an entry without its records should be rejected");
             bytes.extend([0; 3]);
             assert_eq!(EntryHeader::decode(&bytes), Some(header));
             bytes[3] = 77;
-            assert_eq!(EntryHeader::decode(&bytes), None, "of an unknown kind");
+            assert_eq!(EntryHeader::decode(&bytes), None, "an unknown entry kind should be rejected");
         }
     }
 

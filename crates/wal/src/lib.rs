@@ -50,12 +50,12 @@ impl Default for WalSize {
     }
 }
 
-/// Durable part of a log after a commit.
+/// The durable part of a log after a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DurablePosition {
     /// Records before this offset are on disk.
     pub end_offset: i64,
-    /// Bytes of records that this commit made durable.
+    /// Number of record bytes that this commit made durable.
     pub bytes: u64,
     /// The log's truncation count when the records were buffered. The commit does not apply if the
     /// log has been truncated since.

@@ -9,7 +9,7 @@ use ottla_wire::TopicIdPartition;
 
 use super::layout::{EntryHeader, EntryKind};
 
-/// Batches that a log may lack.
+/// Batches that may be missing from a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedAppend {
     /// Log end offset before the append.
@@ -34,7 +34,7 @@ pub struct WalPosition {
     pub(crate) bytes: u32,
 }
 
-/// Entries that one log may lack.
+/// Entries that may be missing from a log.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LogPlan {
     /// The appends, in their original order.
@@ -43,7 +43,7 @@ pub struct LogPlan {
     pub log_start: Option<i64>,
 }
 
-/// Entries that the logs may lack.
+/// Entries that may be missing from the logs.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryPlan {
     pub(crate) logs: BTreeMap<TopicIdPartition, LogPlan>,

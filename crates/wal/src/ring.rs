@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use super::layout::{BLOCK_BYTES, FileHeader};
 use ottla_wire::{TopicIdPartition, Uuid};
 
-/// State of one file.
+/// Per-file state.
 #[derive(Debug, Default)]
 struct Slot {
     /// The file's generation, or `None` if it has not been used since startup.
@@ -16,11 +16,11 @@ struct Slot {
     required_offsets: HashMap<TopicIdPartition, i64>,
     /// Length of the prefix that has been written at least once.
     zeroed: u64,
-    /// True when its logs were asked to flush.
+    /// True once this file's logs have been asked to flush.
     is_flush_requested: bool,
 }
 
-/// The WAL files in their order of use.
+/// The WAL files, in order of use.
 #[derive(Debug)]
 pub(crate) struct Ring {
     directory_id: Uuid,
@@ -83,7 +83,7 @@ impl Ring {
     /// Shrinks the ring to its first `count` files. The current file must be the last of them, and
     /// the rest must be unused since startup.
     pub(crate) fn shrink(&mut self, count: usize) {
-        assert!(count >= 2 && self.current == count - 1, "files are used in their order");
+        assert!(count >= 2 && self.current == count - 1, "files are used in order");
         self.slots.truncate(count);
     }
 
@@ -147,7 +147,7 @@ impl Ring {
     /// log's records.
     pub(crate) fn record_commit(&mut self, len: u64, logs: impl Iterator<Item = (TopicIdPartition, i64)>) {
         self.position += len;
-        assert!(self.position <= self.file_bytes, "a commit is never longer than its room");
+        assert!(self.position <= self.file_bytes, "a commit never exceeds the space left in its file");
         let required_offsets = &mut self.slots[self.current].required_offsets;
         for (key, end) in logs {
             let required_offset = required_offsets.entry(key).or_insert(end);
@@ -205,7 +205,7 @@ impl Ring {
         (1..count).map(|step| (self.current + step) % count).collect()
     }
 
-    /// Returns the number of files that are in use.
+    /// Returns the number of files in use.
     pub(crate) fn files_in_use(&self) -> usize {
         self.slots.iter().filter(|slot| !slot.required_offsets.is_empty()).count()
     }
@@ -236,9 +236,9 @@ mod tests {
         let mut ring = ring(2);
         fill(&mut ring, 1, 10);
         fill(&mut ring, 2, 20);
-        assert!(ring.advance().is_none(), "the first is still needed");
+        assert!(ring.advance().is_none(), "the first file is still needed");
         assert_eq!(ring.logs_to_flush(), [key(1)]);
-        assert!(ring.logs_to_flush().is_empty(), "asked once");
+        assert!(ring.logs_to_flush().is_empty(), "a flush should be requested only once");
         assert_eq!(ring.all_logs_to_flush(), [key(1)]);
         assert!(!ring.on_flushed(key(1), 9));
         assert!(ring.on_flushed(key(1), 10));
@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(ring.next(), 2);
         ring.shrink(2);
         assert_eq!(ring.next(), 0);
-        assert!(ring.advance().is_none(), "the first is still needed");
+        assert!(ring.advance().is_none(), "the first file is still needed");
         assert!(ring.on_flushed(key(1), 10));
         assert_eq!(ring.advance().expect("a free file").oldest_generation, 6);
     }

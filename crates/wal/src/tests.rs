@@ -1,4 +1,4 @@
-//! Tests of WAL recovery without logs. Tests with logs are in `ottla-log`.
+//! Tests for WAL recovery in isolation. Tests that involve logs are in `ottla-log`.
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,20 +16,20 @@ const SMALL: WalSize = WalSize { files: 2, file_bytes: 4 * 4096 };
 
 fn disk(seed: u64) -> MemoryDisk {
     let disk = MemoryDisk::new(seed);
-    disk.create_dir_all(Path::new(DIRECTORY)).expect("a free name");
-    disk.sync_dir(Path::new("/")).expect("a disk that works");
+    disk.create_dir_all(Path::new(DIRECTORY)).expect("the path should be unused");
+    disk.sync_dir(Path::new("/")).expect("a healthy disk");
     disk
 }
 
 fn read_replay(disk: &MemoryDisk, directory_id: Uuid) -> Replay {
-    Replay::read(disk, Path::new(DIRECTORY), directory_id, false).expect("a disk that works")
+    Replay::read(disk, Path::new(DIRECTORY), directory_id, false).expect("a healthy disk")
 }
 
 fn begin(disk: &MemoryDisk) -> Wal {
     let replay = read_replay(disk, DIRECTORY_ID);
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let wal = Wal::new(shared, Path::new(DIRECTORY), DIRECTORY_ID, SMALL, &replay);
-    wal.start(&replay).expect("a disk that works");
+    wal.start(&replay).expect("a healthy disk");
     wal
 }
 
@@ -44,14 +44,14 @@ fn append(wal: &Wal, offset: i64) {
         truncations: 0,
         records: [value.as_bytes(), b"!"],
     };
-    assert!(wal.append(KEY, &append).expect("a journal that works"));
+    assert!(wal.append(KEY, &append).expect("a healthy WAL"));
 }
 
-/// Verifies the records of the planned appends and returns their offsets.
+/// Verifies the records in the planned appends and returns their offsets.
 fn planned(replay: &Replay) -> Vec<i64> {
     let Some(plan) = replay.log(KEY) else { return Vec::new() };
     let offset = |append: &PlannedAppend| {
-        let records = replay.records(append.records).expect("a disk that works");
+        let records = replay.records(append.records).expect("a healthy disk");
         assert_eq!(records, format!("record {}!", append.base_offset));
         append.base_offset
     };
@@ -66,7 +66,7 @@ fn replay_finds_only_committed_records() {
         for offset in 0..6 {
             append(&wal, offset);
             if offset % 2 == 1 {
-                let commit = wal.commit().expect("a disk that works");
+                let commit = wal.commit().expect("a healthy disk");
                 assert_eq!(commit.logs[&KEY].end_offset, offset + 1);
             }
         }
@@ -87,7 +87,7 @@ fn full_wal_waits_for_flushes() {
     let mut end = 0;
     let logs_to_flush = loop {
         append(&wal, end);
-        let commit = wal.commit().expect("a disk that works");
+        let commit = wal.commit().expect("a healthy disk");
         if commit.entries == 0 {
             break commit.logs_to_flush;
         }
@@ -96,7 +96,7 @@ fn full_wal_waits_for_flushes() {
     assert_eq!(logs_to_flush, [KEY]);
     assert_eq!(planned(&read_replay(&disk, DIRECTORY_ID)), (0..end).collect::<Vec<_>>());
     wal.on_flushed(KEY, end);
-    assert_eq!(wal.commit().expect("a disk that works").entries, 1);
+    assert_eq!(wal.commit().expect("a healthy disk").entries, 1);
     disk.crash();
     assert!(planned(&read_replay(&disk, DIRECTORY_ID)).contains(&end));
 }
@@ -112,9 +112,9 @@ fn replay_finds_events_of_a_log() {
         let disk = disk(1);
         let wal = begin(&disk);
         (0..2).for_each(|offset| append(&wal, offset));
-        wal.commit().expect("a disk that works");
+        wal.commit().expect("a healthy disk");
         wal.append_event(KEY, event);
-        wal.commit().expect("a disk that works");
+        wal.commit().expect("a healthy disk");
         disk.crash();
         let replay = read_replay(&disk, DIRECTORY_ID);
         assert_eq!(planned(&replay), left, "{event:?}");

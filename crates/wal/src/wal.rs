@@ -1,4 +1,4 @@
-//! The write-ahead log (WAL) state that the logs and the commit thread share.
+//! The write-ahead log (WAL) state shared by the logs and the commit thread.
 //!
 //! Logs add entries while holding their own locks, which copies the data but never waits for the
 //! disk. Only one thread commits at a time. To avoid deadlock, a thread that holds any lock in this
@@ -31,7 +31,7 @@ const BACKLOG_BYTES: u64 = 32 << 20;
 /// Interval at which logs are asked to flush while every file is in use.
 const FLUSH_REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The write-ahead log of one log directory.
+/// The write-ahead log for a log directory.
 #[derive(Debug)]
 pub struct Wal {
     disk: Arc<dyn Disk>,
@@ -44,7 +44,7 @@ pub struct Wal {
     /// Held while a commit is written.
     writer: Mutex<Writer>,
     has_failed: AtomicBool,
-    /// Bytes of records that are not on disk yet.
+    /// Number of record bytes not yet on disk.
     backlog_bytes: AtomicU64,
     stats: Counters,
 }
@@ -106,7 +106,7 @@ pub struct WalStats {
 /// Result of a commit.
 #[derive(Debug, Default)]
 pub struct CommitOutcome {
-    /// Logs with new durable records.
+    /// Logs with newly durable records.
     pub logs: BTreeMap<TopicIdPartition, DurablePosition>,
     /// Logs that should flush so that WAL files can be reused.
     pub logs_to_flush: Vec<TopicIdPartition>,
@@ -209,7 +209,7 @@ impl Wal {
         self.changed.notify_one();
     }
 
-    /// Releases all entries of a log whose records have been flushed or deleted.
+    /// Releases all entries for a log whose records have been flushed or deleted.
     pub fn release(&self, key: TopicIdPartition) {
         let mut shared = self.shared.lock();
         shared.queue.release(key);
@@ -392,9 +392,9 @@ impl Wal {
         outcome
     }
 
-    /// Creates the next file, or initially the minimum of two files. Returns false if there is no
-    /// space for that minimum. If there is no space for a later file, the WAL continues with the
-    /// files it has.
+    /// Creates the next file or, initially, the two required files. Returns false if there is no
+    /// space for those two. If there is no space for a later file, the WAL continues with the files
+    /// it has.
     fn allocate_files(&self, writer: &mut Writer) -> Result<bool> {
         let (next, count) = {
             let ring = self.ring.lock();

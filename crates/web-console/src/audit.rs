@@ -12,7 +12,8 @@ use crate::request_context::{PageRequest, RequestContext};
 
 /// The log target for audit entries.
 const TARGET: &str = "ottla_audit";
-/// Form fields that name the object of a change. Other fields can hold secrets or records, and are never logged.
+/// Form fields that identify the target of a change. Other fields can hold secrets or records, and
+/// are never logged.
 const OBJECT_FIELDS: [&str; 9] =
     ["name", "id", "subject", "version", "topic", "user", "principal", "entity", "service"];
 /// Logged values are truncated to this length.
@@ -24,7 +25,7 @@ pub(crate) enum LoginOutcome {
     Allowed,
     Denied,
     Throttled,
-    /// The cluster no longer accepts the credentials of a session.
+    /// The cluster no longer accepts a session's credentials.
     Revoked,
 }
 

@@ -1,4 +1,4 @@
-//! Console configuration: the `ottla.console.*` settings and the settings of its Kafka clients.
+//! Console configuration: the `ottla.console.*` settings and the Kafka client settings.
 
 use ottla_client::ClientConfig;
 use ottla_cluster_view::Properties;
@@ -11,11 +11,11 @@ use crate::provider::{Issuer, Provider};
 use crate::origin_policy::PublicUrl;
 
 const CONSOLE_PREFIX: &str = "ottla.console.";
-/// Prefix of the TLS settings of an `https://` listener.
+/// Prefix for an `https://` listener's TLS settings.
 const LISTENER_PREFIX: &str = "listener.name.console.";
 /// Credential settings, which are removed because each user supplies their own credentials.
 const CREDENTIAL_SETTINGS: [&str; 2] = ["sasl.jaas.config", "sasl.mechanism"];
-/// Prefix of the settings that a client uses to obtain its own bearer tokens.
+/// Prefix for the settings that a client uses to obtain its own bearer tokens.
 const TOKEN_SETTINGS_PREFIX: &str = "sasl.oauthbearer.";
 /// The setting that names the token claim from which brokers take the username.
 const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";

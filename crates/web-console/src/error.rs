@@ -6,7 +6,7 @@ use ottla_client::{ApiError, Error, ErrorCode, ErrorKind};
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
 use ottla_cluster_view::text::visible_lines;
 
-/// An error that prevented a page, page fragment or change.
+/// An error that caused a page, page fragment or change to fail.
 #[derive(Clone, Debug)]
 pub(crate) struct PageError {
     pub(crate) status: StatusCode,

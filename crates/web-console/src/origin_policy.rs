@@ -1,4 +1,4 @@
-//! Protection against cross-site requests and DNS rebinding. No I/O.
+//! Protection against cross-site requests and DNS rebinding. Performs no I/O.
 //!
 //! A cross-site request is recognized by its `Origin` header. With DNS rebinding, the attacker's
 //! name is also in `Host`, so the two headers match. However, that name has neither the session
@@ -37,7 +37,7 @@ impl PublicUrl {
     }
 }
 
-/// The host and origin policy of one listener.
+/// A listener's host and origin policy.
 pub(crate) struct OriginPolicy {
     /// `http` or `https`.
     pub(crate) protocol: &'static str,
@@ -48,8 +48,8 @@ pub(crate) struct OriginPolicy {
 }
 
 impl OriginPolicy {
-    /// Checks `Host` and `Origin`. A request that makes a change must include `Origin`, as browsers
-    /// do.
+    /// Checks `Host` and `Origin`. A request that makes a change must include `Origin`, as browser
+    /// requests do.
     pub(crate) fn check(
         &self,
         host: &str,

@@ -52,8 +52,8 @@ pub(crate) struct Endpoints {
     wants_secret_in_form: bool,
 }
 
-/// The console's state for one login. The verifier is sent to the provider only together with the
-/// code.
+/// The console's state for a login attempt. The verifier is only ever sent to the provider along
+/// with the code.
 pub(crate) struct Attempt {
     pub(crate) endpoints: Endpoints,
     pub(crate) state: String,

@@ -136,7 +136,7 @@ impl RequestContext {
         Ok(Redirect::to(&next.to_string()).into_response())
     }
 
-    /// Builds the command line of an `ottla` subcommand for this cluster.
+    /// Builds an `ottla` command line that targets this cluster.
     pub(crate) fn command(&self, subcommand: &str, arguments: &[&str]) -> String {
         let servers = self.client().get("bootstrap.servers").map_or("", String::as_str);
         let mut words = vec!["--bootstrap-server", servers];
@@ -149,9 +149,9 @@ impl RequestContext {
 
     /// Returns a client for a service, with the user's credentials for that service.
     ///
-    /// A service accesses the cluster with its own credentials. If the cluster requires
-    /// authentication but the service does not, the service is therefore restricted to users with
-    /// Alter on the cluster.
+    /// A service accesses the cluster with its own credentials. So if the cluster requires
+    /// authentication but the service does not, the service is restricted to users with Alter
+    /// permission on the cluster.
     pub(crate) async fn service(&self, kind: ServiceKind) -> Result<Service, PageError> {
         let service = self.configured_service(kind).ok_or_else(|| PageError::service_not_configured(kind))?;
         if self.session.user.is_none()

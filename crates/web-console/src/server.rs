@@ -31,7 +31,7 @@ use crate::streams::Owner;
 use crate::request_context::{PageRequest, RequestContext};
 use crate::{ConsoleConfig, assets, audit, pages};
 
-/// Maximum form size after and before login.
+/// Maximum form sizes for logged-in users and for visitors who have not logged in.
 const FORM_BYTES_MAX: usize = 16 << 20;
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 /// Maximum concurrent searches, live views and exports: in total, and per user across sessions.
@@ -56,7 +56,7 @@ const HEADERS: [(HeaderName, &str); 4] = [
     ),
     (header::CACHE_CONTROL, "no-store"),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    // With `no-referrer` browsers would send their forms with `Origin: null`.
+    // With `no-referrer`, browsers would submit forms with `Origin: null`.
     (header::REFERRER_POLICY, "same-origin"),
 ];
 
@@ -66,13 +66,13 @@ pub struct ConsoleServer {
     http: HttpServer,
 }
 
-/// State that all requests share.
+/// State shared by all requests.
 pub(crate) struct Console {
     pub(crate) config: ConsoleConfig,
     pub(crate) sessions: Sessions,
     pub(crate) login_throttle: Mutex<LoginThrottle>,
     pub(crate) pending_logins: PendingLogins,
-    /// The mechanism of the last successful login.
+    /// The mechanism used by the last successful login.
     pub(crate) last_mechanism: Mutex<Option<Mechanism>>,
     pub(crate) pending: Mutex<StartedLogins<PendingAuthorization>>,
     pub(crate) discoveries: Semaphore,
@@ -155,7 +155,7 @@ impl Console {
         let cookie =
             format!("{}={id}; Path={path}; HttpOnly; SameSite=Strict{secure}", self.cookie);
         let cookie =
-            HeaderValue::try_from(cookie).expect("ids are Base64, and the path is part of a URI");
+            HeaderValue::try_from(cookie).expect("IDs are Base64, and the path is part of a URI");
         response.headers_mut().entry(header::SET_COOKIE).or_insert(cookie);
     }
 
@@ -246,7 +246,7 @@ async fn handle(console: &Arc<Console>, request: Request) -> Result<Response, Pa
         peer: peer.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
     };
     if page_request.path == openid::CALLBACK && console.config.provider.is_some() {
-        // The browser withheld its cookie, which must not be overwritten with a new cookie.
+        // The browser withheld its cookie, which must not be overwritten with a new one.
         return Ok(openid::callback(&console.urls, &page_request));
     }
     let is_linked = head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site");

@@ -29,10 +29,10 @@ pub(crate) use self::login::{Credentials, log_in};
 pub(crate) use self::pending::{StartedLogins, StartedLogin};
 use crate::parts::layout::Notice;
 
-/// Idle timeout of a session.
+/// Session idle timeout.
 const IDLE_MAX: Duration = Duration::from_mins(30);
-/// Maximum lifetime of a session. It is needed because auto-refreshing pages keep a session from
-/// ever becoming idle.
+/// Maximum session lifetime. It is needed because auto-refreshing pages keep a session from ever
+/// becoming idle.
 const AGE_MAX: Duration = Duration::from_hours(12);
 /// How long a session can serve reads before its credentials are checked again.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
@@ -54,7 +54,7 @@ pub(crate) struct Session {
     pub(crate) admin: Admin,
     /// `user:password` for services that have separate user accounts.
     pub(crate) service_credentials: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
-    /// Result of the last change, which the next page shows.
+    /// Result of the last change, shown on the next page.
     pub(crate) notice: Arc<Mutex<Option<Notice>>>,
     started_at: Instant,
     /// Time at which the cluster last accepted the credentials on a new connection.
@@ -125,7 +125,7 @@ impl Session {
 
 type SessionMap = Mutex<HashMap<String, Arc<Session>>>;
 
-/// The stored sessions, by id.
+/// The stored sessions, by ID.
 pub(crate) struct Sessions {
     stored: Arc<SessionMap>,
     /// HMAC key for CSRF tokens.
@@ -208,7 +208,7 @@ impl Sessions {
 /// Generates an unguessable ID.
 pub(crate) fn random_id() -> String {
     let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).expect("the system has random numbers");
+    getrandom::fill(&mut bytes).expect("the system random number generator is available");
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
@@ -228,7 +228,7 @@ async fn expire(stored: Weak<SessionMap>, id: String, session: Arc<Session>) {
     }
     if let Some(stored) = stored.upgrade() {
         let mut stored = stored.lock();
-        // Do not remove a session that has replaced this session.
+        // Do not remove a session that has replaced this one.
         if stored.get(&id).is_some_and(|current| Arc::ptr_eq(current, &session)) {
             stored.remove(&id);
         }
@@ -292,10 +292,10 @@ mod tests {
             ..session("ann")
         };
         let first = sessions.store("a", until(5));
-        let second = sessions.replace("a", &first, until(10)).expect("it is stored");
+        let second = sessions.replace("a", &first, until(10)).expect("the session should still be stored");
         first.ended().await;
         assert_eq!(started_at.elapsed().as_secs(), 150);
-        let third = sessions.replace("a", &second, until(15)).expect("it is stored");
+        let third = sessions.replace("a", &second, until(15)).expect("the session should still be stored");
         sessions.end("a");
         second.ended().await;
         assert_eq!(started_at.elapsed().as_secs(), 150);

@@ -46,7 +46,7 @@ pub(crate) struct ChunkSender {
     session: Arc<Session>,
 }
 
-/// A change that the script makes to the element with an id.
+/// A change that the script makes to the element with the given ID.
 pub(crate) enum Edit {
     /// Replaces its content.
     Fill(&'static str, Markup),
@@ -136,11 +136,13 @@ impl RequestContext {
     }
 }
 
-/// Returns when the cluster rejects the session's credentials. A live view sends no request that would check them.
+/// Returns once the cluster rejects the session's credentials. A live view sends no requests that
+/// would otherwise trigger this check.
 async fn recheck_until_rejected(session: &Session) {
     loop {
         sleep(RECHECK_INTERVAL / 4).await;
-        // Errors are ignored, because the stream has no records to send while no broker responds.
+        // Errors are ignored, because the stream has no records to send while the brokers are
+        // unreachable.
         if let Ok(false) = session.recheck(RECHECK_INTERVAL).await {
             return;
         }

@@ -1,4 +1,4 @@
-//! Benchmarks for the hot loops of the data path: checksumming, validating and building batches.
+//! Benchmarks for the hot loops on the data path: checksumming, validating and building batches.
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
@@ -23,7 +23,7 @@ fn batch(count: usize, compression: Compression) -> Vec<u8> {
             .collect();
         builder
             .append(index as i64, Some(&index.to_be_bytes()), Some(&value), &[])
-            .expect("a good record");
+            .expect("a valid record");
     }
     builder.build().expect("a batch").to_vec()
 }

@@ -1,4 +1,4 @@
-//! Benchmarks decoding a Produce request in the same way as the node.
+//! Benchmarks decoding a Produce request the way a node does.
 use std::hint::black_box;
 
 use bytes::Bytes;

@@ -17,7 +17,7 @@ use std::io::{self, Write as _};
 use random::Random;
 use schema::{SCHEMAS, Schema};
 
-/// The seed of the committed candidates.
+/// The seed used for the checked-in candidates.
 const SEED: u64 = 1;
 
 /// Keeps the golden files small enough for people to read.
@@ -48,7 +48,7 @@ fn main() -> io::Result<()> {
 fn candidate(schema: &Schema, version: i16, random: &mut Random) -> Vec<u8> {
     loop {
         let value = random::message(schema, version, random);
-        let bytes = value::encode(schema, &value, version).expect("fits its version");
+        let bytes = value::encode(schema, &value, version).expect("the value is valid for its version");
         if bytes.len() < BYTES_MAX {
             return bytes;
         }
@@ -57,7 +57,7 @@ fn candidate(schema: &Schema, version: i16, random: &mut Random) -> Vec<u8> {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes everything");
+        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
         text
     })
 }

@@ -19,7 +19,7 @@ use crate::codec::{DecodeError, EncodeError, RawTaggedField, Reader, Writer};
 /// The format version of a field's content. Later versions append data, which older readers ignore.
 const VERSION: i8 = 0;
 
-/// The content of one tagged field.
+/// The content of a tagged field.
 pub trait Addition: Sized {
     /// The tag. It is far above Kafka's tags, which are numbered from zero.
     const TAG: u32;
@@ -42,7 +42,7 @@ pub trait Addition: Sized {
         RawTaggedField { tag: Self::TAG, data: Bytes::new() }
     }
 
-    /// Returns whether a request's tagged fields request this extension.
+    /// Returns whether a request's tagged fields ask for this extension.
     #[must_use]
     fn is_asked_for(fields: &[RawTaggedField]) -> bool {
         fields.iter().any(|field| field.tag == Self::TAG)
@@ -85,7 +85,7 @@ mod tests {
     /// Checks that an extension round-trips, even with trailing data, and that truncated data is
     /// rejected.
     fn check<A: Addition + Debug + PartialEq>(addition: &A) {
-        let RawTaggedField { tag, data } = addition.field().expect("short texts");
+        let RawTaggedField { tag, data } = addition.field().expect("the strings are within the length limit");
         let find = |data| A::find(&[RawTaggedField { tag, data }]);
         for whole in [data.clone(), [&data[..], &[7]].concat().into()] {
             assert_eq!(find(whole).expect("well-formed").as_ref(), Some(addition));

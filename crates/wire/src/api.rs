@@ -8,9 +8,9 @@ use std::ops::RangeInclusive;
 
 pub use crate::messages::{ApiKey, RequestBody, ResponseBody};
 
-/// A request, with the type of its response.
+/// A request and its associated response type.
 pub trait Request: Message {
-    /// The API of the request.
+    /// The request's API.
     const API_KEY: ApiKey;
     /// The response.
     type Response: Message;

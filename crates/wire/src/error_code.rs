@@ -1,4 +1,4 @@
-//! The error codes of the Kafka protocol, as of Kafka 4.4.
+//! Kafka protocol error codes, as of Kafka 4.4.
 //!
 //! One table lists every code with its name, the corresponding Java exception, whether it is
 //! retriable, and its default message. Names and messages must match Kafka's, because tools print
@@ -12,7 +12,7 @@ enum Retry {
     Fatal,
     /// The same request may succeed later.
     Retriable,
-    /// Like `Retriable`, and the client's metadata is out of date.
+    /// Like `Retriable`, but the client's metadata is also out of date.
     StaleMetadata,
 }
 
@@ -273,7 +273,7 @@ impl From<ErrorCode> for i16 {
     }
 }
 
-/// Prints the protocol's name.
+/// Prints the error's name as used in the protocol.
 impl fmt::Display for ErrorCode {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.name())

@@ -70,7 +70,7 @@ pub fn write_request<R: Request>(
     })
 }
 
-/// Writes the response to a request of `api_key` in `version` as a frame.
+/// Writes a response frame for the given `api_key` and `version`.
 pub fn write_response<M: Message>(
     writer: &mut Writer,
     response: &M,
@@ -99,7 +99,7 @@ pub fn write_frame(
     }
 }
 
-/// Encodes a request as one frame and returns its chunks.
+/// Encodes a request as a frame and returns its chunks.
 pub fn request_chunks<R: Request>(
     request: &R,
     version: i16,
@@ -111,7 +111,7 @@ pub fn request_chunks<R: Request>(
     Ok(writer.into_chunks())
 }
 
-/// Encodes a response as one frame and returns its chunks.
+/// Encodes a response as a frame and returns its chunks.
 pub fn response_chunks<M: Message>(
     response: &M,
     api_key: ApiKey,
@@ -135,7 +135,7 @@ mod tests {
         for chunk in chunks {
             match chunk {
                 Chunk::Bytes(chunk) => bytes.extend_from_slice(&chunk),
-                Chunk::Slot { .. } => panic!("no records here"),
+                Chunk::Slot { .. } => panic!("unexpected record slot"),
             }
         }
         bytes

@@ -18,7 +18,7 @@ const CAUSE_BYTES_MIN: usize = 5;
 const TOPIC_BYTES_MIN: usize = 2;
 const OFFSET_BYTES_MIN: usize = 44;
 
-/// The extended description of one group.
+/// A group's extended description.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupExplanation {
     /// When the rebalance history begins, in milliseconds since the Unix epoch. The history is lost
@@ -30,7 +30,7 @@ pub struct GroupExplanation {
     pub topics: Vec<ExplainedTopic>,
 }
 
-/// One rebalance.
+/// A single rebalance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rebalance {
     /// The start time, in milliseconds since the Unix epoch.
@@ -45,11 +45,11 @@ pub struct Rebalance {
     pub is_superseded: bool,
     /// The total number of causes, including any omitted from [`Rebalance::causes`].
     pub cause_count: i32,
-    /// The recorded causes, which can be fewer than [`Rebalance::cause_count`].
+    /// The recorded causes. There may be fewer than [`Rebalance::cause_count`].
     pub causes: Vec<Cause>,
 }
 
-/// A cause of a rebalance.
+/// An event that triggered a rebalance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cause {
     /// The kind of cause, such as `member-joined`. The group coordinator defines the values.
@@ -64,12 +64,12 @@ pub struct Cause {
     pub reason: String,
 }
 
-/// Offsets of one topic.
+/// The offsets for a topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExplainedTopic {
-    /// The name of the topic.
+    /// The topic name.
     pub name: String,
-    /// The group's committed offsets in the topic's partitions.
+    /// The group's committed offsets for the topic's partitions.
     pub offsets: Vec<ExplainedOffset>,
 }
 
@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn explanations_round_trip() {
         for explanation in [sample(), GroupExplanation::default()] {
-            let field = explanation.field().expect("short texts");
+            let field = explanation.field().expect("the strings are within the length limit");
             assert_eq!(GroupExplanation::find(&[field]), Ok(Some(explanation)));
         }
     }
@@ -260,7 +260,7 @@ mod tests {
         assert_eq!(GroupExplanation::find(std::slice::from_ref(&other)), Ok(None));
         assert!(!GroupExplanation::is_asked_for(std::slice::from_ref(&other)));
         assert!(GroupExplanation::is_asked_for(&[other, GroupExplanation::question()]));
-        let RawTaggedField { tag, data } = sample().field().expect("short texts");
+        let RawTaggedField { tag, data } = sample().field().expect("the strings are within the length limit");
         for end in 0..data.len() {
             let cut = RawTaggedField { tag, data: data.slice(..end) };
             assert!(GroupExplanation::find(&[cut]).is_err(), "{end} bytes");
@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn minimum_sizes_match_empty_elements() {
-        let bytes = |explanation: &GroupExplanation| explanation.field().expect("short").data.len();
+        let bytes = |explanation: &GroupExplanation| explanation.field().expect("the strings are within the length limit").data.len();
         let none = bytes(&GroupExplanation::default());
         let mut one =
             GroupExplanation { rebalances: vec![Rebalance::default()], ..Default::default() };

@@ -7,13 +7,13 @@ use crate::messages::{RequestHeader, ResponseHeader};
 /// A decoded request header and its API.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RequestStart {
-    /// The API of the request.
+    /// The request's API.
     pub api_key: ApiKey,
     /// The header. Its API version has not been validated.
     pub header: RequestHeader,
 }
 
-/// An error in the header of a request.
+/// An error in a request header.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HeaderError {
@@ -22,13 +22,13 @@ pub enum HeaderError {
     UnknownApi {
         /// The key.
         key: i16,
-        /// The version of the API.
+        /// The API version.
         version: i16,
     },
     /// The header is malformed.
     #[error("request header of {api}: {error}")]
     Malformed {
-        /// The API that the header names.
+        /// The API specified in the header.
         api: ApiKey,
         /// The error in the header.
         error: DecodeError,
@@ -52,7 +52,7 @@ pub fn decode_request_header(reader: &mut Reader<'_>) -> Result<RequestStart, He
     }
 }
 
-/// Writes the header of a request.
+/// Writes a request header.
 pub fn encode_request_header(
     writer: &mut Writer,
     api_key: ApiKey,
@@ -79,7 +79,7 @@ pub fn decode_response_header(
     ResponseHeader::decode(reader, api_key.response_header_version(version))
 }
 
-/// Writes the header of the response to a request in `version`.
+/// Writes the response header for a request with `version`.
 pub fn encode_response_header(
     writer: &mut Writer,
     api_key: ApiKey,

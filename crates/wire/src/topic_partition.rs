@@ -30,7 +30,7 @@ impl fmt::Display for TopicPartition {
 }
 
 impl fmt::Debug for TopicPartition {
-    /// Lists of partitions in log lines read `[orders-0, orders-1]`.
+    /// Partition lists appear in log lines as `[orders-0, orders-1]`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, formatter)
     }
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn partitions_have_the_order_of_a_java_hash_map() {
-        // The order that Apache Kafka's tools printed.
+        // The order printed by Apache Kafka's tools.
         let expected = [("alpha", 2), ("alpha", 0), ("hollow", 0), ("alpha", 1), ("hollow", 1)]
             .map(|(topic, partition)| TopicPartition::new(topic, partition));
         let mut partitions = expected.clone();

@@ -1,4 +1,4 @@
-//! The 16-byte IDs of topics, directories and members, formatted as in Kafka.
+//! 16-byte topic, directory and member IDs, formatted as in Kafka.
 
 use base64::Engine;
 use base64::alphabet::URL_SAFE;
@@ -10,7 +10,7 @@ use std::str::FromStr;
 const LENIENT: GeneralPurpose =
     GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
-/// A 128-bit id. Its text form is URL-safe base64 without padding, 22 characters.
+/// A 128-bit ID. Its text form is 22 characters of unpadded URL-safe base64.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid([u8; 16]);
 
@@ -25,7 +25,7 @@ pub struct ParseUuidError {
 }
 
 impl Uuid {
-    /// The id that means "none".
+    /// The ID that means "none".
     pub const ZERO: Uuid = Uuid([0; 16]);
     /// The reserved ID whose last byte is 1. It is the topic ID of the metadata log, and also
     /// denotes a lost directory.
@@ -76,7 +76,7 @@ impl FromStr for Uuid {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let invalid = |decoded| ParseUuidError { text: text.to_owned(), decoded };
-        // Sixteen bytes are 24 characters with padding; longer input is not worth decoding.
+        // Sixteen bytes encode to 24 characters with padding; longer input is not worth decoding.
         if text.len() > 24 {
             return Err(invalid(text.len() * 3 / 4));
         }

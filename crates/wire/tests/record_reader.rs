@@ -7,7 +7,7 @@ use ottla_wire::records::{
     check_new_records, rebuild_within, retain,
 };
 
-/// Sizes around the reader's chunk of 1 MiB. In total they exceed the writer's buffer of 4 MiB.
+/// Sizes around the reader's 1 MiB chunk size. Together they exceed the writer's 4 MiB buffer.
 const VALUE_SIZES: [usize; 8] = [0, (1 << 20) - 30, 9, 3 << 20, 1, 1 << 20, 700_000, 5];
 const HEADERS: [HeaderView<'static>; 2] = [HeaderView { key: b"h", value: None }; 2];
 
@@ -18,7 +18,7 @@ fn batch(kind: CompressionType) -> Batch {
         let value = vec![index; size];
         builder.append(index.into(), Some(&[index]), Some(&value), &HEADERS).expect("a record");
     }
-    Batch::first(&builder.build().expect("a batch").freeze()).expect("a whole batch")
+    Batch::first(&builder.build().expect("a batch").freeze()).expect("a complete batch")
 }
 
 /// Reads a batch without the streaming reader.
@@ -63,7 +63,7 @@ fn large_batches_are_rewritten_with_every_codec() {
     let mut expected = whole(&source);
     let rebuilt = CompressionType::ALL.map(|kind| {
         let bytes = rebuild_within(&source.view(), Compression::new(kind), usize::MAX);
-        let rebuilt = Batch::first(&bytes.expect("a batch").freeze()).expect("a whole batch");
+        let rebuilt = Batch::first(&bytes.expect("a batch").freeze()).expect("a complete batch");
         assert_eq!(rebuilt.attributes.compression(), Ok(kind));
         assert!(whole(&rebuilt) == expected, "{kind}");
         rebuilt
@@ -71,7 +71,7 @@ fn large_batches_are_rewritten_with_every_codec() {
     expected.retain(|record| record.offset % 7 != 0);
     for batch in rebuilt {
         let kept = retain(&batch.view(), None, usize::MAX, |record| record.offset % 7 != 0);
-        let kept = Batch::first(&kept.expect("a batch").expect("records").freeze()).expect("whole");
+        let kept = Batch::first(&kept.expect("a batch").expect("records").freeze()).expect("a complete batch");
         assert!(whole(&kept) == expected);
         assert_eq!(kept.last_offset(), 7);
     }

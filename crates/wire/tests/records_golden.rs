@@ -36,7 +36,7 @@ fn reads_what_kafka_writes() {
         assert_eq!(actual.lines().count(), section.lines().count(), "{name}");
         files += 1;
     }
-    assert_eq!(files, 32, "batches.txt lost files");
+    assert_eq!(files, 32, "files are missing from batches.txt");
 }
 
 #[test]
@@ -47,10 +47,10 @@ fn reports_a_tail() {
     assert_eq!(views.rest().len(), 70);
 }
 
-/// Timestamp, key, value and headers of a record.
+/// A record's timestamp, key, value and headers.
 type Input<'a> = (i64, Option<&'a [u8]>, Option<&'a [u8]>, &'a [HeaderView<'a>]);
 
-/// The records of `Generate.small`.
+/// The records from `Generate.small`.
 fn small(options: BatchOptions) -> BatchBuilder {
     let mut builder = BatchBuilder::new(options);
     let header = |key, value| HeaderView { key, value };
@@ -71,7 +71,7 @@ fn small(options: BatchOptions) -> BatchBuilder {
     for (timestamp, key, value, headers) in records {
         let before = builder.uncompressed_bytes();
         let size = builder.next_record_bytes(timestamp, key, value, headers);
-        builder.append(timestamp, key, value, headers).expect("a good record");
+        builder.append(timestamp, key, value, headers).expect("a valid record");
         assert_eq!(builder.uncompressed_bytes(), before + size, "the estimate is exact");
     }
     builder
@@ -92,7 +92,7 @@ fn writes_uncompressed_batches_byte_for_byte_as_kafka_does() {
             let value = format!("v{index}");
             builder
                 .append(NOW + index, Some(key.as_bytes()), Some(value.as_bytes()), &[])
-                .expect("a good record");
+                .expect("a valid record");
         }
         builder
     };
@@ -105,8 +105,8 @@ fn writes_uncompressed_batches_byte_for_byte_as_kafka_does() {
             base_sequence: 5,
             ..BatchOptions::default()
         });
-        builder.append_at(1003, NOW, Some(b"a"), Some(b"1"), &[]).expect("in order");
-        builder.append_at(1300, NOW + 3, Some(b"b"), Some(b"2"), &[]).expect("in order");
+        builder.append_at(1003, NOW, Some(b"a"), Some(b"1"), &[]).expect("offsets are in order");
+        builder.append_at(1300, NOW + 3, Some(b"b"), Some(b"2"), &[]).expect("offsets are in order");
         builder.set_last_offset(70_000);
         builder
     };
@@ -131,7 +131,7 @@ fn writes_markers_byte_for_byte_as_kafka_does() {
     {
         let marker = EndTransactionMarker { is_commit, coordinator_epoch };
         let mut batch = marker.batch(4711, 3, NOW).expect("a batch");
-        let mut patch = BatchMut::first(&mut batch).expect("a whole batch");
+        let mut patch = BatchMut::first(&mut batch).expect("a complete batch");
         patch.set_base_offset(offset);
         patch.set_partition_leader_epoch(9);
         assert_eq!(batch.freeze(), read(name), "{name}");
@@ -148,21 +148,21 @@ fn retains_records_as_kafkas_cleaner_does() {
     let cases: [Retained; 3] = [
         ("retained-even.bin", "small-none.bin", horizon, |offset| offset % 2 == 0, true),
         ("retained-control.bin", "commit.bin", horizon, |_| true, true),
-        // Another build of the codec may choose other bytes for the same records.
+        // A different build of the codec may produce different bytes for the same records.
         ("retained-first.bin", "small-zstd.bin", None, |offset| offset < 1, false),
     ];
     for (name, source, horizon, is_kept, is_byte_for_byte) in cases {
         let bytes = read(source);
         let batch = BatchView::first(&bytes).expect("a batch");
         let kept = retain(&batch, horizon, BYTES_MAX, |record| is_kept(record.offset))
-            .expect("a good batch")
+            .expect("a valid batch")
             .expect("some records")
             .freeze();
         assert_eq!(described(name, kept.clone()), described(name, read(name)), "{name}");
         if is_byte_for_byte {
             assert_eq!(kept, read(name), "{name}");
         }
-        let none = retain(&batch, horizon, BYTES_MAX, |_| false).expect("a good batch");
+        let none = retain(&batch, horizon, BYTES_MAX, |_| false).expect("a valid batch");
         assert_eq!(none, None, "{name}");
     }
 }
@@ -181,7 +181,7 @@ fn empties_batches_as_kafkas_cleaner_does() {
             ..BatchOptions::default()
         });
         for index in 0..4 {
-            builder.append(NOW + index, Some(b"key"), None, &[]).expect("a good record");
+            builder.append(NOW + index, Some(b"key"), None, &[]).expect("a valid record");
         }
         let full = builder.build().expect("a batch");
         let header = *BatchView::first(&full).expect("a batch").header();
@@ -215,7 +215,7 @@ fn reads_control_records() {
 fn patches_timestamps_and_keeps_the_checksum_right() {
     let mut batch = small(BatchOptions::default()).build().expect("a batch");
     BatchMut::first(&mut batch)
-        .expect("a whole batch")
+        .expect("a complete batch")
         .set_max_timestamp(TimestampType::LogAppendTime, NOW + 77);
     assert_eq!(batch.freeze(), read("append-time.bin"));
 }
@@ -275,7 +275,7 @@ fn verdict(
     (text, result)
 }
 
-/// Intended differences from Kafka.
+/// Intentional differences from Kafka.
 fn deliberate(expected: &str, result: &Result<Summary, BatchError>) -> Option<&'static str> {
     match result {
         // Kafka tries to rebuild such batches, but fails because it has already discarded their

@@ -45,7 +45,7 @@ fn peak(work: impl FnOnce()) -> usize {
 
 fn wrapped(kind: CompressionType, count: i32, records: &[u8]) -> Vec<u8> {
     let mut batch = vec![0; 61];
-    compress(Compression::new(kind), records, &mut batch).expect("memory takes every byte");
+    compress(Compression::new(kind), records, &mut batch).expect("writing to memory cannot fail");
     let header = BatchHeader {
         base_offset: 0,
         length: batch.len() as i32 - 12,
@@ -107,23 +107,23 @@ fn memory_stays_bounded() {
         assert!(used < SMALL, "validating {kind} took {used} bytes");
 
         let used = peak(|| {
-            let result = view.records(1000).expect_err("more than the limit");
+            let result = view.records(1000).expect_err("should exceed the limit");
             assert_eq!(
                 result,
                 BatchError::Compression(CompressionError::TooLarge { bytes_max: 1000 })
             );
         });
-        assert!(used < SMALL, "refusing {kind} took {used} bytes");
+        assert!(used < SMALL, "rejecting {kind} took {used} bytes");
 
         let lie = wrapped(kind, i32::MAX, &record(i32::MAX - 100, 10));
         let view = BatchView::first(&lie).expect("a batch");
         let used = peak(|| {
-            check_records(&view, &rules(false)).expect_err("a lie");
+            check_records(&view, &rules(false)).expect_err("a bogus declared size should be rejected");
             for record in view.records(1000).expect("records").views() {
-                record.expect_err("a lie");
+                record.expect_err("a bogus declared size should be rejected");
             }
         });
-        assert!(used < SMALL, "believing {kind} took {used} bytes");
+        assert!(used < SMALL, "reading {kind} with a bogus size took {used} bytes");
 
         // Hundreds of thousands of records, each of which is invalid.
         let one = record(0, 0);
@@ -132,13 +132,13 @@ fn memory_stays_bounded() {
         drop(many);
         let view = BatchView::first(&batch).expect("a batch");
         let used = peak(|| {
-            check_records(&view, &rules(true)).expect_err("no keys");
+            check_records(&view, &rules(true)).expect_err("records without keys should be rejected");
         });
-        assert!(used < 8 * SMALL, "complaining about {kind} took {used} bytes");
+        assert!(used < 8 * SMALL, "collecting errors for {kind} took {used} bytes");
     }
     let claims = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let used = peak(|| {
-        decompress(CompressionType::Snappy, &claims, usize::MAX).expect_err("a lie");
+        decompress(CompressionType::Snappy, &claims, usize::MAX).expect_err("a bogus declared size should be rejected");
     });
-    assert!(used < SMALL, "believing snappy took {used} bytes");
+    assert!(used < SMALL, "reading snappy with a bogus size took {used} bytes");
 }

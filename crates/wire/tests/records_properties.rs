@@ -41,13 +41,13 @@ fn batch(contents: &[Content], options: BatchOptions) -> Bytes {
             .collect();
         builder
             .append(*timestamp, key.as_deref(), value.as_deref(), &headers)
-            .expect("a good record");
+            .expect("a valid record");
     }
     builder.build().expect("a batch").freeze()
 }
 
 fn read(bytes: &Bytes) -> Vec<Content> {
-    let batch = Batches::new(bytes.clone()).next().expect("a batch").expect("a whole batch");
+    let batch = Batches::new(bytes.clone()).next().expect("a batch").expect("a complete batch");
     let records = batch.records(BYTES_MAX).expect("records");
     records
         .iter()
@@ -89,7 +89,7 @@ fn fix_crc(bytes: &mut [u8]) {
     }
 }
 
-/// Draws the cases from `OTTLA_TEST_SEED`, or from a fixed default.
+/// Seeds the test cases from `OTTLA_TEST_SEED`, or from a fixed default.
 fn seeded_config() -> ProptestConfig {
     let seed = std::env::var("OTTLA_TEST_SEED")
         .map_or(DEFAULT_SEED, |seed| seed.parse().expect("OTTLA_TEST_SEED is a number"));
@@ -111,10 +111,10 @@ proptest! {
         let compression = Compression::new(kind);
         let bytes = batch(&contents, BatchOptions { compression, ..BatchOptions::default() });
         prop_assert_eq!(&read(&bytes), &contents);
-        let (view, summary) = validate_produce(&bytes, 9, &LIMITS, &RULES).expect("a good batch");
+        let (view, summary) = validate_produce(&bytes, 9, &LIMITS, &RULES).expect("a valid batch");
         prop_assert!(summary.has_consecutive_offsets);
         prop_assert_eq!(summary.count as usize, contents.len());
-        prop_assert_eq!(summary.max_timestamp, contents.iter().map(|content| content.0).max().expect("one"));
+        prop_assert_eq!(summary.max_timestamp, contents.iter().map(|content| content.0).max().expect("at least one record"));
         prop_assert_eq!(summary.max_timestamp, contents[summary.max_timestamp_index as usize].0);
         prop_assert_eq!(summary.max_timestamp, view.max_timestamp);
         let again = rebuild(&view, Compression::new(other), BYTES_MAX).expect("a batch").freeze();
@@ -132,11 +132,11 @@ proptest! {
     ) {
         let compression = Compression::new(kind);
         let mut bytes = batch(&contents, BatchOptions { compression, ..BatchOptions::default() }).to_vec();
-        let mut patch = BatchMut::first(&mut bytes).expect("a whole batch");
+        let mut patch = BatchMut::first(&mut bytes).expect("a complete batch");
         patch.set_last_offset(base_offset + contents.len() as i64 - 1);
         patch.set_partition_leader_epoch(epoch);
         patch.set_max_timestamp(TimestampType::LogAppendTime, append_time);
-        let view = BatchView::first(&bytes).expect("a whole batch");
+        let view = BatchView::first(&bytes).expect("a complete batch");
         prop_assert!(view.check_crc().is_ok());
         prop_assert_eq!(view.base_offset, base_offset);
         prop_assert_eq!(view.partition_leader_epoch, epoch);

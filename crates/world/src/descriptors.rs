@@ -20,18 +20,18 @@ const EVICTION_DIVISOR: usize = 4;
 /// The eviction order: a file's last-use time, then its number.
 type LruKey = (u64, u64);
 
-/// The open files of a broker's logs.
+/// The files held open by a broker's logs.
 #[derive(Debug)]
 pub struct DescriptorCache {
     limit: usize,
     /// Number of files opened so far, which serves as the LRU clock. All uses between two opens
     /// have the same time.
     openings: AtomicU64,
-    /// Keyed by each file's last-use time at insertion, which may be stale.
+    /// Keyed by each file's last-use time as of insertion, which may be stale.
     open: Mutex<BTreeMap<LruKey, Arc<OpenFile>>>,
-    /// Files that were evicted while they were in use.
+    /// Files evicted while still in use.
     pinned: Mutex<Vec<Weak<dyn File>>>,
-    /// The length of `pinned`, which lets the usual case skip the lock.
+    /// The length of `pinned`, which lets the common case skip the lock.
     pinned_count: AtomicUsize,
 }
 
@@ -98,7 +98,7 @@ impl DescriptorCache {
     fn evict(&self, files: Vec<Arc<OpenFile>>) {
         for open_file in files {
             let file = Arc::downgrade(&open_file.file);
-            // Closing may wait for the disk, so no lock is held.
+            // Closing may block on the disk, so no lock is held.
             drop(open_file);
             if file.strong_count() > 0 {
                 let mut pinned = self.pinned.lock();
@@ -127,7 +127,8 @@ impl DescriptorCache {
         let last_used = AtomicU64::new(number);
         let queued_at = AtomicU64::new(number);
         let admitted = Arc::new(OpenFile { file, number, last_used, queued_at });
-        // A quarter of the limit always remains, so that a slow reader cannot make every append reopen its files.
+        // A quarter of the limit always stays available, so that a slow reader cannot force every
+        // append to reopen its files.
         let capacity = self.limit.saturating_sub(self.count_pinned()).max(self.limit.div_ceil(4));
         let mut open = self.open.lock();
         open.insert((number, number), Arc::clone(&admitted));
@@ -151,7 +152,7 @@ impl DescriptorCache {
         drop(closed);
     }
 
-    /// Evicts some files to free descriptors, and returns how many.
+    /// Evicts some files to free descriptors, and returns the number evicted.
     fn evict_some(&self) -> usize {
         let mut open = self.open.lock();
         let count = open.len().div_ceil(EVICTION_DIVISOR);
@@ -234,7 +235,7 @@ mod tests {
         let mut in_use = Vec::new();
         while !descriptors.is_congested() {
             in_use.push(Arc::clone(open(in_use.len()).file()));
-            assert!(in_use.len() <= 20, "readers are never told to wait");
+            assert!(in_use.len() <= 20, "congestion was never reported to readers");
         }
         for number in 100..200 {
             open(number);
@@ -268,6 +269,6 @@ mod tests {
         }
         let none = || Err(io::Error::from_raw_os_error(24));
         assert_eq!(descriptors.open(none).unwrap_err().raw_os_error(), Some(24));
-        assert_eq!(descriptors.open_files(), 0, "every file was given back first");
+        assert_eq!(descriptors.open_files(), 0, "every file should have been closed first");
     }
 }

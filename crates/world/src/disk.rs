@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use crate::padding::ZEROS;
 
-/// Mode of [`Disk::open`].
+/// The mode for [`Disk::open`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
     /// Opens an existing file for reading.
@@ -29,20 +29,20 @@ pub enum OpenMode {
 /// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirEntry {
-    /// Name without its directory. Names that are not UTF-8 are not listed.
+    /// The name, without its directory. Non-UTF-8 names are not listed.
     pub name: String,
     /// Whether the entry is a directory.
     pub is_dir: bool,
 }
 
-/// Metadata of a path.
+/// File or directory metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Metadata {
     /// Size in bytes.
     pub len: u64,
     /// Whether the path is a directory.
     pub is_dir: bool,
-    /// Last modification, milliseconds since the Unix epoch.
+    /// Last modification time, in milliseconds since the Unix epoch.
     pub modified_ms: i64,
 }
 
@@ -94,7 +94,7 @@ pub trait Disk: Debug + Send + Sync {
     /// Opens a file.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>>;
 
-    /// Returns the metadata of `path`, or `NotFound` if it does not exist.
+    /// Returns the metadata for `path`, or `NotFound` if it does not exist.
     fn metadata(&self, path: &Path) -> io::Result<Metadata>;
 
     /// Sets the modification time (milliseconds since the Unix epoch).

@@ -8,7 +8,7 @@ use crate::disk::{Disk, read_file};
 
 const VERSION: &str = "0";
 
-/// Reads the entries of a checkpoint file. A missing or empty file has no entries.
+/// Reads the entries from a checkpoint file. A missing or empty file has no entries.
 ///
 /// # Errors
 /// Returns `InvalidData` with the reason if the file is truncated or malformed, and `FileTooLarge`
@@ -58,7 +58,7 @@ fn entries<T>(bytes: Vec<u8>, parse: impl Fn(&str) -> Option<T>) -> Result<Vec<T
 pub fn text(entries: impl ExactSizeIterator<Item = String>) -> String {
     let mut text = format!("{VERSION}\n{}\n", entries.len());
     for entry in entries {
-        writeln!(text, "{entry}").expect("writing to a string does not fail");
+        writeln!(text, "{entry}").expect("writing to a string cannot fail");
     }
     text
 }

@@ -7,7 +7,7 @@
 //! A slow log gets no padding. A fast log is truncated to its real size when it becomes idle, rolls
 //! or closes. After a crash, recovery finds zeros where a batch should start and truncates them.
 
-/// A file grows to a multiple of this.
+/// Files grow in multiples of this size.
 pub const PADDING_BYTES: usize = 64 * 1024;
 
 /// A file is considered fast if it wrote its last 64 KiB within this time, and idle if it has not

@@ -1,5 +1,5 @@
-//! One function for each parser that reads bytes from outside. `fuzz/` calls them with libFuzzer's inputs, and the tests of
-//! this crate with seeded mutations of valid inputs.
+//! One function for each parser that reads external input. `fuzz/` calls them with libFuzzer's
+//! inputs, and this crate's tests call them with seeded mutations of valid inputs.
 //!
 //! A function panics only if it finds a bug. It returns true if the parser accepted the input, so that a test can tell
 //! that its samples are valid and that its mutations get past the first check.
@@ -20,7 +20,8 @@ pub use ottla_tiered::fuzzing::manifest as segment_manifest;
 
 const AVRO_BLOCK_BYTES_MAX: usize = 1 << 20;
 
-/// The input is a byte for the flavor, then events as a type, a 16-bit length and a body. Headers and checksums are added.
+/// The input is a flavor byte followed by events, each consisting of a type, a 16-bit length and a
+/// body. This function adds the headers and checksums.
 pub fn mysql_binlog(input: &[u8]) -> bool {
     let Some((flavor, mut rest)) = input.split_first() else { return false };
     let mut decoder = Decoder::new(if flavor & 1 == 0 { Flavor::MySql } else { Flavor::MariaDb });
@@ -35,7 +36,8 @@ pub fn mysql_binlog(input: &[u8]) -> bool {
     is_accepted
 }
 
-/// Decodes an event, or all events of a compressed transaction. Returns false if one of them is unreadable.
+/// Decodes an event, or all events in a compressed transaction. Returns false if any of them is
+/// unreadable.
 fn binlog_event(decoder: &mut Decoder, kind: u8, body: &[u8]) -> Result<bool, MySqlError> {
     let size = (body.len() as u32 + 23).to_le_bytes();
     let mut bytes = [&[0, 0, 0, 0, kind, 7, 0, 0, 0][..], &size, &[0; 6], body].concat();
@@ -76,7 +78,7 @@ pub fn mysql_ddl(input: &[u8]) -> bool {
     accepted.contains(&true)
 }
 
-/// A document that is decoded can be printed in every style, and is encoded to bytes that decode again.
+/// Any decoded document must print in every style and re-encode to bytes that decode again.
 pub fn bson(input: &[u8]) -> bool {
     let Some(document) = Document::decode(input) else { return false };
     for style in [Style::Legacy, Style::Canonical, Style::Relaxed, Style::Simplified] {
@@ -117,15 +119,15 @@ pub fn avro_file(input: &[u8]) -> bool {
         .is_ok_and(|mut blocks| blocks.all(|block| block.is_ok()))
 }
 
-/// Statements of the SQL server.
+/// Statements for the SQL server.
 pub fn sql(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     parser::statement_heads(&text).for_each(drop);
     parser::parse_script_verbatim(&text, &mut CustomTypes::new()).is_ok()
 }
 
-/// A store in JKS, PKCS 12 or PEM with the password `secret`. It is also read without the password, which skips the
-/// integrity check and so reaches the contents of a changed file.
+/// A JKS, PKCS 12 or PEM store with the password `secret`. It is also read without the password,
+/// which skips the integrity check so that a mutated file's contents get parsed.
 pub fn key_store(input: &[u8]) -> bool {
     let kind = if input.starts_with(b"-----") { "PEM" } else { "JKS" };
     let trust = TruststoreConfig {

@@ -11,7 +11,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use tooling::{cargo_with_lints, ottla_binary};
 
-/// Options of `cargo xtask pipeline`.
+/// Options for `cargo xtask pipeline`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Number of log lines

@@ -1,4 +1,5 @@
-//! Clusters that start again after an outage of all their brokers, and brokers that return without their logs.
+//! Clusters that restart after all their brokers go down, and brokers that come back without their
+//! logs.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -56,7 +57,7 @@ impl SeparateRoles {
     }
 
     fn take(&mut self, id: i32) -> Node {
-        self.nodes.remove(&id).expect("it is running")
+        self.nodes.remove(&id).expect("the process is running")
     }
 
     fn client(&self, id: i32) -> Client {
@@ -74,7 +75,7 @@ impl SeparateRoles {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// Creates a topic, and waits until broker 1 knows it.
+    /// Creates a topic, and waits until broker 1 knows about it.
     #[track_caller]
     fn create(&self, topic: &str, replicas: &str) {
         self.tool(&["topics", "--create", "--topic", topic, "--replica-assignment", replicas]);
@@ -97,7 +98,7 @@ impl SeparateRoles {
         });
     }
 
-    /// Kills broker 1 while it is the last replica of `t` in the ISR, and starts it again without the log.
+    /// Kills broker 1 while it is the last in-sync replica of `t`, and restarts it without the log.
     fn restart_without_log(&mut self) {
         self.take(2).stop();
         until_true("broker 1 is the ISR", || self.partition("t").isr_nodes == [1]);
@@ -122,7 +123,7 @@ fn brokers_with_disjoint_replicas_start_after_a_shutdown_of_all() {
     }
 }
 
-/// The missing directory simulates a crash before its creation.
+/// The missing directory simulates a crash before it was created.
 #[test]
 fn missing_log_that_never_had_records_is_created_and_leads() {
     let mut cluster = SeparateRoles::start(&[1, 2]);
@@ -142,7 +143,7 @@ fn missing_log_that_had_records_is_not_elected() {
         cluster.write("t", &[b"kept"]);
         cluster.setups.get_mut(&1).expect("a broker").change("cordoned.log.dirs", cordoned);
         cluster.restart_without_log();
-        // With this topic, broker 1 has also seen every earlier election.
+        // Once broker 1 sees this topic, it has also seen every earlier election.
         cluster.create("later", "2");
         let partition = cluster.partition("t");
         assert_eq!(partition.leader_id, -1, "cordoned.log.dirs={cordoned}");
@@ -150,7 +151,7 @@ fn missing_log_that_had_records_is_not_elected() {
         cluster.tool(&["leader-election", "--election-type", "unclean", "--all-topic-partitions"]);
         assert_eq!(cluster.client(2).read_all("t"), ["kept"]);
     }
-    assert_eq!(leader_epochs[0], leader_epochs[1], "the cordoned broker was elected for a moment");
+    assert_eq!(leader_epochs[0], leader_epochs[1], "the cordoned broker was briefly elected");
 }
 
 #[test]
@@ -201,7 +202,7 @@ fn rename_listener(setup: &mut Setup) {
     setup.change("listener.security.protocol.map", "INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT");
 }
 
-/// Kills three combined nodes, edits their configuration files, and starts them again.
+/// Kills three combined nodes, edits their configuration files, and restarts them.
 fn restart_all_with(voters: Voters, edit: impl Fn(String) -> String) {
     let mut cluster = Cluster::start(3, voters, QUICK);
     for id in 1..=3 {

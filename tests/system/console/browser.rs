@@ -20,7 +20,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
 
-/// The password of each user of [`with_logins`].
+/// The password for every user created by [`with_logins`].
 pub const PASSWORD: &str = "secret";
 
 /// Returns the address of a node's console.
@@ -51,7 +51,7 @@ pub fn with_logins(setup: Setup) -> Setup {
         .set("super.users", "User:admin")
 }
 
-/// Returns the tools, authenticated as one of the users of [`with_logins`].
+/// Returns the tools, authenticated as one of the users from [`with_logins`].
 pub fn tools_for<'s>(setup: &'s Setup, user: &str) -> Tools<'s> {
     let properties = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
@@ -92,11 +92,11 @@ impl Page {
     }
 }
 
-/// One user's browser.
+/// A user's browser.
 pub struct Browser {
     address: SocketAddrV4,
     pub cookie: String,
-    /// Token of the last form that was seen.
+    /// The token from the last form seen.
     pub token: String,
     /// TLS settings that trust the console's certificate, for HTTPS.
     pub tls: Option<ClientTls>,
@@ -107,7 +107,7 @@ impl Browser {
         Browser { address, cookie: String::new(), token: String::new(), tls: None }
     }
 
-    /// Returns a browser that is logged in as one of the users of [`with_logins`].
+    /// Returns a browser logged in as one of the users from [`with_logins`].
     #[track_caller]
     pub fn logged_in(address: SocketAddrV4, user: &str) -> Browser {
         let mut browser = Browser::new(address);

@@ -21,7 +21,8 @@ use crate::harness::wait::{until, until_true};
 const SETTINGS: &str = "offsets.topic.replication.factor=2\nreplica.fetch.max.bytes=16384\n";
 const RECORDS: usize = 3000;
 
-/// Three nodes, the first with a console, and records in the topic `orders`, whose partitions have two replicas each.
+/// Starts three nodes, the first with a console, and writes records to the `orders` topic, which
+/// has two replicas per partition.
 fn cluster_with_orders(runtime: &Runtime) -> (Cluster, Browser) {
     let setups = vec![with_console(Setup::new()), Setup::new(), Setup::new()];
     let cluster = Cluster::start_on(setups, Voters::InLog, SETTINGS);
@@ -82,7 +83,7 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
             output.contains("the replication factor of wide (3)\n  hint: add a broker")
         })
     });
-    cluster.try_tool("cluster", &drain).expect_err("too few brokers");
+    cluster.try_tool("cluster", &drain).expect_err("should fail with too few brokers");
     cluster.tool("topics", &["--delete", "--topic", "wide"]);
     let planned = until("there is a plan", || {
         cluster.try_tool("cluster", &[&drain[..], &["--dry-run"]].concat()).ok()
@@ -104,8 +105,8 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
     let mut lines =
         BufReader::new(slow.stdout.take().expect("stdio is piped")).lines().map_while(Result::ok);
     let progress = lines.find(|line| line.contains("% of "));
-    slow.kill().expect("killed");
-    slow.wait().expect("ended");
+    slow.kill().expect("the kill succeeds");
+    slow.wait().expect("the operation completes");
     assert!(progress.is_some_and(|line| line.ends_with("replicas left")));
     assert!(cluster.tool("reassign-partitions", &["--list"]).contains("orders-"));
     cluster.tool("topics", &["--create", "--topic", "late", "--replica-assignment", "1:3"]);
@@ -257,7 +258,7 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
         .post("/security?delete=carol", "delete-user", &[("confirmation", "carol")])
         .assert_contains("Deleted the user");
     assert!(
-        carol.create_topic("shop.returns").expect_err("no user").contains("uthentication failed")
+        carol.create_topic("shop.returns").expect_err("a deleted user should be rejected").contains("uthentication failed")
     );
     node.stop();
 }
@@ -306,7 +307,7 @@ fn an_aborted_transaction_lets_readers_continue_and_fences_its_producer() {
         .assert_contains("Aborted the transaction");
     browser.await_text("/transactions", "No transaction is open");
     until_true("readers go on", || read() == ["behind"]);
-    runtime.block_on(producer.commit_transaction()).expect_err("fenced");
+    runtime.block_on(producer.commit_transaction()).expect_err("the producer should be fenced");
     node.stop();
 }
 
@@ -326,7 +327,7 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
         is_transactional: true,
         ..BatchOptions::default()
     });
-    batch.append(now_ms() - 3_600_000, None, Some(b"lost"), &[]).expect("a good record");
+    batch.append(now_ms() - 3_600_000, None, Some(b"lost"), &[]).expect("a valid record");
     let request = produce_request("payments", batch.build().expect("a batch").freeze());
     // In later versions, the broker adds the partition to the transaction itself.
     let request = ProduceRequest { transactional_id: Some("gone".to_owned()), ..request };

@@ -13,7 +13,7 @@ use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::secured::CERTIFICATES;
 
-/// Returns the ListOffsets tagged fields of a topic's first partition.
+/// Returns the ListOffsets tagged fields for a topic's first partition.
 fn partition_tagged_fields(
     client: &mut Client,
     topic: &str,
@@ -32,7 +32,7 @@ fn partition_tagged_fields(
     response.topics.remove(0).partitions.remove(0).unknown_tagged_fields
 }
 
-/// Returns the tagged fields of the DescribeCluster response.
+/// Returns the tagged fields from the DescribeCluster response.
 fn node_tagged_fields(client: &mut Client, requested: Vec<RawTaggedField>) -> Vec<RawTaggedField> {
     let request = DescribeClusterRequest { unknown_tagged_fields: requested, ..Default::default() };
     client.call(&request, 0).expect("the server responds").unknown_tagged_fields
@@ -111,9 +111,9 @@ fn activity_shows_changes_and_rejections_to_users_who_may_describe_the_cluster()
     let user = ["--alter", "--user", "carol", "--add-config", "SCRAM-SHA-512=[password=xyzzy]"];
     admin.run("configs", &user).expect("the change succeeds");
     for _ in 0..2 {
-        bob.create_topic("bobs").expect_err("not allowed");
+        bob.create_topic("bobs").expect_err("should be denied");
     }
-    bob.run("acls", &["--list"]).expect_err("not allowed");
+    bob.run("acls", &["--list"]).expect_err("should be denied");
     Browser::new(address(&setup)).log_in("alice", "plugh").assert_not_contains("Log out");
     node.wait_for_output("user=\"alice\" mechanism=\"PLAIN\"");
 

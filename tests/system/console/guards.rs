@@ -41,7 +41,7 @@ fn catalog_status(setup: &Setup, password: &str) -> u16 {
     Browser::new(catalog(setup)).send(Method::GET, "/v1/config", &headers, String::new()).status
 }
 
-/// Sends a request for `path` and returns the open connection with the status of the response.
+/// Sends a request for `path` and returns the open connection and the response status.
 fn open_request(mut stream: TcpStream, path: &str, cookie: &str) -> Option<(TcpStream, u16)> {
     write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nCookie: {cookie}\r\n\r\n").ok()?;
     let mut start = [0; "HTTP/1.1 200".len()];
@@ -94,7 +94,7 @@ fn session_of_a_removed_user_ends_before_its_next_change() {
     let fields = [("user", "ann"), ("password", "back-again"), ("mechanism", "SCRAM-SHA-512")];
     ann.post("/security", "set-user", &fields).assert_contains("Log in").assert_not_contains("Log out");
     ann.get("/topics").assert_not_contains("Log out");
-    let users = admin.run("configs", &["--describe", "--entity-type", "users"]).expect("described");
+    let users = admin.run("configs", &["--describe", "--entity-type", "users"]).expect("the describe request succeeds");
     assert!(!users.contains("'ann'"), "{users}");
 }
 
@@ -158,7 +158,7 @@ fn live_views_are_limited_for_each_user_across_sessions() {
     let first = Browser::logged_in(address(&setup), "admin");
     let mut held: Vec<_> = (0..32).map(|_| open(&first)).collect();
     assert!(held.iter().all(|(_, status)| *status == 200));
-    // Several are opened, in case a stream of the first session has ended meanwhile.
+    // Open several, in case one of the first session's streams has ended in the meantime.
     let second = Browser::logged_in(address(&setup), "admin");
     held.extend((0..16).map(|_| open(&second)));
     assert!(held.iter().any(|(_, status)| *status == 429));
@@ -177,7 +177,7 @@ fn one_address_cannot_take_all_http_connections() {
     };
     let greedy = unique_host();
     let _held: Vec<_> = (0..400).map_while(|_| connect_from(greedy)).collect();
-    assert!(connect_from(unique_host()).is_some(), "another address is served");
+    assert!(connect_from(unique_host()).is_some(), "other addresses should still be served");
     node.wait_for_output("its address has too many open connections");
 }
 

@@ -118,7 +118,7 @@ fn status_says_what_it_could_not_look_at() {
     let worker = SocketAddrV4::new(*setup.address().ip(), 8083).to_string();
     let away = tools_for(&setup, "admin")
         .run("status", &["--connect", &worker])
-        .expect_err("the worker is away");
+        .expect_err("should fail while the worker is down");
     assert!(away.contains(&format!("NOT CHECKED connectors at http://{worker}")), "{away}");
 
     node.kill();

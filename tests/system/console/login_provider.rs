@@ -18,7 +18,7 @@ use crate::harness::wait::WAIT_TIMEOUT;
 pub const CLIENT_ID: &str = "ottla-console";
 pub const CLIENT_SECRET: &str = "of:the-console";
 
-/// A key set, and tokens that are signed by it.
+/// A key set, and tokens signed with it.
 const SIGNED: &str = include_str!("../../../crates/security/fixtures/tokens.json");
 
 type Fields = HashMap<String, String>;
@@ -87,7 +87,7 @@ pub fn signed_token() -> String {
 
 /// Returns an unsigned token that expires in `seconds`.
 pub fn unsigned_token(user: &str, seconds: f64) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs_f64();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past the Unix epoch").as_secs_f64();
     let parts = [json!({ "alg": "none" }), json!({ "sub": user, "exp": now + seconds })];
     parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string()) + ".").concat()
 }

@@ -15,7 +15,7 @@ use crate::harness::wait::until_true;
 use crate::secured::CERTIFICATES;
 
 const OAUTH: &str = "org.apache.kafka.common.security.oauthbearer";
-/// Prefix of the listener's OAUTHBEARER settings.
+/// Prefix for the listener's OAUTHBEARER settings.
 const OAUTH_PREFIX: &str = "listener.name.sasl_plaintext.oauthbearer";
 const UNKNOWN_LOGIN_ERROR: &str = "This login is too old or was not started in this browser.";
 
@@ -52,10 +52,10 @@ struct ProviderRedirect {
 }
 
 impl Browser {
-    /// Follows the link to the provider and logs in, for a token that is valid for `seconds`.
+    /// Follows the link to the provider and logs in, requesting a token valid for `seconds`.
     fn visit(&mut self, provider: &Provider, user: &str, seconds: i32) -> ProviderRedirect {
         let away = self.send(Method::GET, "/login/openid?next=/topics", &[], String::new());
-        let page = header(&away, "Location").strip_prefix(&provider.url()).expect("the provider");
+        let page = header(&away, "Location").strip_prefix(&provider.url()).expect("expected a redirect to the provider");
         let page = format!("{page}&user={user}&seconds={seconds}");
         let response = Browser::new(provider.address).send(Method::GET, &page, &[], String::new());
         let back: Value = serde_json::from_str(&response.html).expect("valid JSON");
@@ -69,8 +69,8 @@ impl Browser {
         let cookie = std::mem::take(&mut self.cookie);
         let path = format!("/login/callback?state={state}&{response}");
         let page = self.send(Method::GET, &path, &[], String::new());
-        assert_eq!(std::mem::replace(&mut self.cookie, cookie), "", "the cookie is replaced");
-        self.get(header(&page, "Refresh").strip_prefix("0; url=").expect("at once"))
+        assert_eq!(std::mem::replace(&mut self.cookie, cookie), "", "the cookie should not be replaced");
+        self.get(header(&page, "Refresh").strip_prefix("0; url=").expect("expected an immediate redirect"))
     }
 
     fn log_in_at(&mut self, provider: &Provider, user: &str, seconds: i32) -> Page {

@@ -34,8 +34,7 @@ pub(super) fn write(setup: &Setup, records: impl IntoIterator<Item = ProducerRec
     block_on(records::write(&records::at(&setup.address().to_string()), Vec::from_iter(records)));
 }
 
-/// Returns orders that are spread round-robin over three partitions, one per second from
-/// `start_ms`.
+/// Returns orders spread round-robin over three partitions, one per second from `start_ms`.
 fn orders(numbers: std::ops::Range<i64>, start_ms: i64) -> impl Iterator<Item = ProducerRecord> {
     numbers.map(move |number| {
         let country = if number % 50 == 0 { "AT" } else { "DE" };
@@ -84,21 +83,21 @@ fn all_pages(browser: &mut Browser, first: &str) -> Vec<i64> {
 /// Reads an event stream up to the first event that contains `expected`. Returns everything read,
 /// and that event's position.
 fn events_until(setup: &Setup, path: &str, expected: &str) -> (String, String) {
-    let mut stream = TcpStream::connect(address(setup)).expect("the console listens");
+    let mut stream = TcpStream::connect(address(setup)).expect("the console is listening");
     stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a timeout");
     write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", address(setup))
         .expect("the send succeeds");
     let mut text = String::new();
     let mut position = String::new();
     for line in BufReader::new(stream).lines() {
-        let line = line.expect("an event in time");
+        let line = line.expect("expected an event before the timeout");
         position = line.strip_prefix("id: ").map_or(position, str::to_owned);
         text += &line;
         if line.contains(expected) {
             return (text, position);
         }
     }
-    panic!("the events end without {expected}: {text}");
+    panic!("the event stream ended without {expected}: {text}");
 }
 
 #[test]
@@ -130,7 +129,7 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
     searched(&mut browser, &search("value.totl > 1"))
         .assert_contains("value.totl was not found in")
         .assert_contains("No record matches");
-    // An interrupted search resumes after its position.
+    // An interrupted search resumes from its saved position.
     let events = browser.get(&format!(
         "/topics/orders/events?filter={}&resume=9-1-0-101.0.0.0",
         escaped(CONDITION)
@@ -186,7 +185,7 @@ fn aborted_records_are_hidden_unless_asked_for_and_markers_end_no_search() {
             } else {
                 producer.abort_transaction().await
             };
-            ended.expect("ended");
+            ended.expect("the operation completes");
         }
     });
     let mut browser = Browser::new(address(&setup));
@@ -312,7 +311,7 @@ fn records_are_written_and_read_by_their_schemas() {
         let options =
             [topic, "--registry", &url, "--from", "oldest", "--where", CONDITION, "--count", "1"];
         let tail =
-            Tools::at(&setup, setup.address().port(), "").run("tail", &options).expect("printed");
+            Tools::at(&setup, setup.address().port(), "").run("tail", &options).expect("the command succeeds");
         assert!(tail.ends_with(&format!("null  {}\n", order(201))), "{tail}");
     }
 }
@@ -427,7 +426,7 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     let tools = Tools::at(&setup, setup.address().port(), "");
     let tail = |options: &[&str]| tools.run("tail", &[&["orders"][..], options].concat());
     let found = tail(&["--from", "oldest", "--where", CONDITION, "--count", "2", "--json"])
-        .expect("printed");
+        .expect("the command succeeds");
     assert!(
         numbers(&found) == [200, 250] && found.contains(r#""value":{"id":88213441870912315,"#),
         "{found}"
@@ -435,9 +434,9 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     for options in
         [&["--from", "10m", "--count", "1"][..], &["--from", "0", "--key", "k", "--count", "1"]]
     {
-        assert!(tail(options).expect("printed").ends_with("  k  ␛[2J<U+009B>\n"));
+        assert!(tail(options).expect("the command succeeds").ends_with("  k  ␛[2J<U+009B>\n"));
     }
-    let output = tail(&["--where", "total > 1"]).expect_err("a mistake");
+    let output = tail(&["--where", "total > 1"]).expect_err("an invalid filter should be rejected");
     assert!(
         output.starts_with("error: ")
             && output.contains("total is unknown")
@@ -447,7 +446,7 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
     assert!(
         tools
             .run("tail", &["other"])
-            .expect_err("no topic")
+            .expect_err("an unknown topic should be an error")
             .contains("other does not exist\n  hint: ")
     );
 
@@ -474,7 +473,7 @@ fn tail_prints_old_and_new_records_and_ends_with_its_pipe() {
             && second.is_some_and(|line| line.is_ok_and(|line| line.contains("order#300")))
     );
     assert!(ended.status.success() && ended.stderr.is_empty(), "{ended:?}");
-    assert_eq!(tools.run("consumer-groups", &["--list"]).expect("listed").trim(), "");
+    assert_eq!(tools.run("consumer-groups", &["--list"]).expect("listing succeeds").trim(), "");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests of the console over HTTP, and of the subcommands that show the same information in a
+//! Tests for the console over HTTP, and for the subcommands that show the same information in a
 //! terminal. `cargo xtask conformance console` tests the console's JavaScript in Chromium.
 
 pub mod browser;

@@ -1,4 +1,4 @@
-//! Connectors, schemas and queries, and the flow of a topic through them.
+//! Connectors, schemas and queries, and how a topic's data flows through them.
 
 use std::fs;
 use std::net::{SocketAddrV4, TcpListener};
@@ -169,7 +169,7 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     run("SELECT * FROM orders EMIT CHANGES;")
         .assert_contains("ID TOTAL 9007199254740993 1.10")
         .assert_contains("ended after 5 s");
-    // The server has room for one push query only.
+    // The server allows only one push query at a time.
     until_true("the query has ended", || {
         run("SELECT id FROM orders EMIT CHANGES LIMIT 1;").text().contains("1 row")
     });

@@ -103,9 +103,9 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
     assert_eq!(send(&[("Origin", &own)], &foreign_form), 403);
     let tools = Tools::at(&setup, setup.address().port(), "");
     other.get(&format!("/topics?{form}"));
-    assert_eq!(tools.run("topics", &["--list"]).expect("listed").trim(), "");
+    assert_eq!(tools.run("topics", &["--list"]).expect("listing succeeds").trim(), "");
     assert_eq!(send(&[("Origin", "https://tools.example.org")], &form), 303);
-    assert_eq!(tools.run("topics", &["--list"]).expect("listed").trim(), "a");
+    assert_eq!(tools.run("topics", &["--list"]).expect("listing succeeds").trim(), "a");
 }
 
 #[test]

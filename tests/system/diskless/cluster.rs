@@ -40,7 +40,7 @@ fn three_nodes(session_ms: u32) -> (Cluster, TempDir) {
     (Cluster::start(3, Voters::InLog, &settings), directory)
 }
 
-/// Atomically points the object storage of [`three_nodes`] at another path.
+/// Atomically points the object storage used by [`three_nodes`] at another path.
 fn point_store(directory: &TempDir, target: &str) {
     let link = directory.path().join("link");
     std::os::unix::fs::symlink(target, &link).expect("a link");
@@ -229,7 +229,7 @@ async fn payer(servers: &str, id: &str) -> Producer {
         ("transaction.timeout.ms", "600000"),
     ]);
     let producer = Producer::new(config.expect("the config is valid")).expect("a producer");
-    producer.init_transactions().await.expect("a producer id");
+    producer.init_transactions().await.expect("a producer ID");
     producer
 }
 

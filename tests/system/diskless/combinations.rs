@@ -1,6 +1,7 @@
 //! Diskless topics combined with tiering, reassignment, `min.insync.replicas=2`, backups and restores.
 //!
-//! `OTTLA_TEST_SEED` repeats the shape and the random choices of a run, and `OTTLA_TEST_STEPS` makes it longer.
+//! `OTTLA_TEST_SEED` reproduces a run's shape and random choices, and `OTTLA_TEST_STEPS` makes the
+//! run longer.
 
 use std::fs;
 
@@ -35,7 +36,7 @@ fn random_combinations_keep_every_acknowledged_record() {
         scenario.run(&Step::ToggleTiering);
     }
     for remaining in (0..steps).rev() {
-        // A restore from the bucket leaves a single node, so it comes late.
+        // Restoring from the bucket leaves a single node, so it only happens near the end.
         let may_restore = remaining < 3;
         let step = loop {
             if let Some(step) = draw(&mut random, &scenario, may_restore) {
@@ -46,7 +47,8 @@ fn random_combinations_keep_every_acknowledged_record() {
     }
 }
 
-/// Draws a step. Returns `None` if the step is impossible now, or if it would be allowed to lose records.
+/// Picks a random step. Returns `None` if the step is currently impossible or could legitimately
+/// lose records.
 fn draw(random: &mut Random, scenario: &Scenario, may_restore: bool) -> Option<Step> {
     let mut brokers: Vec<i32> = scenario.deployment.brokers().collect();
     for index in 1..brokers.len() {
@@ -140,7 +142,8 @@ fn snapshots_drop_the_records_that_a_restored_backup_has_discarded() {
     let snapshots = bucket.path().join("snapshots");
     let mut discarded = files(&snapshots);
     discarded.retain(|key| key.contains("piece-"));
-    // A periodic snapshot that the shutdown interrupted leaves a further piece, which only a later sweep deletes.
+    // A periodic snapshot interrupted by the shutdown leaves an extra piece, which is only deleted
+    // by a later sweep.
     assert!(discarded.len() >= 2, "{discarded:?}");
 
     deployment.restore_backup();

@@ -18,7 +18,8 @@ use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
 use crate::tiered::fixture::QUICK;
 
-/// The nodes of a cluster. Broker IDs start at 1. A single broker is its own controller, and several have a separate one.
+/// A cluster's nodes. Broker IDs start at 1. A single broker is its own controller; multiple
+/// brokers share a separate one.
 pub struct Deployment {
     // Dropped before their directories, so that a failed test can print their output.
     nodes: Vec<Option<Node>>,
@@ -93,7 +94,7 @@ impl Deployment {
         addresses.join(",")
     }
 
-    /// Starts all nodes that are not running, and waits until they are ready.
+    /// Starts any stopped nodes, and waits until they are ready.
     pub fn start_all(&mut self) {
         for (node, setup) in self.nodes.iter_mut().zip(&self.setups) {
             node.get_or_insert_with(|| setup.spawn());
@@ -115,20 +116,20 @@ impl Deployment {
     }
 
     pub fn stop(&mut self, id: i32) {
-        self.nodes[index(id)].take().expect("the node runs").stop();
+        self.nodes[index(id)].take().expect("the node should be running").stop();
     }
 
     pub fn kill(&mut self, id: i32) {
-        self.nodes[index(id)].take().expect("the node runs").kill();
+        self.nodes[index(id)].take().expect("the node should be running").kill();
     }
 
-    /// Kills a broker and deletes its log directory. Its metadata directory stays.
+    /// Kills a broker and deletes its log directory, leaving its metadata directory intact.
     pub fn lose_disk(&mut self, id: i32) {
         self.kill(id);
         fs::remove_dir_all(&self.setup(id).data).expect("the removal succeeds");
     }
 
-    /// Copies the directories of all nodes, which are stopped.
+    /// Copies every node's directories. The nodes must be stopped.
     pub fn back_up(&self) {
         for directory in self.directories() {
             let mut copy = Command::new("cp");
@@ -137,7 +138,7 @@ impl Deployment {
         }
     }
 
-    /// Replaces the directories of all nodes, which are stopped, with their backups.
+    /// Replaces every node's directories with their backups. The nodes must be stopped.
     pub fn restore_backup(&self) {
         for directory in self.directories() {
             fs::remove_dir_all(&directory).expect("the removal succeeds");
@@ -183,7 +184,8 @@ impl Deployment {
         });
     }
 
-    /// The partitions of a topic as a running broker knows them. The list is empty for an unknown topic.
+    /// A topic's partitions, as reported by a running broker. The list is empty for an unknown
+    /// topic.
     pub fn partitions(&self, topic: &str) -> Vec<MetadataResponsePartition> {
         let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
         let response =
@@ -193,7 +195,7 @@ impl Deployment {
     }
 
     fn running_broker(&self) -> i32 {
-        self.brokers().find(|id| self.nodes[index(*id)].is_some()).expect("a broker runs")
+        self.brokers().find(|id| self.nodes[index(*id)].is_some()).expect("at least one broker should be running")
     }
 
     fn setup(&self, id: i32) -> &Setup {

@@ -1,4 +1,4 @@
-//! Node settings, topic settings and requests that all diskless tests share.
+//! Node settings, topic settings and requests shared by all diskless tests.
 
 use ottla_wire::messages::ProduceRequest;
 

@@ -1,5 +1,5 @@
-//! Steps on one partition while an idempotent producer writes to it. After each step, every acknowledged record must be
-//! at its offset, unless the step is documented to delete it.
+//! Steps applied to a partition while an idempotent producer writes to it. After each step, every
+//! acknowledged record must be at its offset, unless the step is documented to delete it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,11 +20,11 @@ pub struct Shape {
     pub brokers: i32,
     /// Whether a snapshot is taken every second. Otherwise most records are only in the journal.
     pub has_frequent_snapshots: bool,
-    /// Whether segments stay on the disk after they were copied.
+    /// Whether segments stay on disk after being copied.
     pub keeps_local_segments: bool,
 }
 
-/// The way in which a broker goes down.
+/// How a broker goes down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     Stop,
@@ -41,16 +41,16 @@ pub enum Step {
     /// Moves the partition to a broker that is initially down, so that the reassignment stays in
     /// progress for a while.
     ReassignSlowly(i32),
-    /// Restarts a broker, at once or after another one has become the leader.
+    /// Restarts a broker, either immediately or after another broker has become the leader.
     Restart {
         broker: i32,
         fault: Fault,
         awaits_failover: bool,
     },
     LoseAllDisks,
-    /// Backs up all disks, continues through a restart, and returns to the backup.
+    /// Backs up all disks, keeps running through a restart, and then rolls back to the backup.
     RestoreBackup,
-    /// Kills the cluster, and continues with a single node that is restored from the bucket.
+    /// Kills the cluster, and continues with a single node restored from the bucket.
     RestoreFromBucket,
 }
 
@@ -147,7 +147,7 @@ impl Scenario {
         until("the topic is known", || self.deployment.partitions(TOPIC).pop())
     }
 
-    /// Runs `action` while a new producer writes, and remembers the records that were acknowledged.
+    /// Runs `action` while a new producer writes, and remembers the acknowledged records.
     fn under_load(&mut self, action: impl FnOnce(&mut Self, &Writer)) {
         let writer = Writer::start(self.deployment.bootstrap_servers(), TOPIC, 1);
         writer.wait_for_progress();
@@ -183,7 +183,7 @@ impl Scenario {
             self.configure("remote.storage.enable=true");
             self.await_new_object("", ".rsm-manifest");
             if self.shape.has_frequent_snapshots {
-                // The second snapshot has begun after the copy.
+                // The second snapshot must have started after the copy.
                 self.await_new_object("snapshots", "manifest-");
                 self.await_new_object("snapshots", "manifest-");
             }

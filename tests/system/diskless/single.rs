@@ -19,7 +19,7 @@ fn node_with_two_disks(lines: &str) -> Setup {
     setup.set("metadata.log.dir", metadata.display())
 }
 
-/// Kills a node, and starts it with an empty disk for its logs.
+/// Kills a node, and restarts it with an empty log disk.
 #[track_caller]
 fn replace_disk(setup: &Setup, node: Node) -> Node {
     node.kill();

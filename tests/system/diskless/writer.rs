@@ -16,7 +16,7 @@ use crate::harness::records::{self, at, text};
 use crate::harness::wait::until_true;
 use crate::tiered::fixture::value;
 
-/// The interval between records, and the number of records in flight together.
+/// The interval between records, and the number of records in flight at a time.
 const SEND_INTERVAL: Duration = Duration::from_millis(5);
 const RECORDS_PER_ROUND: i64 = 6;
 
@@ -34,7 +34,7 @@ pub struct Writer {
     thread: JoinHandle<Acknowledged>,
 }
 
-/// All records of a writer that has stopped.
+/// All records written by a stopped writer.
 pub struct Acknowledged {
     servers: String,
     topic: &'static str,
@@ -73,7 +73,7 @@ impl Writer {
                 for (number, index, delivery) in deliveries {
                     let offset = delivery.await.expect("the write succeeds").offset;
                     let other = numbers.insert((index, offset), number);
-                    assert_eq!(other, None, "offset {offset} of {topic}-{index} was given twice");
+                    assert_eq!(other, None, "offset {offset} of {topic}-{index} was assigned twice");
                 }
                 next.fetch_add(RECORDS_PER_ROUND, SeqCst);
             }
@@ -124,7 +124,7 @@ impl Acknowledged {
             assert!(text(record.value.as_ref()) == value(*number), "another value at {position:?}");
             assert!(last.insert(position.0, number) < Some(number), "record {number} is out of order");
         }
-        assert_eq!(own.len(), self.numbers.len(), "records of {}", self.topic);
+        assert_eq!(own.len(), self.numbers.len(), "record count for {}", self.topic);
         strays.iter().map(|record| record.offset).collect()
     }
 }

@@ -15,11 +15,11 @@ use tokio::task::JoinHandle;
 use crate::harness::cluster::Cluster;
 use crate::harness::wait::WAIT_TIMEOUT;
 
-/// The topic that is written, and its copy.
+/// The input topic and its copy.
 pub const TOPIC: &str = "written";
 pub const COPY: &str = "copied";
 
-/// Pause between two records of the producer.
+/// Delay between produced records.
 const SEND_INTERVAL: Duration = Duration::from_millis(4);
 
 /// A producer, a group, and a copier.
@@ -54,7 +54,7 @@ impl Load {
         for (number, value) in values.iter().enumerate() {
             assert!(value[..] == *number.to_string().as_bytes(), "record {number} is {value:?}");
         }
-        assert_eq!(values.len(), written, "records that were written, and that are there");
+        assert_eq!(values.len(), written, "the number of records found should match the number written");
         println!("{written} records, none lost, doubled or out of order");
         runtime.block_on(in_order(&cluster.bootstrap(), written));
         runtime.block_on(self.copier.streams.close(WAIT_TIMEOUT));
@@ -85,7 +85,7 @@ impl Copier {
         let streams = KafkaStreams::new(&builder.build().expect("the config is valid"), config)
             .expect("the config is valid");
         let replace = |_: &ottla_streams::Error| ExceptionResponse::ReplaceThread;
-        streams.set_uncaught_exception_handler(replace).expect("not started");
+        streams.set_uncaught_exception_handler(replace).expect("the instance has not been started yet");
         streams.start().expect("startup succeeds");
         Copier { streams, _state: state }
     }

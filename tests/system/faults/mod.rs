@@ -29,10 +29,10 @@ use crate::harness::wait::until;
 
 const PROBED: &str = "probed";
 
-/// Size of the disk of the third node.
+/// The third node's disk size.
 const DISK_MEGABYTES: usize = 512;
 
-/// Size of the disk of the second node.
+/// The second node's disk size.
 const STALLING_MEGABYTES: u64 = 2048;
 
 /// A fault on the leader of the probed partition, or on another node.
@@ -54,8 +54,8 @@ enum Fault {
     DiskStalled,
 }
 
-/// The order of the first round. It checks that a newly active controller detects a failed leader
-/// as quickly as any other controller.
+/// The fault order for the first round. It checks that a newly active controller detects a failed
+/// leader as quickly as any other controller.
 const FAULTS: [Fault; 7] = [
     Fault::ControllerKilled,
     Fault::LeaderKilled,
@@ -77,7 +77,7 @@ impl Fault {
     }
 }
 
-/// The fault injection facilities that are available on this system.
+/// The fault injection facilities available on this system.
 struct FaultInjectors {
     network: Option<PrivateNetwork>,
     small: Option<PrivateDisk>,
@@ -94,7 +94,7 @@ impl FaultInjectors {
         }
     }
 
-    /// Prepares the setups of three nodes.
+    /// Prepares the setups for three nodes.
     fn prepare(network: Option<PrivateNetwork>) -> (FaultInjectors, Vec<Setup>) {
         let setups = [Setup::new(), Setup::new(), Setup::new()];
         let stalling = PrivateDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
@@ -143,7 +143,7 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     let only = std::env::var("OTTLA_TEST_FAULT").ok();
     let is_selected = |fault: &Fault| only.as_ref().is_none_or(|only| format!("{fault:?}") == *only);
     let faults: Vec<Fault> = FAULTS.into_iter().filter(is_selected).collect();
-    assert!(!faults.is_empty(), "the faults are {FAULTS:?}");
+    assert!(!faults.is_empty(), "no matching fault; available faults: {FAULTS:?}");
     let mut planned = faults.clone();
     while !planned.is_empty() || started_at.elapsed() < duration {
         let fault =
@@ -170,7 +170,7 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
             longest.as_millis()
         );
         // This is checked last, because data loss matters more than a slow failover.
-        assert!(longest < fault.max_downtime(), "{fault:?}: silent for {longest:?}");
+        assert!(longest < fault.max_downtime(), "{fault:?}: unavailable for {longest:?}");
     }
 }
 

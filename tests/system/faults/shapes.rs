@@ -1,7 +1,9 @@
-//! The cluster-shape test. Each seed draws a cluster and a sequence of operations and faults, runs the sequence against
-//! real processes, and compares every replica with a model of what the cluster has acknowledged.
+//! The cluster-shape test. For each seed, it generates a cluster and a sequence of operations and
+//! faults, runs the sequence against real processes, and compares every replica with a model of
+//! what the cluster has acknowledged.
 //!
-//! A seed determines the shape and the operations, but not the timing, so a failure may need several runs to reappear.
+//! A seed determines the shape and the operations, but not the timing, so a failure may take
+//! several runs to reproduce.
 //!
 //! | Variable | `cargo xtask faults` | Meaning |
 //! |---|---|---|
@@ -49,7 +51,7 @@ fn clusters_of_any_shape_keep_what_they_acknowledged() {
     let first_seed = variable("OTTLA_TEST_SEED").unwrap_or(1);
     let seeds = variable("OTTLA_TEST_SEEDS").unwrap_or(DEFAULT_SEEDS);
     let jobs = variable("OTTLA_TEST_JOBS").unwrap_or(DEFAULT_JOBS);
-    assert!(seeds > 0 && jobs > 0, "the numbers of seeds and jobs must be positive");
+    assert!(seeds > 0 && jobs > 0, "the seed and job counts must be positive");
     let started = AtomicU64::new(0);
     let failed = Mutex::new(Vec::new());
     thread::scope(|scope| {

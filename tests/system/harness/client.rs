@@ -27,7 +27,7 @@ use crate::harness::wait::{WAIT_TIMEOUT, until};
 const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 12;
 
-/// Bytes that one fetch asks for.
+/// Maximum bytes per fetch.
 const FETCH_BYTES: i32 = 4 << 20;
 
 /// A connection.
@@ -75,7 +75,7 @@ impl Client {
         let header = decode_response_header(&mut reader, R::API_KEY, version).expect("a header");
         assert_eq!(header.correlation_id, self.next_correlation_id);
         let response = R::Response::decode(&mut reader, version).expect("the server responds");
-        assert_eq!(reader.remaining(), 0, "bytes after the response");
+        assert_eq!(reader.remaining(), 0, "trailing bytes after the response");
         Ok(response)
     }
 
@@ -214,7 +214,7 @@ impl Client {
         })
     }
 
-    /// Deletes the records of partition 0 before `offset`.
+    /// Deletes the records before `offset` in partition 0.
     #[track_caller]
     pub fn delete_records(&mut self, topic: &str, offset: i64) {
         let partition = DeleteRecordsPartition { offset, ..DeleteRecordsPartition::default() };
@@ -244,7 +244,7 @@ impl Client {
         let bytes = partition.records.as_ref().and_then(Records::bytes).cloned();
         let mut values = Vec::new();
         for batch in Batches::new(bytes.unwrap_or_default()) {
-            // The last batch of a response may be truncated.
+            // The last batch in a response may be truncated.
             let Ok(batch) = batch else { break };
             batch.check_crc().expect("the checksum is valid");
             for record in batch.records(1 << 26).expect("readable records").iter() {
@@ -267,8 +267,8 @@ impl Client {
             let next = self
                 .fetch(topic, values.len() as i64)
                 .expect("the server responds")
-                .unwrap_or_else(|code| panic!("{topic} gives error code {code}"));
-            assert!(!next.is_empty(), "{topic} ends at {} and not at {end}", values.len());
+                .unwrap_or_else(|code| panic!("{topic} returned error code {code}"));
+            assert!(!next.is_empty(), "{topic} ends at {} instead of {end}", values.len());
             values.extend(next);
         }
         values
@@ -278,22 +278,22 @@ impl Client {
 /// Encodes a request frame.
 pub fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Bytes {
     let mut writer = Writer::contiguous(256);
-    write_request(&mut writer, request, version, correlation_id, Some("system")).expect("fits");
+    write_request(&mut writer, request, version, correlation_id, Some("system")).expect("the request should encode");
     writer.into_bytes()
 }
 
 /// Returns the current time as a record timestamp. Retention would soon delete records with old
 /// timestamps.
 pub fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
-    i64::try_from(since.as_millis()).expect("before the year 292278994")
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past the Unix epoch");
+    i64::try_from(since.as_millis()).expect("the timestamp fits in an i64")
 }
 
 /// Builds a batch of values.
 pub fn batch(values: &[&[u8]]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for value in values {
-        builder.append(now_ms(), None, Some(value), &[]).expect("a good record");
+        builder.append(now_ms(), None, Some(value), &[]).expect("a valid record");
     }
     builder.build().expect("a batch").freeze()
 }

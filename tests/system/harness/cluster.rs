@@ -16,16 +16,16 @@ use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
 use crate::harness::wait::{WAIT_TIMEOUT, until};
 
-/// A running cluster. Node ids begin at 1.
+/// A running cluster. Node IDs start at 1.
 pub struct Cluster {
     // Dropped before their directories, so that a failed test can print their output.
     nodes: Vec<Option<Node>>,
     setups: Vec<Setup>,
-    /// Lines that the configurations of all nodes share.
+    /// Configuration lines shared by all nodes.
     shared: String,
 }
 
-/// How the voters of the controller quorum are configured.
+/// How the controller quorum's voters are configured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Voters {
     /// `controller.quorum.voters`
@@ -108,7 +108,7 @@ impl Cluster {
     #[track_caller]
     pub fn wipe(&self, id: i32) {
         let setup = &self.setups[index(id)];
-        assert!(self.nodes[index(id)].is_none(), "node {id} runs");
+        assert!(self.nodes[index(id)].is_none(), "node {id} is still running");
         fs::remove_dir_all(&setup.data).expect("the removal succeeds");
         format(setup, &["--no-initial-controllers"]);
     }
@@ -188,7 +188,7 @@ impl Cluster {
     /// Sends a signal to a node's process.
     #[track_caller]
     pub fn signal(&self, id: i32, signal: Signal) {
-        self.nodes[index(id)].as_ref().expect("it is running").signal(signal);
+        self.nodes[index(id)].as_ref().expect("the process is running").signal(signal);
     }
 
     /// Connects to a node.
@@ -200,7 +200,7 @@ impl Cluster {
     /// Kills a node with SIGKILL.
     #[track_caller]
     pub fn kill(&mut self, id: i32) {
-        self.nodes[index(id)].take().expect("it is running").kill();
+        self.nodes[index(id)].take().expect("the process is running").kill();
     }
 
     /// Starts a node that was killed or stopped, and waits until it is ready.
@@ -228,7 +228,7 @@ impl Cluster {
     /// Shuts a node down cleanly.
     #[track_caller]
     pub fn stop(&mut self, id: i32) {
-        self.nodes[index(id)].take().expect("it is running").stop();
+        self.nodes[index(id)].take().expect("the process is running").stop();
     }
 
     /// Returns the ID of a running node.
@@ -330,7 +330,7 @@ fn controller(setup: &Setup) -> String {
     format!("{}:9093", setup.address().ip())
 }
 
-/// Returns the configuration of a combined node.
+/// Returns the configuration for a combined node.
 fn configuration(id: usize, setup: &Setup, shared: &str) -> String {
     format!(
         "process.roles=broker,controller\nnode.id={id}\nbroker.rack=rack-{id}\n\
@@ -353,7 +353,7 @@ pub fn format(setup: &Setup, arguments: &[&str]) {
 }
 
 fn index(id: i32) -> usize {
-    usize::try_from(id - 1).expect("node ids begin at 1")
+    usize::try_from(id - 1).expect("node IDs start at 1")
 }
 
 /// Returns a final character that makes a valid directory ID for this node.

@@ -8,8 +8,8 @@ use rustix::process::geteuid;
 
 use crate::harness::wait::until;
 
-/// Seconds after which a stalled disk resumes automatically. A process that is blocked on its disk
-/// cannot be killed.
+/// Seconds after which a stalled disk resumes automatically. A process blocked on disk I/O cannot
+/// be killed.
 const STALLED_MAX: u32 = 40;
 
 /// A file system in a separate mount namespace, which exists as long as the holder process runs.
@@ -36,7 +36,7 @@ impl PrivateDisk {
             .and_then(|file| file.set_len(megabytes << 20))
             .expect("the write is accepted");
         let made = Command::new("mkfs.ext4").arg("-q").arg(&image).status().ok()?;
-        assert!(made.success(), "mkfs.ext4 has failed");
+        assert!(made.success(), "mkfs.ext4 failed");
         PrivateDisk::mount(directory, &format!("-o loop '{}'", image.display()))
     }
 
@@ -62,7 +62,7 @@ impl PrivateDisk {
             if ready.exists() {
                 return Some(true);
             }
-            holder.try_wait().expect("a child can be waited for").map(|_| false)
+            holder.try_wait().expect("waiting for the child process succeeds").map(|_| false)
         });
         is_mounted.then(|| PrivateDisk { holder, directory: directory.to_owned() })
     }

@@ -16,7 +16,7 @@ use crate::harness::wait::until;
 /// Each topic has its own producer and group.
 const TOPICS: [&str; 3] = ["load-a", "load-b", "load-c"];
 
-/// Acknowledged records of one topic.
+/// A topic's acknowledged records.
 struct AcknowledgedWrites {
     /// Values by offset.
     values: Vec<(i64, String)>,
@@ -69,8 +69,8 @@ impl Load {
         });
     }
 
-    /// Checks that every acknowledged record is at its offset, and that no record exists that was
-    /// never sent.
+    /// Checks that every acknowledged record is at its offset, and that every stored record was
+    /// actually sent.
     #[track_caller]
     pub fn verify(&self, node: &Node) {
         let mut client = Client::connect(node.address);
@@ -95,7 +95,7 @@ impl Load {
                 last = Some(number);
             }
             let committed = committed(&mut client, topic);
-            assert!(committed >= writes.committed, "{topic}: {committed} is committed");
+            assert!(committed >= writes.committed, "{topic}: the committed offset went back to {committed}");
             for created in &writes.created {
                 assert_eq!(client.end_offset(created), 0, "{created}");
             }
@@ -114,7 +114,7 @@ fn write(client: &mut Client, topic: &str, writes: &mut AcknowledgedWrites) -> O
         Ok(offset) => writes.values.push((offset, value)),
         // NOT_LEADER_OR_FOLLOWER: the node is shutting down and has given up its partitions.
         Err(6) => return None,
-        Err(code) => panic!("{topic} refused a record with error code {code}"),
+        Err(code) => panic!("{topic} rejected a record with error code {code}"),
     }
     if number % 10 == 3 {
         commit(client, topic, number as i64)?;
@@ -153,7 +153,7 @@ fn commit(client: &mut Client, topic: &str, offset: i64) -> Option<()> {
         match response.topics[0].partitions[0].error_code {
             0 => Some(Some(())),
             14..=16 => find_coordinator(client, topic).err().map(|_| None),
-            code => panic!("a commit of {topic} was refused with error code {code}"),
+            code => panic!("a commit for {topic} was rejected with error code {code}"),
         }
     })
 }

@@ -36,7 +36,7 @@ pub struct Node {
 /// A node that has exited.
 pub struct ProcessExit {
     pub status: ExitStatus,
-    /// Output of the process, its log included.
+    /// The process's output, including its log.
     pub output: String,
 }
 
@@ -54,7 +54,7 @@ pub fn durability() -> String {
     std::env::var("OTTLA_TEST_DURABILITY").unwrap_or_else(|_| "os".to_owned())
 }
 
-/// Returns the program under test: `OTTLA_TEST_PROGRAM`, or the binary of this build.
+/// Returns the program under test: `OTTLA_TEST_PROGRAM`, or this build's binary.
 pub fn program() -> PathBuf {
     let chosen = std::env::var_os("OTTLA_TEST_PROGRAM");
     chosen.map_or_else(|| env!("CARGO_BIN_EXE_ottla").into(), PathBuf::from)
@@ -125,7 +125,7 @@ impl Setup {
         let output = node.output.clone();
         until("the node serves", || {
             if let Some(status) = node.exit_status() {
-                panic!("the node ended with {status}:\n{}", node.output());
+                panic!("the node exited with {status}:\n{}", node.output());
             }
             fs::read_to_string(&output).ok()?.contains("  stop with ").then_some(())
         });
@@ -137,7 +137,7 @@ impl Setup {
     pub fn fail(&self) -> ProcessExit {
         let node = self.spawn();
         let ended = node.wait();
-        assert!(!ended.status.success(), "the node ended without an error:\n{}", ended.output);
+        assert!(!ended.status.success(), "the node exited without an error:\n{}", ended.output);
         ended
     }
 
@@ -188,13 +188,13 @@ impl Node {
 
     /// Kills the process with SIGKILL to simulate a crash.
     pub fn kill(mut self) {
-        self.child.kill().expect("a child can be killed");
-        self.child.wait().expect("a child can be waited for");
+        self.child.kill().expect("killing the child process succeeds");
+        self.child.wait().expect("waiting for the child process succeeds");
     }
 
     /// Sends a signal to the process.
     pub fn signal(&self, signal: Signal) {
-        kill_process(self.pid(), signal).expect("a child can be signalled");
+        kill_process(self.pid(), signal).expect("signaling the child process succeeds");
     }
 
     /// Sends SIGTERM without waiting; see [`Node::wait`].
@@ -204,7 +204,7 @@ impl Node {
 
     /// Returns the exit status if the process has exited.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("a child can be waited for")
+        self.child.try_wait().expect("waiting for the child process succeeds")
     }
 
     /// Waits until the process has exited.
@@ -237,7 +237,7 @@ impl Node {
     /// Returns a value from `/proc/PID/status`, in kilobytes.
     fn status_kilobytes(&self, name: &str) -> u64 {
         let path = format!("/proc/{}/status", self.child.id());
-        let status = fs::read_to_string(path).expect("the process runs");
+        let status = fs::read_to_string(path).expect("the process should be running");
         let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("a known line");
         let number = line.trim_start_matches(':').trim().trim_end_matches(" kB");
         number.parse().expect("a number")
@@ -253,17 +253,17 @@ impl Node {
     pub fn cpu_time(&self) -> Duration {
         const CLOCK_TICK: Duration = Duration::from_millis(10);
         let path = format!("/proc/{}/stat", self.child.id());
-        let stat = fs::read_to_string(path).expect("the process runs");
-        // The command's name is field 2 and may contain spaces. `utime` and `stime` are fields 14 and 15.
+        let stat = fs::read_to_string(path).expect("the process should be running");
+        // The command name is field 2 and may contain spaces. `utime` and `stime` are fields 14 and 15.
         let (_, fields) = stat.rsplit_once(')').expect("the command's name");
         let times = fields.split_whitespace().skip(11).take(2);
-        times.map(|ticks| CLOCK_TICK * ticks.parse::<u32>().expect("a number of ticks")).sum()
+        times.map(|ticks| CLOCK_TICK * ticks.parse::<u32>().expect("a tick count")).sum()
     }
 
     /// Returns the number of open file descriptors.
     pub fn descriptors(&self) -> usize {
         let directory = format!("/proc/{}/fd", self.child.id());
-        fs::read_dir(directory).expect("the process runs").count()
+        fs::read_dir(directory).expect("the process should be running").count()
     }
 
     /// Returns the resident memory in bytes.

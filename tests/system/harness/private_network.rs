@@ -50,7 +50,7 @@ impl PrivateNetwork {
             println!("{}", String::from_utf8_lossy(&line.expect("a readable pipe")));
         }
         let status = child.wait().expect("a process");
-        assert!(status.success(), "{test} has failed in a network of its own");
+        assert!(status.success(), "{test} failed in its private network");
         NetworkMode::Elsewhere
     }
 
@@ -64,14 +64,14 @@ impl PrivateNetwork {
     pub fn cut_off(&self, node: i32, addresses: &[SocketAddr]) {
         let mut rules =
             String::from("table ip split {\nchain out {\ntype filter hook output priority 0;\n");
-        let own = addresses[usize::try_from(node - 1).expect("ids begin at 1")].ip();
+        let own = addresses[usize::try_from(node - 1).expect("IDs start at 1")].ip();
         for (other, address) in (1..).zip(addresses).filter(|(other, _)| *other != node) {
             let group = |node: i32| FIRST_GROUP - 1 + node;
             rules += &format!("meta skgid {} ip daddr {} drop\n", group(node), address.ip());
             rules += &format!("meta skgid {} ip daddr {own} drop\n", group(other));
         }
         rules += "}\n}\n";
-        assert!(runs(Command::new("nft").arg(&rules)), "no such rules: {rules}");
+        assert!(runs(Command::new("nft").arg(&rules)), "nft rejected the rules: {rules}");
     }
 
     /// Drops all packets from processes in `groups` to `others`, until [`PrivateNetwork::heal`].
@@ -84,7 +84,7 @@ impl PrivateNetwork {
             }
         }
         rules += "}\n}\n";
-        assert!(runs(Command::new("nft").arg(&rules)), "no such rules: {rules}");
+        assert!(runs(Command::new("nft").arg(&rules)), "nft rejected the rules: {rules}");
     }
 
     /// Heals the network partition.

@@ -17,7 +17,7 @@ use crate::harness::wait::until;
 /// Interval at which each broker is asked for the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Pause between two records.
+/// Delay between records.
 const SEND_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Backoff before retrying a rejected record.

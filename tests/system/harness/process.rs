@@ -14,7 +14,7 @@ const LAST_LINES: usize = 40;
 
 /// A restartable command and its current process.
 pub struct Process {
-    /// Name in messages.
+    /// The name used in messages.
     pub name: &'static str,
     /// The working directory, which holds the output file.
     pub directory: PathBuf,
@@ -52,7 +52,7 @@ impl Process {
 
     #[track_caller]
     fn spawn(&mut self) {
-        assert!(self.child.is_none(), "{} runs", self.name);
+        assert!(self.child.is_none(), "{} is already running", self.name);
         let mut command = Command::new("sh");
         command.args(["-c", &format!("exec {} \"$@\"", self.prefix), "sh"]).arg(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned());
@@ -65,36 +65,36 @@ impl Process {
     /// Panics if the process has exited unexpectedly.
     #[track_caller]
     pub fn assert_running(&mut self) {
-        let child = self.child.as_mut().expect("it was started");
-        if let Some(status) = child.try_wait().expect("a child can be waited for") {
-            panic!("{} ended by itself, {status}", self.name);
+        let child = self.child.as_mut().expect("the process was started");
+        if let Some(status) = child.try_wait().expect("waiting for the child process succeeds") {
+            panic!("{} exited unexpectedly with {status}", self.name);
         }
     }
 
     /// Kills the process with SIGKILL to simulate a crash.
     #[track_caller]
     pub fn kill(&mut self) {
-        let mut child = self.child.take().expect("it is running");
-        child.kill().expect("a child can be killed");
-        child.wait().expect("a child can be waited for");
+        let mut child = self.child.take().expect("the process is running");
+        child.kill().expect("killing the child process succeeds");
+        child.wait().expect("waiting for the child process succeeds");
         self.keep_output();
     }
 
     /// Sends a signal to the process.
     #[track_caller]
     pub fn signal(&self, signal: Signal) {
-        let child = self.child.as_ref().expect("it is running");
-        kill_process(Pid::from_child(child), signal).expect("a child can be signalled");
+        let child = self.child.as_ref().expect("the process is running");
+        kill_process(Pid::from_child(child), signal).expect("signaling the child process succeeds");
     }
 
     /// Shuts the process down cleanly.
     #[track_caller]
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
-        let mut child = self.child.take().expect("it is running");
-        let status = until("the process ends", || child.try_wait().expect("it can be waited for"));
+        let mut child = self.child.take().expect("the process is running");
+        let status = until("the process ends", || child.try_wait().expect("waiting for the process succeeds"));
         self.keep_output();
-        assert!(status.success(), "{} ended with {status}", self.name);
+        assert!(status.success(), "{} exited with {status}", self.name);
     }
 
     fn keep_output(&self) {

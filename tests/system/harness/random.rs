@@ -1,6 +1,6 @@
 //! Seeded random numbers. Every failure prints the seed.
 
-/// A small generator (SplitMix64, Steele and others, 2014).
+/// A small random number generator (SplitMix64, Steele et al., 2014).
 pub struct Random {
     /// The seed that reproduces the run.
     pub seed: u64,
@@ -36,7 +36,7 @@ impl Random {
         self.below(bound) == 0
     }
 
-    /// Returns one of the items.
+    /// Returns a random item.
     pub fn choose<T: Copy>(&mut self, items: &[T]) -> T {
         items[self.below(items.len())]
     }

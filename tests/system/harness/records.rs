@@ -30,7 +30,7 @@ pub async fn write(settings: &Settings, records: Vec<ProducerRecord>) {
     producer.close(WAIT_TIMEOUT).await.expect("close succeeds");
 }
 
-/// Reads all currently committed records of a topic, ordered by partition and offset.
+/// Reads all currently committed records in a topic, ordered by partition and offset.
 pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
     let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -46,7 +46,7 @@ pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
             records.extend(
                 consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds"),
             );
-            assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "{topic} can't be read to its end");
+            assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "timed out reading {topic} to the end");
         }
     }
     consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");

@@ -86,7 +86,7 @@ impl Service {
     pub fn run(&self, statements: &str) -> Result<String, String> {
         let mut command = Command::new(super::node::program());
         command.args(["sql", &format!("http://{}", self.address), "-o", "csv", "-e", statements]);
-        let output = command.output().expect("the prompt starts");
+        let output = command.output().expect("the SQL shell starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if output.status.success() {
             Ok(text(&output.stdout))

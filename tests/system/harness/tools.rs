@@ -6,7 +6,7 @@ use std::process::Output;
 
 use crate::harness::node::Setup;
 
-/// A client of one listener.
+/// A client for a specific listener.
 pub struct Tools<'a> {
     setup: &'a Setup,
     address: SocketAddr,

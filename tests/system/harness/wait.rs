@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// The timeout for all waits, which is long enough for a busy machine.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Pause between two checks of a condition.
+/// Delay between checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Polls until `check` returns a value.

@@ -34,7 +34,7 @@ pub async fn start(servers: &str, directory: &Path) -> KafkaStreams {
         .expect("the config is valid");
     streams.start().expect("startup succeeds");
     let running = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running)).await;
-    running.expect("no timeout").expect("it is running");
+    running.expect("should not time out").expect("the process is running");
     streams
 }
 

@@ -21,7 +21,7 @@ use crate::restore::fixture::{store_directory, assert_contains_all, run, url};
 const ARCHIVE: &str = "depot.tar.gz";
 const INVENTORY: &str = "depot-inventory.txt";
 
-/// Checks that the depot has all its state, and continues its work.
+/// Checks that the depot has all its state and picks up where it left off.
 fn continues(setup: Setup) {
     let mut depot = Depot::start(setup);
     confirmed_id(&depot.setup, &store_directory(&depot.setup));
@@ -58,7 +58,7 @@ fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
     assert_contains_all(&setup.fail().output, &["has no objects of this cluster", "replace.id=none"]);
     assert!(!empty.exists(), "the node wrote to the wrong bucket");
 
-    // The records of the diskless topic must come from the bucket.
+    // The diskless topic's records must come from the bucket.
     fs::remove_dir_all(setup.data.join(format!("{}-0", storage::DISKLESS_TOPIC)))
         .expect("the removal succeeds");
     let depot = Depot::start(setup.set("ottla.remote.storage.url", STORE_URL));
@@ -66,7 +66,7 @@ fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
     storage::continue_topics(&depot);
 }
 
-/// Writes the archive with the program that `OTTLA_TEST_PROGRAM` names: see `tests/golden/state`.
+/// Writes the archive using the program in `OTTLA_TEST_PROGRAM`. See `tests/golden/state`.
 #[test]
 fn write_the_depot() {
     if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {
@@ -78,7 +78,7 @@ fn write_the_depot() {
     let inventory = joins::begin(&mut depot);
     fs::write(golden().join(INVENTORY), inventory).expect("the write succeeds");
     let member = queue::begin(&depot);
-    // A clean shutdown writes the last snapshots. The member still holds its records then.
+    // A clean shutdown writes the last snapshots. The member still holds its records at that point.
     let Depot { node, setup, runtime, .. } = depot;
     node.stop();
     runtime.block_on(async { drop(member) });

@@ -1,4 +1,4 @@
-//! Schemas of the shop: all formats, references, deletions and modes.
+//! The shop's schemas: all formats, references, deletions and modes.
 
 use crate::harness::differences::Differences;
 use crate::harness::service::Service;

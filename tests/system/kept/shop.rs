@@ -215,8 +215,8 @@ impl Shop {
 
     /// Shuts the application and the queries down cleanly.
     pub fn stop_work(&mut self) {
-        let application = self.application.take().expect("it was started");
-        assert!(self.runtime.block_on(application.close(WAIT_TIMEOUT)), "it closes in time");
+        let application = self.application.take().expect("the process was started");
+        assert!(self.runtime.block_on(application.close(WAIT_TIMEOUT)), "the application should close in time");
         self.sql.process.stop();
     }
 
@@ -225,13 +225,13 @@ impl Shop {
         for part in [&mut self.connect, &mut self.registry] {
             part.process.stop();
         }
-        self.node.take().expect("it is running").stop();
+        self.node.take().expect("the process is running").stop();
     }
 
     /// Kills the node and the registry, and deletes all state except the connectors' files. The
     /// other services must already be stopped.
     pub fn lose(mut self) -> Setup {
-        self.node.take().expect("it is running").kill();
+        self.node.take().expect("the process is running").kill();
         self.registry.process.kill();
         for state in ["data", "state", "sql/state"] {
             fs::remove_dir_all(self.setup.directory().join(state)).expect("the removal succeeds");

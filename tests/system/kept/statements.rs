@@ -1,4 +1,4 @@
-//! Statements of the shop, in the order in which they were sent.
+//! The shop's statements, in the order they were sent.
 
 /// One request each. Some create a query that is later dropped or replaced, which must not change
 /// the IDs of subsequent queries.

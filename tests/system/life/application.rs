@@ -93,7 +93,7 @@ fn steps(builder: &StreamsBuilder, orders: Reader) -> Result<()> {
     Ok(())
 }
 
-/// Reads orders with the schemas that they were written with.
+/// Reads orders using their writer schemas.
 struct Reader {
     deserializer: Deserializer,
     runtime: Runtime,
@@ -147,12 +147,12 @@ fn runs_until_it_is_stopped() {
     let runtime = Runtime::new().expect("the runtime starts");
     runtime.block_on(async {
         let streams = KafkaStreams::new(&topology, config).expect("the config is valid");
-        streams.set_state_listener(|state, _| println!("state {state}")).expect("not started");
+        streams.set_state_listener(|state, _| println!("state {state}")).expect("the instance has not been started yet");
         let mut stop = signal(SignalKind::terminate()).expect("signals can be caught");
         streams.start().expect("startup succeeds");
         tokio::select! {
-            ended = streams.wait_for(State::NotRunning) => panic!("it ended by itself: {ended:?}"),
-            _ = stop.recv() => assert!(streams.close(WAIT_TIMEOUT).await, "it closes in time"),
+            ended = streams.wait_for(State::NotRunning) => panic!("the application stopped unexpectedly: {ended:?}"),
+            _ = stop.recv() => assert!(streams.close(WAIT_TIMEOUT).await, "the application should close in time"),
         }
     });
 }

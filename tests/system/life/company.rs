@@ -29,8 +29,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 pub const DISK_NODE: i32 = 3;
 pub const DISK_MEGABYTES: usize = 768;
 
-/// Group numbers that identify each service's packets to the firewall. They come after those of the
-/// nodes.
+/// Group IDs that identify each service's packets to the firewall. They follow the nodes' group
+/// IDs.
 pub const STREAMS: i32 = 11;
 pub const SQL: i32 = 12;
 pub const CONNECT: i32 = 13;
@@ -53,7 +53,7 @@ const STATEMENTS: &str = "\
     CREATE TABLE sums WITH (KAFKA_TOPIC='sums', VALUE_FORMAT='JSON') AS
       SELECT customer, COUNT(*) AS n, SUM(amount) AS total FROM orders GROUP BY customer;";
 
-/// Users of the cluster.
+/// The cluster's users.
 pub struct Users {
     pub clients: Login,
     pub registry: Login,
@@ -274,7 +274,7 @@ impl Company {
             if started_at.elapsed() >= WAIT_TIMEOUT {
                 self.describe();
                 let differences = differences.join("\n");
-                panic!("after {event} results are wrong for {WAIT_TIMEOUT:?}:\n{differences}");
+                panic!("results are still wrong {WAIT_TIMEOUT:?} after {event}:\n{differences}");
             }
             std::thread::park_timeout(Duration::from_millis(100));
         }
@@ -308,7 +308,7 @@ impl Company {
             difference("sums in SQL", &sums.latest, &expected.sums),
             difference("lines", &lines.each, &expected.lines),
         ];
-        // Every update of a count is a distinct record, so none may repeat.
+        // Every count update is a distinct record, so none may repeat.
         let changes = [visited, sums].into_iter().filter_map(Results::repeated);
         let missing = self.readers.iter().filter_map(|reader| reader.missing(writer.clicks));
         let mut all: Vec<String> =

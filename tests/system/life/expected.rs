@@ -10,11 +10,11 @@ use crate::life::writer::{Order, Writer, name_of};
 pub struct Expected {
     /// Each order once, with its customer's name.
     pub named: BTreeMap<String, u64>,
-    /// The count of each customer and window, once.
+    /// One count per customer and window.
     pub closed: BTreeMap<String, u64>,
-    /// Number of each customer's visits.
+    /// Visit count per customer.
     pub visited: BTreeMap<String, String>,
-    /// Number and sum of each customer's orders.
+    /// Order count and total per customer.
     pub sums: BTreeMap<String, String>,
     /// Each line of the file once.
     pub lines: BTreeMap<String, u64>,
@@ -41,7 +41,7 @@ fn named(orders: &[Order]) -> BTreeMap<String, u64> {
     orders.iter().map(|order| (line(order), 1)).collect()
 }
 
-/// Returns the counts of the windows that later orders in the same partition have closed.
+/// Returns the counts for windows closed by later orders in the same partition.
 fn closed(orders: &[Order]) -> BTreeMap<String, u64> {
     let mut times: BTreeMap<i32, i64> = BTreeMap::new();
     let mut counts: BTreeMap<(i32, &str, i64), u64> = BTreeMap::new();

@@ -19,7 +19,7 @@ pub const OTHER_CERTIFICATE: &str = "below-authority.pem";
 /// Port of the authenticated listener.
 pub const PORT: u16 = 9094;
 
-/// A user of the cluster.
+/// A cluster user.
 #[derive(Clone)]
 pub struct Login {
     name: &'static str,
@@ -107,7 +107,7 @@ pub fn node_settings() -> String {
 /// Replaces the node's certificate by renaming a new file over it, as rotation tools do.
 pub fn install_certificate(directory: &Path, name: &str) {
     let new = directory.join("new.pem");
-    fs::copy(Path::new(CERTIFICATES).join(name), &new).expect("a copy");
+    fs::copy(Path::new(CERTIFICATES).join(name), &new).expect("the copy succeeds");
     fs::rename(new, certificate(directory)).expect("a new file");
 }
 

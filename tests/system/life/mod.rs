@@ -1,5 +1,5 @@
-//! A long-running test of a small company's workload on three nodes, with the failures and changes
-//! of a hundred days in production.
+//! A long-running test of a small company's workload on three nodes, with a hundred days' worth of
+//! production failures and changes.
 //!
 //! Clients write orders. A Streams application, a SQL table and a file connector process the input,
 //! and consumer groups of both protocols read it. Events are injected in a seeded order. After each

@@ -47,7 +47,7 @@ impl Reader {
 
     /// Describes which of the first `clicks` clicks the group has not seen, if any.
     pub fn missing(&self, clicks: usize) -> Option<String> {
-        assert!(!self.member.task.is_finished(), "the {} reader has ended", self.protocol);
+        assert!(!self.member.task.is_finished(), "the {} reader has stopped", self.protocol);
         let seen = self.seen.lock().expect("no thread panicked");
         let missing: Vec<String> = (0..clicks)
             .map(|number| number.to_string())

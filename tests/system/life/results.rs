@@ -14,12 +14,12 @@ pub struct Results {
     consumer: Consumer,
     /// The number of occurrences of each key-value pair.
     pub each: BTreeMap<String, u64>,
-    /// Newest value of each key.
+    /// The latest value for each key.
     pub latest: BTreeMap<String, String>,
 }
 
 impl Results {
-    /// Creates a reader of a topic's committed records, starting at the earliest offset.
+    /// Creates a reader for a topic's committed records, starting at the earliest offset.
     pub fn new(topic: &'static str, settings: &Settings) -> Results {
         let own = [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
         let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));

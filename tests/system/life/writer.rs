@@ -22,13 +22,13 @@ use crate::harness::wait::WAIT_TIMEOUT;
 
 /// Number of customers.
 const CUSTOMERS: i64 = 40;
-/// Pause between two orders.
+/// Delay between orders.
 const SEND_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Fields of an order. Columns are added later.
+/// An order's fields. More columns are added later.
 const FIELDS: &str = r#"{"name":"id","type":"long"},{"name":"amount","type":"long"}"#;
 
-/// An order that was acknowledged.
+/// An acknowledged order.
 pub struct Order {
     pub id: i64,
     pub customer: String,
@@ -40,9 +40,9 @@ pub struct Order {
 /// The input generator, with a record of everything it has written.
 pub struct Writer {
     pub orders: Vec<Order>,
-    /// Visits of each customer.
+    /// Visit count per customer.
     pub visits: BTreeMap<String, u64>,
-    /// Topics that visits are written to, in turn.
+    /// Topics that visits are written to, round-robin.
     pub visited: Vec<String>,
     pub clicks: usize,
     pub lines: usize,

@@ -49,7 +49,7 @@ impl Machine {
         }
         for line in script.lines() {
             match line {
-                "systemctl stop ottla" => drop(self.node.take().expect("it is running").stop()),
+                "systemctl stop ottla" => drop(self.node.take().expect("the process is running").stop()),
                 "systemctl start ottla" => self.node = Some(self.setup.start()),
                 _ if line.contains("systemctl") => panic!("the test cannot do this: {line}"),
                 _ => drop(self.run(line)),
@@ -89,7 +89,7 @@ fn a_backup_brings_records_offsets_and_statements_back_here_and_on_another_machi
 
     old.follow("Restore a node", backups.path(), &[]);
     old.has_the_shop();
-    old.node.take().expect("it is running").stop();
+    old.node.take().expect("the process is running").stop();
     fs::remove_dir_all(&old.setup.data).expect("the removal succeeds");
 
     let mut new = Machine::new();

@@ -1,5 +1,5 @@
-//! Runs the nodes of `packaging/docker-compose.yml` without containers, each with its own directory
-//! and loopback address.
+//! Runs the nodes from `packaging/docker-compose.yml` without containers, each with its own
+//! directory and loopback address.
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;

@@ -69,7 +69,7 @@ fn dashboard_queries() -> Vec<String> {
     let dashboard = read("packaging/monitoring/grafana-dashboard.json");
     let dashboard: Value = serde_json::from_str(&dashboard).expect("valid JSON");
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    let text = |value: &Value| value.as_str().expect("a string").to_owned();
     let targets = list(&dashboard["panels"]).into_iter().flat_map(|panel| list(&panel["targets"]));
     let queries =
         targets.map(|target| text(&target["expr"]) + " " + &text(&target["legendFormat"]));
@@ -77,8 +77,8 @@ fn dashboard_queries() -> Vec<String> {
     queries.chain(variables.iter().map(|variable| text(&variable["query"]))).collect()
 }
 
-/// Scrapes a node with authentication and object storage, after a producer, a group, a rejected
-/// request and a failing job.
+/// Scrapes a node with authentication and object storage, after exercising a producer, a group, a
+/// rejected request and a failing job.
 fn scrape() -> Scraped {
     let setup = Setup::new();
     let host = *setup.address().ip();

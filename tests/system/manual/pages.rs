@@ -21,7 +21,7 @@ pub fn section<'p>(page: &'p str, title: &str) -> &'p str {
     rest.split("\n## ").next().unwrap_or_default()
 }
 
-/// Returns all code blocks in one language, concatenated.
+/// Returns all code blocks in the given language, concatenated.
 pub fn blocks(text: &str, language: &str) -> String {
     let fence = format!("```{language}\n");
     text.split(&fence).skip(1).map(|block| block.split("```").next().unwrap_or_default()).collect()

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Returns a `PATH` in which `ottla` is the binary of this build.
+/// Returns a `PATH` in which `ottla` resolves to this build's binary.
 pub fn search_path() -> String {
     let directory = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().expect("the path has a parent");
     format!("{}:{}", directory.display(), std::env::var("PATH").unwrap_or_default())

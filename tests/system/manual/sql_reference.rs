@@ -19,7 +19,7 @@ const PAGE: &str = "sql-reference.md";
 /// Everything after this line is generated.
 const MARK: &str = "<!-- from here on: written by cargo xtask docs -->\n";
 
-/// A function with more signatures than this has only its first signatures listed.
+/// Maximum number of signatures listed per function.
 const FORMS_MAX: usize = 8;
 
 fn formats() -> String {
@@ -86,7 +86,7 @@ fn functions(all: &FunctionRegistry, title: &str, is_listed: impl Fn(&str) -> bo
 #[test]
 fn the_reference_of_sql_is_current() {
     let found = read(&format!("docs/{PAGE}"));
-    let (written, _) = found.split_once(MARK).expect("the mark");
+    let (written, _) = found.split_once(MARK).expect("the marker line should be present");
     let all = FunctionRegistry::new(&FunctionContext::default());
     let is_scalar = |name: &str| !all.is_aggregate(name) && !all.is_table_function(name);
     let parts = [

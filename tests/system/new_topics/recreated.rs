@@ -1,4 +1,4 @@
-//! Topics that are created under the name of a deleted topic. Nothing of the old topic may affect the new one.
+//! Topics that reuse a deleted topic's name. Nothing from the old topic may affect the new one.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Changes of a group's settings and offsets while a broker has its share partitions loaded.
+//! Changes to a group's settings and offsets while a broker has its share partitions loaded.
 
 use ottla_client::AcknowledgeType;
 use ottla_wire::messages::ShareFetchRequest;
@@ -60,7 +60,7 @@ fn tool_and_log_warn_of_a_dead_letter_topic_that_cannot_work() {
     warns(DEAD_LETTERS, "dead-letter topics need share.version=2");
 }
 
-/// Changes the offsets of an empty group while the session of a worker that hangs keeps the share partition loaded.
+/// Changes an empty group's offsets while a hung worker's session keeps the share partition loaded.
 async fn job_is_delivered_again_after(arguments: &str) {
     let queue = Queue::start(1);
     queue.configure(EARLIEST);

@@ -60,7 +60,7 @@ async fn redrive_sends_nothing_while_its_progress_cannot_be_read() {
     let redrive = ["--redrive", "--group", GROUP, "--execute"];
     cluster.tool("share-groups", &redrive);
     cluster.stop(3);
-    cluster.try_tool("share-groups", &redrive).expect_err("no share coordinator");
+    cluster.try_tool("share-groups", &redrive).expect_err("should fail without a share coordinator");
     let jobs = records::read(&at(&cluster.bootstrap()), TOPIC).await;
-    assert_eq!(jobs.len(), 2, "the job and one redrive of it");
+    assert_eq!(jobs.len(), 2, "expected the job and one redriven copy");
 }

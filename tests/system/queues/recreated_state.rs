@@ -1,4 +1,5 @@
-//! Services whose state topic is deleted and created again while they run. They must not write to the new topic.
+//! Services whose state topic is deleted and recreated while they are running. They must not write
+//! to the new topic.
 
 use std::net::SocketAddrV4;
 
@@ -18,10 +19,10 @@ fn setup() -> Setup {
         .set("transaction.state.log.num.partitions", 1)
 }
 
-/// Replaces the topic whose name ends with `suffix` by an empty one, and returns its name.
+/// Replaces the topic whose name ends in `suffix` with an empty one, and returns its name.
 fn recreate(setup: &Setup, suffix: &str) -> String {
     let tools = Tools::at(setup, setup.address().port(), "");
-    let topics = tools.run("topics", &["--list"]).expect("listed");
+    let topics = tools.run("topics", &["--list"]).expect("listing succeeds");
     let topic = topics.lines().find(|topic| topic.ends_with(suffix)).expect("a state topic");
     tools.run("topics", &["--delete", "--topic", topic]).expect("deleted");
     tools
@@ -50,7 +51,7 @@ fn sql_server_rejects_statements_without_writing_them() {
     };
     create("before").expect("creation succeeds");
     let topic = recreate(&setup, "command_topic");
-    let error = create("later").expect_err("rejected");
+    let error = create("later").expect_err("should be rejected");
     assert_empty(&setup, &topic);
     assert!(error.contains(RECREATED), "{error}");
 }

@@ -1,4 +1,4 @@
-//! Share partitions that are loaded again, after their workers or their broker have stopped.
+//! Share partitions that are reloaded after their workers or their broker have stopped.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ async fn partition_without_a_delivery_keeps_its_start_while_workers_restart() {
     let started_at = Instant::now();
     // The group starts at the latest offsets, and only a delivery shows that it has started.
     let probes = loop {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "no delivery");
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "timed out waiting for a delivery");
         queue.send(0, "probe").await;
         let records = member.poll(Duration::from_millis(200)).await.expect("the poll succeeds");
         if !records.is_empty() {
@@ -85,7 +85,7 @@ async fn group_is_set_back_by_the_leader_epoch_of_its_state() {
     new_jobs_are_delivered_after_a_truncation(queue, &["a", "b", "c"]).await;
 }
 
-/// A worker loses its session while it holds the first job of a key.
+/// A worker loses its session while it holds the first job for a key.
 async fn ordered_job_stays_locked(interrupt: impl FnOnce(Queue) -> Queue) {
     let queue = Queue::start(1);
     let lock_ms = LOCK.as_millis();

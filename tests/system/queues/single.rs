@@ -25,7 +25,7 @@ impl Queue {
         queue
     }
 
-    /// Kills the node, lets `meanwhile` change its files, and starts it again.
+    /// Kills the node, lets `meanwhile` change its files, and restarts it.
     pub fn crash(self, meanwhile: impl FnOnce(&Setup)) -> Queue {
         let Queue { node, setup } = self;
         node.kill();
@@ -47,7 +47,7 @@ impl Queue {
         String::from_utf8_lossy(&output.stderr).into_owned()
     }
 
-    /// Changes settings of the group, and returns the tool's warnings.
+    /// Changes the group's settings, and returns the tool's warnings.
     #[track_caller]
     pub fn configure(&self, settings: &str) -> String {
         self.tool("configs", &format!("--group {GROUP} --alter --add-config {settings}"))
@@ -71,10 +71,10 @@ pub async fn take(member: &mut ShareConsumer, jobs: &[&str]) -> Vec<ShareRecord>
     records
 }
 
-/// Acknowledges records, and waits until that is stored.
+/// Acknowledges records, and waits until the acknowledgments are stored.
 pub async fn commit(member: &mut ShareConsumer, records: &[ShareRecord], kind: AcknowledgeType) {
     for record in records {
-        member.acknowledge(record, kind).expect("a record of the last poll");
+        member.acknowledge(record, kind).expect("a record from the last poll");
     }
     for (partition, result) in member.commit_sync().await {
         result.unwrap_or_else(|error| panic!("{partition}: {error}"));

@@ -54,7 +54,7 @@ fn three_nodes_come_back_as_one_that_grows_again() {
     let first = machine();
     let host = *first.address().ip();
     let error =
-        run(&first, &["--from", &url, "--config", &lost.file(1)]).expect_err("three voters");
+        run(&first, &["--from", &url, "--config", &lost.file(1)]).expect_err("a config with three voters should be rejected");
     assert_contains_all(&error, &["a restore creates a single node"]);
     let listeners = format!("listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093");
     let own = [&listeners, "node.id=7", "controller.listener.names=CONTROLLER", "log.dirs=one,two"];

@@ -1,5 +1,5 @@
-//! Snapshots of partitions that are older than those of the coordinators and than the remote segments, or newer than the
-//! metadata.
+//! Partition snapshots that are older than the coordinator snapshots and the remote segments, or
+//! newer than the metadata.
 
 use std::fs;
 use std::time::{Duration, SystemTime};

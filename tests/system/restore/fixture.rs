@@ -57,7 +57,7 @@ pub fn run(setup: &Setup, arguments: &[&str]) -> Result<String, String> {
     if output.status.success() { Ok(printed) } else { Err(printed) }
 }
 
-/// Restores the data of a [`node`] from its bucket.
+/// Restores a [`node`]'s data from its bucket.
 pub fn restore(setup: &Setup, extra: &[&str]) -> Result<String, String> {
     let url = url(&store_directory(setup));
     let data = format!("log.dirs={}", setup.data.display());
@@ -116,7 +116,7 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
     let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let config = ProducerConfig::from_pairs(at(&address.to_string()).into_iter().chain(own));
     let producer = Producer::new(config.expect("the config is valid")).expect("a producer");
-    producer.init_transactions().await.expect("a producer id");
+    producer.init_transactions().await.expect("a producer ID");
     producer.begin_transaction().expect("the transaction begins");
     let delivery = producer.send(ProducerRecord::new(topic, value.to_owned())).await;
     delivery.expect("the write is accepted").await.expect("the write succeeds");
@@ -188,7 +188,7 @@ pub fn copy(from: &Path, to: &Path) {
     assert!(status.expect("cp starts").success());
 }
 
-/// Returns the ID of a topic.
+/// Returns a topic's ID.
 #[track_caller]
 pub fn topic_id(address: SocketAddr, name: &str) -> String {
     let all = MetadataRequest { topics: None, ..MetadataRequest::default() };

@@ -20,7 +20,7 @@ const REPLACE: &str = "ottla.remote.storage.replace.id";
 const NO_SNAPSHOTS: &str = "ottla.remote.snapshot.interval.ms=-1";
 const DESCRIBE: &str = "configs --describe --entity-type brokers --entity-default";
 
-/// Waits until the cluster has recorded the id that a bucket has, and returns the id.
+/// Waits until the cluster has recorded a bucket's ID, and returns it.
 #[track_caller]
 pub fn confirmed_id(setup: &Setup, bucket: &Path) -> String {
     until("the identity is confirmed", || {
@@ -33,7 +33,7 @@ pub fn confirmed_id(setup: &Setup, bucket: &Path) -> String {
     })
 }
 
-/// A node that has stopped, with one record in the diskless topic `orders`.
+/// A stopped node with one record in the diskless topic `orders`.
 fn stopped(lines: &str) -> Setup {
     let setup = node(lines);
     let running = setup.start();
@@ -115,7 +115,7 @@ fn unreachable_bucket_holds_up_only_the_topics_that_need_it() {
     let bucket = store_directory(&setup);
     let away = setup.directory().join("away");
     fs::rename(&bucket, &away).expect("moved");
-    fs::write(&bucket, "").expect("a file at which every request fails");
+    fs::write(&bucket, "").expect("a file in place of the bucket");
     let running = setup.start();
     let mut client = Client::connect(running.address);
     append(&mut client, "plain", &["unaffected"]);
@@ -129,7 +129,7 @@ fn unreachable_bucket_holds_up_only_the_topics_that_need_it() {
 #[test]
 fn new_cluster_whose_bucket_is_unreachable_at_first_accepts_it_later() {
     let setup = node("");
-    fs::write(store_directory(&setup), "").expect("a file at which every request fails");
+    fs::write(store_directory(&setup), "").expect("a file in place of the bucket");
     let running = setup.start();
     Client::connect(running.address).create_topic("orders", 1, &[DISKLESS]);
     running.kill();
@@ -153,7 +153,7 @@ fn lost_bucket_is_replaced_once_when_the_operator_names_its_id() {
     let running = setup.start();
     assert_ne!(confirmed_id(&setup, &store_directory(&setup)), lost);
     let mut client = Client::connect(running.address);
-    assert_eq!(append(&mut client, "orders", &["second"]), 1, "the record on the disk is kept");
+    assert_eq!(append(&mut client, "orders", &["second"]), 1, "the on-disk record should be kept");
     running.stop();
 
     fs::remove_dir_all(store_directory(&setup)).expect("the removal succeeds");
@@ -168,7 +168,7 @@ fn bucket_with_only_remote_segments_is_adopted() {
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..120);
     wait_until_offloaded(&mut client, 120);
-    // As in a cluster that comes from Apache Kafka, neither side has an identity.
+    // As in a cluster migrated from Apache Kafka, neither side has an identity.
     let bucket = store_directory(&setup);
     let first = confirmed_id(&setup, &bucket);
     fs::remove_file(bucket.join("identity.json")).expect("the removal succeeds");

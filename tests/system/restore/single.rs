@@ -100,7 +100,7 @@ fn killed_node_comes_back_with_all_that_it_had_and_continues() {
     wait_until_uploaded(&store(&store_directory(&setup)), address, |topic| topic != "plain");
     append(&mut client, "orders", &["the last"]);
     let cluster =
-        lost.output().split("node 1, cluster ").nth(1).expect("a greeting")[..22].to_owned();
+        lost.output().split("node 1, cluster ").nth(1).expect("a startup message")[..22].to_owned();
     lost.kill();
     fs::remove_dir_all(&setup.data).expect("the removal succeeds");
 

@@ -1,9 +1,10 @@
-//! The order of records across repartition topics: persistent queries over a backlog of many polls, without a grace period.
+//! Record order across repartition topics: persistent queries with no grace period, over a backlog
+//! that spans many polls.
 
 use super::push::{RECORDS, backlog, create};
 use super::server::SqlNode;
 
-/// Runs a query over streams with the same backlog, until it is idle.
+/// Runs a query until it is idle, over streams that have the same backlog.
 async fn run(settings: &str, sources: &[&str], query: &str) -> SqlNode {
     let sql = SqlNode::start().await;
     for name in sources {
@@ -12,7 +13,7 @@ async fn run(settings: &str, sources: &[&str], query: &str) -> SqlNode {
     }
     let id = sql.start_query(&format!("{settings} {query}")).await.expect("startup succeeds");
     let topics: Vec<_> = sources.iter().map(|name| (*name).to_owned()).collect();
-    sql.wait_until_idle(&id, &topics).await.expect("idle");
+    sql.wait_until_idle(&id, &topics).await.expect("the query should become idle");
     sql
 }
 
@@ -45,6 +46,6 @@ async fn join_of_two_streams_on_one_topic_finds_every_match() {
     sql.execute(second).await.expect("creation succeeds");
     sql.produce(backlog("l", 1)).await.expect("the write succeeds");
     let id = sql.start_query(query).await.expect("startup succeeds");
-    sql.wait_until_idle(&id, &["l".to_owned()]).await.expect("idle");
+    sql.wait_until_idle(&id, &["l".to_owned()]).await.expect("the query should become idle");
     assert_eq!(sql.consume("PAIRS").await.expect("the results").len() as i64, RECORDS);
 }

@@ -1,13 +1,13 @@
 //! Generated queries, compared with results that a model computes from their input.
 //!
-//! Each seed gives one query with its sources and records. It runs as a persistent query, then as a push query over the
-//! backlog, and its result is also read with pull queries. `OTTLA_TEST_ROUNDS=1000` runs more seeds, and `OTTLA_TEST_SEED`
-//! repeats one.
+//! Each seed generates a query with its sources and records. It runs as a persistent query, then as
+//! a push query over the backlog, and its result is also read with pull queries.
+//! `OTTLA_TEST_ROUNDS=1000` runs more seeds, and `OTTLA_TEST_SEED` reruns a single seed.
 //!
 //! # Layout
 //! - `case`: a query with its input, and its statements
-//! - `draw`: the case of a seed, chosen so that there is only one correct result
-//! - `keys`: key types, and their bytes in each format
+//! - `draw`: generates a case from a seed, such that there is only one correct result
+//! - `keys`: key types, and their encoding in each format
 //! - `model`: the expected result
 //! - `run`: runs a case on the node; `compare`: compares results
 
@@ -50,7 +50,7 @@ async fn generated_queries_give_the_results_of_the_model() {
             });
         }
         let Some(finished) = running.join_next().await else { break };
-        match finished.expect("a case does not panic") {
+        match finished.expect("a case should not panic") {
             (_, _, Ok(())) => passed += 1,
             (seed, case, Err(error)) => {
                 println!("\nrepeat with OTTLA_TEST_SEED={seed}\n{case}\n{error}");
@@ -59,5 +59,5 @@ async fn generated_queries_give_the_results_of_the_model() {
         }
     }
     println!("{passed} queries passed, {} failed", failed.len());
-    assert!(failed.is_empty(), "the queries of these seeds failed: {failed:?}");
+    assert!(failed.is_empty(), "the queries for these seeds failed: {failed:?}");
 }

@@ -1,11 +1,11 @@
 //! Results of SQL queries on a real node, with several partitions.
 //!
 //! # Layout
-//! - `server`: a node with SQL and a schema registry, and requests to it
+//! - `server`: a node with SQL and a schema registry, and helpers for sending it requests
 //! - `generated`: seeded queries, compared with a model
 //! - `backlogs`: persistent queries that repartition a long backlog
-//! - `shared_topics`: joins of sources that read the same topic
-//! - `push`, `pull`: particular cases of these kinds of query; `output`: warnings and `PRINT`
+//! - `shared_topics`: joins between sources that read the same topic
+//! - `push`, `pull`: specific cases for these query types; `output`: warnings and `PRINT`
 
 mod backlogs;
 mod generated;

@@ -1,4 +1,4 @@
-//! Warnings about skipped records and failed expressions, and the lines of `PRINT`.
+//! Warnings about skipped records and failed expressions, and `PRINT` output.
 
 use super::server::{START_MS, SqlNode, record, until};
 

@@ -2,7 +2,8 @@
 
 use super::server::{SQL_PORT, START_MS, SqlNode, record};
 
-/// Starts a node with the stream `s`, whose twelve keys are not where Java's partitioner would put them, and with tables.
+/// Starts a node with the given tables and the stream `s`, whose twelve keys are not where Java's
+/// partitioner would put them.
 async fn node_with(tables: &[&str]) -> SqlNode {
     let sql = SqlNode::start().await;
     let stream = "CREATE STREAM s (k STRING KEY, v INT) \

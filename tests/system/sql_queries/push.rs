@@ -163,6 +163,6 @@ async fn foreign_key_join_of_windowed_tables_is_rejected() {
         sql.execute(&statement).await.expect("creation succeeds");
     }
     let started = sql.select("SELECT * FROM l JOIN r ON l.f = r.k EMIT CHANGES;").await;
-    let error = started.map(drop).expect_err("rejected");
+    let error = started.map(drop).expect_err("should be rejected");
     assert!(error.contains("not supported on windowed tables"), "{error}");
 }

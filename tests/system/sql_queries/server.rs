@@ -1,4 +1,4 @@
-//! A node with SQL and a schema registry, and requests to it.
+//! A node with SQL and a schema registry, and helpers for sending it requests.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,13 +21,13 @@ use crate::harness::node::{Node, Setup};
 use crate::harness::service::Service;
 use crate::harness::wait::WAIT_TIMEOUT;
 
-/// A timestamp on a full hour.
+/// A timestamp exactly on the hour.
 pub const START_MS: i64 = 1_600_002_000_000;
 
 pub const SQL_PORT: u16 = 8088;
 const REGISTRY_PORT: u16 = 8081;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// Longest wait for the next row of a result.
+/// Maximum time to wait for the next result row.
 const ROW_TIMEOUT: Duration = Duration::from_secs(20);
 
 const SETTINGS: &str = "\
@@ -51,13 +51,13 @@ pub struct SqlNode {
     setup: Setup,
 }
 
-/// The result of a query, which ends when this is dropped.
+/// A query's result stream. Dropping it ends the query.
 pub struct ResultStream {
     body: OpenBody,
     buffer: Vec<u8>,
 }
 
-/// A row of a query's result.
+/// A query result row.
 pub struct Change {
     pub columns: Row,
     pub is_tombstone: bool,
@@ -67,7 +67,7 @@ pub fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// A record for a partition of a topic.
+/// Builds a record for a topic partition.
 pub fn record(
     topic: &str,
     partition: i32,
@@ -85,7 +85,7 @@ pub fn record(
     }
 }
 
-/// Repeats a check until it has a result.
+/// Repeats a check until it returns a result.
 pub async fn until<T, F: Future<Output = Outcome<Option<T>>>>(
     what: &str,
     mut check: impl FnMut() -> F,
@@ -108,7 +108,7 @@ impl SqlNode {
         SqlNode::start_with("ksql.streams.auto.offset.reset=earliest").await
     }
 
-    /// Starts a node with a further line of SQL settings.
+    /// Starts a node with an extra line of SQL settings.
     pub async fn start_with(setting: &str) -> SqlNode {
         let setup = Setup::new();
         let host = *setup.address().ip();
@@ -171,7 +171,7 @@ impl SqlNode {
         Ok(responses.as_array().and_then(|responses| responses.last()).cloned().unwrap_or_default())
     }
 
-    /// Runs statements of which the last one starts a persistent query, and returns the id of that query.
+    /// Runs statements, the last of which starts a persistent query, and returns that query's ID.
     pub async fn start_query(&self, statements: &str) -> Outcome<String> {
         let response = self.execute(statements).await?;
         let id = response["commandStatus"]["queryId"].as_str();
@@ -184,7 +184,7 @@ impl SqlNode {
         Ok(ResultStream { body, buffer: Vec::new() })
     }
 
-    /// Returns all rows of a query that terminates.
+    /// Returns all rows from a terminating query.
     pub async fn rows(&self, query: &str) -> Outcome<Vec<Row>> {
         let mut result = self.select(query).await?;
         let mut rows = Vec::new();
@@ -194,7 +194,7 @@ impl SqlNode {
         Ok(rows)
     }
 
-    /// Starts another SQL server of the same service, as a separate process.
+    /// Starts another SQL server for the same service, as a separate process.
     pub async fn add_server(&self) -> Service {
         let address = SocketAddrV4::new(*self.setup.address().ip(), SQL_PORT + 1);
         let settings = format!(
@@ -218,13 +218,13 @@ impl SqlNode {
     pub fn prompt_at(&self, port: u16, statements: &str) -> (String, String) {
         let mut command = self.setup.command();
         command.args(["sql", &self.url(port, ""), "-o", "csv", "-e", statements]);
-        let Output { status, stdout, stderr } = command.output().expect("the prompt starts");
+        let Output { status, stdout, stderr } = command.output().expect("the SQL shell starts");
         let errors = String::from_utf8_lossy(&stderr).into_owned();
         assert!(status.success(), "{statements}: {errors}");
         (String::from_utf8_lossy(&stdout).into_owned(), errors)
     }
 
-    /// Registers a schema, and returns its id.
+    /// Registers a schema, and returns its ID.
     pub async fn register(&self, subject: &str, schema_type: &str, schema: &str) -> Outcome<u32> {
         let body = json!({ "schemaType": schema_type, "schema": schema });
         let path = format!("/subjects/{subject}/versions");
@@ -243,10 +243,12 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Waits until a persistent query has processed all records of its source topics and everything that they lead to.
+    /// Waits until a persistent query has processed all records in its source topics and everything
+    /// derived from them.
     ///
-    /// A query commits offsets after it has written the results. So it is idle if the committed offsets equal the end
-    /// offsets, read afterwards, of its source topics and its repartition topics.
+    /// A query commits offsets after writing its results. It is therefore idle if the committed
+    /// offsets for its source and repartition topics equal the end offsets, provided that the end
+    /// offsets are read second.
     pub async fn wait_until_idle(&self, query_id: &str, sources: &[String]) -> Outcome<()> {
         let group = format!("_confluent-ksql-default_query_{query_id}");
         let prefix = format!("{group}-");
@@ -296,7 +298,8 @@ impl SqlNode {
             .collect()
     }
 
-    /// Returns all records of a topic that is neither compacted yet nor written in transactions.
+    /// Returns all records in a topic, which must not have been compacted or written
+    /// transactionally.
     pub async fn consume(&self, topic: &str) -> Outcome<Vec<ConsumerRecord>> {
         let ends = self.end_offsets(|name| name == topic).await?;
         let mut consumer = Consumer::new(ConsumerConfig {

@@ -1,4 +1,4 @@
-//! Joins of sources that read the same topic.
+//! Joins between sources that read the same topic.
 
 use serde_json::json;
 
@@ -30,7 +30,7 @@ async fn each_source_has_its_own_columns() {
         .start_query(&format!("CREATE STREAM paid AS {query};"))
         .await
         .expect("startup succeeds");
-    sql.wait_until_idle(&id, &["events".to_owned()]).await.expect("idle");
+    sql.wait_until_idle(&id, &["events".to_owned()]).await.expect("the query should become idle");
     let expected = Ok(vec![vec![json!(7), json!("pen"), json!("b"), json!(2.5)]]);
     assert_eq!(sql.rows("SELECT * FROM paid;").await, expected);
     assert_eq!(sql.rows(&format!("{query} EMIT CHANGES LIMIT 1;")).await, expected);

@@ -57,7 +57,7 @@ pub fn value(offset: i64) -> String {
     format!("{offset:09}.").repeat(VALUE_BYTES / 10)
 }
 
-/// Appends the records of these offsets to partition 0.
+/// Appends the records for these offsets to partition 0.
 #[track_caller]
 pub fn write(client: &mut Client, offsets: Range<i64>) {
     for first in offsets.clone().step_by(RECORDS_PER_BATCH) {
@@ -81,7 +81,7 @@ pub fn read(client: &mut Client, offsets: Range<i64>) {
             fetched.ok().filter(|values| !values.is_empty())
         });
         for found in values {
-            assert!(found == value(next), "another value at {next}");
+            assert!(found == value(next), "unexpected value at offset {next}");
             next += 1;
         }
     }
@@ -141,7 +141,7 @@ pub fn segments(directory: &Path) -> Vec<i64> {
     offsets
 }
 
-/// Returns the directory of partition 0 in a node's data directory.
+/// Returns partition 0's directory within a node's data directory.
 pub fn log_directory(data: &Path) -> PathBuf {
     data.join(format!("{TOPIC}-0"))
 }

@@ -26,7 +26,7 @@ const RECORDS_PER_STEP: i64 = 2_000;
 const RECORDS: i64 = STEPS * RECORDS_PER_STEP;
 const DISK_BYTES_MAX: u64 = RECORDS as u64 * VALUE_BYTES as u64 / 10;
 
-/// Pause of the producer between two records.
+/// Delay between produced records.
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Longest acceptable wait for an acknowledgment on a busy machine, while only the bucket is
@@ -37,7 +37,7 @@ const MAX_DOWNTIME: Duration = Duration::from_secs(10);
 #[ignore = "takes minutes: OTTLA_TEST_OUTAGE_SECONDS, 300 unless set, and two more"]
 fn clients_read_all_records_through_kills_and_an_outage_of_the_store() {
     let seconds = std::env::var("OTTLA_TEST_OUTAGE_SECONDS")
-        .map_or(300, |text| text.parse().expect("seconds"));
+        .map_or(300, |text| text.parse().expect("a number of seconds"));
     let outage = Duration::from_secs(seconds);
     let Some(mut bucket) = Bucket::start() else { return };
     let mut cluster = filled(&bucket);
@@ -108,7 +108,7 @@ fn within_disks(cluster: &Cluster) {
     }
 }
 
-/// Kills the leader, and starts it again after `meanwhile`.
+/// Kills the leader, and restarts it after `meanwhile`.
 #[track_caller]
 fn replace_leader(cluster: &mut Cluster, meanwhile: impl FnOnce()) {
     let former = cluster.leader(TOPIC, 0);
@@ -236,7 +236,7 @@ impl Reader {
                 while offset >= limit.load(SeqCst) {
                     thread::park_timeout(SEND_INTERVAL);
                 }
-                assert!(line == value(offset), "{name} has {line:.200} at {offset}");
+                assert!(line == value(offset), "{name} read {line:.200} at offset {offset}");
                 count.store(offset + 1, SeqCst);
             }
         });
@@ -249,7 +249,7 @@ impl Reader {
         let mut read = self.read.load(SeqCst);
         while read < end {
             read = until(&format!("{} reads on from {read}", self.name), || {
-                assert!(!self.thread.is_finished(), "{} has ended at {read}", self.name);
+                assert!(!self.thread.is_finished(), "{} stopped at {read}", self.name);
                 Some(self.read.load(SeqCst)).filter(|now| *now > read)
             });
         }

@@ -20,7 +20,7 @@ fn with(settings: &Settings, key: &str, value: &str) -> Settings {
 async fn transactional(settings: &Settings, id: &str) -> Producer {
     let config = ProducerConfig::from_pairs(with(settings, "transactional.id", id));
     let producer = Producer::new(config.expect("the config is valid")).expect("a producer");
-    producer.init_transactions().await.expect("a producer id");
+    producer.init_transactions().await.expect("a producer ID");
     producer
 }
 
@@ -65,7 +65,7 @@ async fn aborted_transactions_stay_hidden_in_remote_segments() {
         let found = records::read(&settings, TOPIC).await;
         let offsets: Vec<i64> = found.iter().map(|record| record.offset).collect();
         let values = found.iter().map(|record| text(record.value.as_ref()));
-        assert!(values.eq(committed.iter().cloned()), "with {bytes} bytes a fetch: {offsets:?}");
+        assert!(values.eq(committed.iter().cloned()), "with {bytes} bytes per fetch: {offsets:?}");
     }
 }
 

@@ -132,7 +132,7 @@ fn retention_and_deleted_records_take_remote_segments() {
 fn topic_becomes_read_only_then_local_then_tiered_again() {
     let (setup, store, _node, mut client) = filled();
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 179);
-    let error = alter(&setup, "remote.storage.enable=false").expect_err("refused");
+    let error = alter(&setup, "remote.storage.enable=false").expect_err("should be rejected");
     assert!(error.contains("without deleting remote data"), "{error}");
     alter(&setup, "remote.log.copy.disable=true,local.retention.bytes=-2")
         .expect("the change succeeds");

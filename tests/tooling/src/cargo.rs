@@ -48,8 +48,9 @@ pub fn log_directory(root: &Path) -> PathBuf {
 pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.args(arguments).current_dir(root);
-    // `cargo xtask` inherits these variables from cargo, and ring's build script watches them. With them, ring and
-    // everything that depends on it would be compiled again after each cargo command typed in a shell.
+    // `cargo xtask` inherits these variables from cargo, and ring's build script watches them. If
+    // they were passed on, ring and everything that depends on it would be recompiled after each
+    // cargo command run from a shell.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

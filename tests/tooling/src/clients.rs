@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The locations of the clients' sources and of their cache.
+/// The clients' source and cache locations.
 pub struct Clients {
     pub root: PathBuf,
     pub cache: PathBuf,
@@ -38,7 +38,7 @@ impl Clients {
         Ok(directory.join("bin/python"))
     }
 
-    /// Returns the librdkafka that is bundled with confluent-kafka for Python.
+    /// Returns the librdkafka bundled with confluent-kafka for Python.
     pub fn librdkafka(&self) -> Result<PathBuf> {
         let script = "import confluent_kafka as c, glob, os; \
                       print(*glob.glob(os.path.dirname(c.__file__) + '.libs/librdkafka*'))";

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-/// One stage or suite.
+/// A stage or suite.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReportEntry {
     pub name: String,
@@ -76,7 +76,7 @@ impl Report {
     }
 }
 
-/// The counts of a run that prints its own failures.
+/// Test counts for a run that prints its own failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct TestCounts {
     pub passed: u64,

@@ -1,4 +1,4 @@
-//! Ports, settings and logs of servers that a run starts.
+//! Ports, settings and logs for the servers started by a run.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result};
 
-/// The cluster ID of all test clusters.
+/// The cluster ID shared by all test clusters.
 pub const CLUSTER_ID: &str = "Zm9ydHktdHdvLWNsdXN0ZQ";
 
 /// Returns a loopback port that is currently free.

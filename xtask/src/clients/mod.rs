@@ -23,7 +23,7 @@ use tooling::{Report, cargo_with_lints, target_directory};
 use crate::programs;
 use runner::Programs;
 
-/// Options of `cargo xtask clients`.
+/// Options for `cargo xtask clients`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only these test suites, short or long. A prefix selects all suites that start with it

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-/// Number of seeds in one run of the client simulation suite.
+/// Number of seeds per run of the client simulation suite.
 const CLIENT_SEED_COUNT: u64 = 4000;
 
 /// A test suite: one command that starts its own nodes.
@@ -29,11 +29,11 @@ pub enum Program {
 /// How a suite's program receives a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SeedInput {
-    /// Only the variable `OTTLA_TEST_SEED`.
+    /// Only the `OTTLA_TEST_SEED` variable.
     Variable,
-    /// The option `--from` of the disk simulator.
+    /// The disk simulator's `--from` option.
     FromOption,
-    /// The range in `CLIENT_SEEDS` of the client simulation.
+    /// The client simulation's `CLIENT_SEEDS` range.
     ClientRange,
 }
 
@@ -69,7 +69,7 @@ impl TestSuite {
         self
     }
 
-    /// Makes the suite use this seed, or consecutive seeds that start with it.
+    /// Makes the suite use this seed, or consecutive seeds starting from it.
     pub fn with_seed(mut self, seed: u64) -> TestSuite {
         match self.seed_input {
             SeedInput::Variable => {}

@@ -93,8 +93,7 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
     Ok(suites)
 }
 
-/// Returns the suites of the soak test: all long suites, and the short suites that depend on the
-/// seed.
+/// Returns the soak test's suites: all long suites, and the short suites that depend on the seed.
 pub fn soak(root: &Path) -> Result<Vec<TestSuite>> {
     let mut suites = long(root)?;
     suites.extend(short().into_iter().filter(|suite| SEEDED_SHORT_SUITES.contains(&&*suite.name)));

@@ -1,4 +1,4 @@
-//! Runs the programs of a target on this machine.
+//! Runs a target's programs on this machine.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ pub enum Runner {
 }
 
 impl Runner {
-    /// Selects the runner for `target`, and installs its emulator if that is missing.
+    /// Selects the runner for `target`, and installs its emulator if needed.
     pub fn install(root: &Path, target: Target) -> Result<Runner> {
         let host = Target::host()?;
         match (host.os, target.os) {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use anyhow::{Context as _, Result};
 
-/// The oldest glibc that Linux packages run on: that of RHEL 8 and Debian 10.
+/// The oldest glibc that the Linux packages support, as shipped with RHEL 8 and Debian 10.
 pub const GLIBC_BASELINE: GlibcVersion = GlibcVersion { major: 2, minor: 28 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +61,7 @@ impl Target {
         Target::WINDOWS,
     ];
 
-    /// Returns the platform of this machine.
+    /// Returns this machine's platform.
     pub fn host() -> Result<Target> {
         let is_host =
             |target: &Target| target.os.name() == consts::OS && target.architecture == consts::ARCH;

@@ -14,13 +14,14 @@ use super::{GLIBC_BASELINE, Os, Target};
 use crate::commands;
 use crate::install::{CondaEnvironment, path_with};
 
-/// With MinGW, clippy reports `missing_const_for_thread_local` even for initializers that are `const` already.
+/// With MinGW, clippy reports `missing_const_for_thread_local` even for initializers that are
+/// already `const`.
 const WINDOWS_LINTS: [&str; 2] = ["-Dwarnings", "-Aclippy::missing_const_for_thread_local"];
 
 /// Separates the arguments in `CLIPPY_ARGS`.
 const CLIPPY_SEPARATOR: &str = "__CLIPPY_HACKERY__";
 
-/// The tools that compile for one target with one cargo profile.
+/// The tools that compile for a given target and cargo profile.
 pub struct Toolchain {
     root: PathBuf,
     target: Target,
@@ -32,7 +33,7 @@ pub struct Toolchain {
 }
 
 impl Toolchain {
-    /// Installs the tools that are missing.
+    /// Installs any missing tools.
     pub fn install(root: &Path, target: Target, profile: &str) -> Result<Toolchain> {
         let triple = target.triple();
         let mut sysroot = tooling::sysroot(root)?;
@@ -121,9 +122,9 @@ impl Toolchain {
             directories.insert(0, bin);
         }
         command.env("PATH", path_with(directories)?).env("CARGO_TARGET_DIR", self.target_directory());
-        // The build script of ottla-cli then avoids linker options that need a recent glibc.
+        // This makes ottla-cli's build script avoid linker options that need a recent glibc.
         command.env("OTTLA_PORTABLE", "1");
-        // Debug information would multiply the time that packing a development build takes.
+        // Debug information would make packaging a development build several times slower.
         command.env("CARGO_PROFILE_DEV_DEBUG", "0").current_dir(&self.root);
         Ok(command)
     }
@@ -164,7 +165,7 @@ fn add_startup_objects(root: &Path, directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the command of a C compiler for Windows.
+/// Returns a command that runs a C compiler targeting Windows.
 pub(super) fn windows_cc(root: &Path) -> Result<Command> {
     let mut command = Command::new(install_zig(root)?.join("python"));
     command.args(["-m", "ziglang", "cc", "-target", "x86_64-windows-gnu", "-O2"]);

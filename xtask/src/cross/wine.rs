@@ -15,7 +15,7 @@ pub struct Wine {
 }
 
 impl Wine {
-    /// Installs Wine if it is missing, and creates a prefix in which Rust programs start.
+    /// Installs Wine if it is missing, and creates a prefix that can run Rust programs.
     pub fn start(root: &Path) -> Result<Wine> {
         if !install::is_on_path("wine") || !install::is_on_path("wineserver") {
             install::debian(&["wine", "wine64"])?;

@@ -76,7 +76,7 @@ fn field_value(schema: &Schema<'_>, structure: &Structure, field: &StructField) 
     Ok(present.choose(&value, &field.default_expression()?))
 }
 
-/// Returns the expression that tells whether the field uses the flexible encoding.
+/// Returns an expression that is true if the field uses the flexible encoding.
 pub fn flexible_argument(structure: &Structure, field: &StructField) -> String {
     if field.never_flexible {
         return "false".to_owned();
@@ -87,7 +87,7 @@ pub fn flexible_argument(structure: &Structure, field: &StructField) -> String {
     }
 }
 
-/// Returns the code that decodes a field that is present in the version.
+/// Returns the code that decodes a field present in the version.
 fn present_value(
     schema: &Schema<'_>,
     structure: &Structure,

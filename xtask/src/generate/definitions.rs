@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The definition of a message.
+/// A message definition.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Definition {
@@ -30,7 +30,7 @@ pub struct Definition {
     pub fields: Vec<Field>,
 }
 
-/// A struct type that several fields of a message share.
+/// A struct type shared by several fields in a message.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct CommonStruct {
     pub name: String,
@@ -38,7 +38,7 @@ pub struct CommonStruct {
     pub fields: Vec<Field>,
 }
 
-/// The definition of a field.
+/// A field definition.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Field {
@@ -116,7 +116,7 @@ pub fn from_resource(text: &str, artifact: &str) -> Result<Definition> {
     Ok(definition)
 }
 
-/// Reads the committed definitions.
+/// Reads the checked-in definitions.
 pub fn from_json(text: &str) -> Result<Vec<Definition>> {
     Ok(serde_json::from_str(text)?)
 }

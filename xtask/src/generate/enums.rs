@@ -1,5 +1,4 @@
-//! Generates the enums over messages: API keys, request and response bodies, and the records of
-//! internal topics.
+//! Generates the message enums: API keys, request and response bodies, and internal topic records.
 
 use super::definitions::Definition;
 use super::render::NOTICE;
@@ -8,7 +7,7 @@ use anyhow::{Context, Result};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// The modules whose whole content is re-exported.
+/// The modules that are re-exported in full.
 pub const MODULES: [&str; 4] = ["api_key", "bodies", "coordinator_records", "metadata_records"];
 
 /// The coordinators whose records have keys and values: artifact, prefix, internal topic.
@@ -416,7 +415,7 @@ fn metadata_enum(
     metadata_enum_methods(text, &arms)
 }
 
-/// Writes the methods and conversions of a record enum, completing the block that [`metadata_enum`]
+/// Writes a record enum's methods and conversions, completing the block that [`metadata_enum`]
 /// opened.
 fn metadata_enum_methods(text: &mut String, arms: &Arms) -> Result<()> {
     writeln!(

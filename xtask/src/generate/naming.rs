@@ -26,7 +26,7 @@ pub fn snake_case(name: &str) -> String {
     snake
 }
 
-/// `TopicId` becomes `topicId`, as Kafka's own JSON writes field names.
+/// `TopicId` becomes `topicId`, matching the field names in Kafka's own JSON.
 pub fn camel_case(name: &str) -> String {
     let mut characters = name.chars();
     match characters.next() {

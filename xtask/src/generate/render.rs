@@ -1,4 +1,4 @@
-//! Renders the generated files: one per message, plus the enums over messages.
+//! Renders the generated files: one per message, plus the message enums.
 
 use super::definitions::Definition;
 use super::structs::{self, Schema, Structure};

@@ -1,4 +1,4 @@
-//! The structs of a message, with their types, versions and defaults resolved.
+//! A message's structs, with their types, versions and defaults resolved.
 
 use super::definitions::{Definition, Field};
 use super::naming;
@@ -22,7 +22,7 @@ pub struct Structure {
     pub fields: Vec<StructField>,
 }
 
-/// A field of a structure.
+/// A struct field.
 pub struct StructField {
     pub kafka_name: String,
     pub rust_name: String,
@@ -42,7 +42,7 @@ pub struct StructField {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FieldType {
     Bool,
-    /// A number, by its Rust type.
+    /// A number, identified by its Rust type.
     Number(&'static str),
     Uuid,
     String,

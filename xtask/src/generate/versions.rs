@@ -37,7 +37,7 @@ impl Versions {
         if both.is_empty() { Versions::NONE } else { both }
     }
 
-    /// Iterates over the versions of a bounded range.
+    /// Iterates over the versions in a bounded range.
     pub fn each(self) -> impl Iterator<Item = i16> {
         self.first..=self.last
     }
@@ -63,7 +63,7 @@ impl Versions {
     }
 }
 
-/// Condition on the variable `version`.
+/// A condition on the `version` variable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     Always,

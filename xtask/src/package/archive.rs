@@ -11,7 +11,7 @@ use super::{DOCUMENTS, Package, copy, copy_all, write};
 use crate::commands;
 use crate::cross::{Os, Runner};
 
-/// Writes the tar and returns its path.
+/// Writes the tarball and returns its path.
 pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     let name = package.directory_name();
     let directory = package.directory.join(&name);

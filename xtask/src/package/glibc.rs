@@ -10,7 +10,7 @@ const PREFIX: &[u8] = b"GLIBC_";
 /// The first version that reads packed relocations, which a binary requests as `GLIBC_ABI_DT_RELR`.
 const PACKED_RELOCATIONS: GlibcVersion = GlibcVersion { major: 2, minor: 36 };
 
-/// Returns the newest symbol version that the binary names.
+/// Returns the newest symbol version that the binary references.
 pub fn required(binary: &[u8]) -> Result<GlibcVersion> {
     let versions = memmem::find_iter(binary, PREFIX)
         .filter_map(|index| parse(&binary[index + PREFIX.len()..]));

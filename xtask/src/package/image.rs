@@ -5,7 +5,7 @@ use anyhow::Result;
 use super::{Package, write};
 use crate::cross::Os;
 
-/// Writes both files, unless none of the packages is for Linux.
+/// Writes both files if any of the packages is for Linux.
 pub fn write_files(packages: &[Package]) -> Result<()> {
     let Some(package) = packages.iter().find(|package| package.target.os == Os::Linux) else {
         return Ok(());

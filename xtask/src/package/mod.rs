@@ -1,4 +1,5 @@
-//! `cargo xtask package`: archives, Debian packages and the files of an image under `target/package`, with checksums.
+//! `cargo xtask package`: writes archives, Debian packages and container image files to
+//! `target/package`, with checksums.
 //!
 //! # Layout
 //! - `archive`: the tar for Linux and macOS
@@ -27,20 +28,20 @@ use crate::commands::{capture, stdout_of};
 use crate::cross::{GlibcVersion, Os, Runner, Target, Toolchain};
 pub use trial::unpack;
 
-/// Files of the project's root that every archive includes.
+/// Files from the project root that every archive includes.
 const DOCUMENTS: [&str; 6] =
     ["LICENSE", "README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md"];
 
 /// The configuration line that packages uncomment.
 const CONSOLE: &str = "ottla.console.listener=localhost:9021";
 
-/// The cargo profile of released packages.
+/// The cargo profile for release packages.
 const DIST_PROFILE: &str = "dist";
 
 /// The file that holds the checksums of all other files.
 const CHECKSUMS: &str = "SHA256SUMS";
 
-/// Options of `cargo xtask package`.
+/// Options for `cargo xtask package`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Package for this target; may be repeated [default: Linux on x86-64 and ARM64; on a Mac or with --binary, this machine]
@@ -58,14 +59,14 @@ pub struct Options {
     /// Install each package in a scratch root, and run the README's first commands there (as root)
     #[arg(long)]
     trial: bool,
-    /// Install this package of an earlier release in a scratch root, and upgrade it to the new
+    /// Install this package from an earlier release in a scratch root, and upgrade it to the new
     /// package (as root)
     #[arg(long, value_name = "DEB")]
     upgrade_from: Option<PathBuf>,
 }
 
 impl Options {
-    /// Returns the targets to package on `host`, each once.
+    /// Returns the targets to package on `host`, without duplicates.
     fn targets(&self, host: Target) -> Result<Vec<Target>> {
         let mut targets = self.targets.clone();
         if targets.is_empty() {
@@ -95,7 +96,7 @@ impl Options {
     }
 }
 
-/// Everything that goes into the packages of one target.
+/// Everything that goes into a target's packages.
 pub struct Package {
     root: PathBuf,
     /// Output directory.
@@ -109,7 +110,7 @@ pub struct Package {
     compression: Compression,
 }
 
-/// Compression of a Debian package.
+/// Debian package compression.
 #[derive(Clone, Copy)]
 pub enum Compression {
     /// For checks, which often package a large development build.
@@ -118,7 +119,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// Returns the option of `dpkg-deb`.
+    /// Returns the corresponding `dpkg-deb` option.
     fn option(self) -> &'static str {
         match self {
             Compression::Fast => "-z1",
@@ -127,9 +128,9 @@ impl Compression {
     }
 }
 
-/// The files that were written for one target.
+/// The files written for a target.
 pub struct Artifacts {
-    /// A tar, or a zip for Windows.
+    /// A tarball, or a zip for Windows.
     pub archive: PathBuf,
     pub debian: Option<PathBuf>,
 }
@@ -173,7 +174,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     }
     if options.has_trial() {
         let native = packages.iter().zip(&artifacts).find(|(package, _)| package.target == host);
-        let (package, artifacts) = native.expect("the targets of a trial include this machine");
+        let (package, artifacts) = native.expect("a trial's targets include this machine");
         let debian = artifacts.debian.as_deref().expect("a trial runs on Linux");
         let built = trial::BuildOutput { package, archive: &artifacts.archive, debian };
         trial::run(&built, options.trial, earlier.as_deref())?;
@@ -257,7 +258,7 @@ fn copy_all(from: &Path, to: &Path) -> Result<()> {
 }
 
 impl Package {
-    /// Describes the packages of `binary`, which `runner` must be able to run.
+    /// Describes the packages for `binary`, which `runner` must be able to run.
     pub fn new(
         root: &Path,
         directory: &Path,
@@ -297,7 +298,7 @@ impl Package {
         Ok(())
     }
 
-    /// Writes every kind of package that the target has.
+    /// Writes every kind of package that the target supports.
     pub fn write(&self, runner: &Runner) -> Result<Artifacts> {
         fs::create_dir_all(&self.directory)?;
         let archive = match self.target.os {

@@ -1,4 +1,5 @@
-//! The zip for Windows: `ottla.exe`, the launchers of `bin/windows`, sample settings and the manual.
+//! The zip for Windows: `ottla.exe`, the launchers from `bin/windows`, sample settings and the
+//! manual.
 
 use std::fs::{self, File};
 use std::io;

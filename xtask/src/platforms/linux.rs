@@ -1,4 +1,4 @@
-//! Builds the packages of one Linux architecture, and runs the node from the unpacked tar.
+//! Builds the packages for a Linux architecture, and runs the node from the unpacked tarball.
 
 use anyhow::Result;
 

@@ -1,7 +1,7 @@
 //! `cargo xtask platforms`: compiles for every supported platform, and runs what a Linux machine can emulate.
 //!
 //! # Layout
-//! - `linux`: the packages of one architecture, and recovery after SIGKILL
+//! - `linux`: per-architecture packages, and recovery after SIGKILL
 //! - `windows`: the zip, and its launchers under Wine
 //! - `node`: a node on a free loopback port
 //! - `table`: the results
@@ -24,7 +24,7 @@ use crate::package::{Compression, Package};
 /// The crates that must compile without warnings on macOS and Windows.
 const PACKAGES: [&str; 4] = ["ottla-client", "ottla-streams", "ottla-serializers", "ottla-cli"];
 
-/// Options of `cargo xtask platforms`.
+/// Options for `cargo xtask platforms`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Check only this platform; may be repeated
@@ -44,7 +44,7 @@ enum Platform {
     Windows,
 }
 
-/// The settings that all platforms share.
+/// Settings shared by all platforms.
 struct Build<'a> {
     root: &'a Path,
     profile: &'a str,

@@ -11,7 +11,7 @@ use tooling::{free_port, last_lines, spawn_logged};
 use crate::commands::wait_until;
 use crate::cross::Runner;
 
-/// Text of the startup message, which a node prints when it accepts connections.
+/// Part of the startup message that a node prints once it accepts connections.
 const READY: &str = "  stop with ";
 
 pub struct Node<'a> {

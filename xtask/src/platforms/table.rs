@@ -28,7 +28,7 @@ impl Stage {
 
 #[derive(Default)]
 pub struct Table {
-    /// The target that is being checked.
+    /// The target being checked.
     triple: String,
     rows: Vec<Row>,
 }
@@ -41,7 +41,8 @@ struct Row {
 }
 
 impl Table {
-    /// Runs the steps of one target, which end at the first error. An error between steps gets a separate row.
+    /// Runs a target's steps, stopping at the first error. An error between steps gets a separate
+    /// row.
     pub fn check_target(&mut self, target: Target, steps: impl FnOnce(&mut Table) -> Result<()>) {
         self.triple = target.triple();
         let failed_before = self.outcome().failed;

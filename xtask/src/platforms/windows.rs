@@ -25,7 +25,7 @@ pub fn check(build: &Build<'_>, table: &mut Table) -> Result<()> {
     let directory = tempfile::tempdir()?;
     ZipArchive::new(File::open(artifacts.archive)?)?.extract(directory.path())?;
     let installation = directory.path().join(package.directory_name());
-    // Cargo reuses this build from the check of the machine's own platform.
+    // Cargo reuses this build from the host platform check.
     let linux_binary = build.toolchain(Target::host()?)?.build()?;
     let node = Node::start(&Runner::Native, &linux_binary)?;
     check_launchers(&wine, &installation, &node.address, table)

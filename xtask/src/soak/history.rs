@@ -16,7 +16,7 @@ pub struct History(BTreeMap<String, LastRun>);
 struct LastRun {
     /// Milliseconds since the Unix epoch.
     ended_at_ms: u64,
-    /// Duration of the last run that passed.
+    /// Duration of the last successful run.
     minutes: Option<f64>,
 }
 

@@ -25,7 +25,7 @@ use crate::clients::{self, suite, suites, runner};
 
 const HISTORY_FILE: &str = "soak-history.json";
 
-/// Options of `cargo xtask soak`.
+/// Options for `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only these test suites. A prefix selects all suites that start with it

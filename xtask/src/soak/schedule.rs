@@ -3,7 +3,7 @@
 use super::history::History;
 use crate::clients::suite::TestSuite;
 
-/// The suites and the time limit of a soak test.
+/// A soak test's suites and time limit.
 pub struct Schedule {
     suites: Vec<TestSuite>,
     history: History,

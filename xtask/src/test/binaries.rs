@@ -11,7 +11,8 @@ use tooling::parse_summary_line;
 
 use super::skips::{self, Skip};
 
-/// Binaries that run at the same time: the two long ones, and a third that uses the CPU while they wait.
+/// Number of binaries to run in parallel: the two long ones, and a third that uses the CPU while
+/// they wait.
 const JOBS: usize = 3;
 
 /// The slowest targets. They start first, so that they do not end up running alone.
@@ -84,7 +85,7 @@ fn parse_binaries(output: &str) -> Result<Vec<Binary>> {
     Ok(binaries)
 }
 
-/// Runs the binaries, prints each one's output when it ends, and adds up their results.
+/// Runs the binaries, prints each one's output when it exits, and adds up their results.
 pub fn run(binaries: Vec<Binary>) -> Result<Results> {
     let queue = Mutex::new(VecDeque::from(binaries));
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
@@ -134,14 +135,14 @@ fn run_command(mut command: Command, name: &str) -> Result<(String, Results)> {
     output.push_str(&stdout);
     output.push_str(&String::from_utf8_lossy(&result.stderr));
     let (passed, failed) = counts(&output);
-    // The exit status decides: a binary that replays recorded cases may report known failures, and
-    // a binary that crashed prints no summary line.
+    // The exit status is authoritative: a binary that replays recorded cases may report known
+    // failures, and a binary that crashed prints no summary line.
     let failed = if result.status.success() { 0 } else { failed.max(1) };
     let passed = passed.saturating_sub(skipped.len() as u64);
     Ok((output, Results { passed, failed, skipped }))
 }
 
-/// Sums the passed and failed counts of all summary lines in `output`.
+/// Sums the passed and failed counts across all summary lines in `output`.
 pub fn counts(output: &str) -> (u64, u64) {
     let summaries = output.lines().filter_map(parse_summary_line);
     summaries.fold((0, 0), |sum, (passed, failed)| (sum.0 + passed, sum.1 + failed))
@@ -164,7 +165,7 @@ mod tests {
         let directory = PathBuf::from("/p/log");
         let path = PathBuf::from("/t/disk-1");
         let source = PathBuf::from("/p/log/disk.rs");
-        assert_eq!(parse_binaries(output).expect("messages"), [Binary { name, directory, path, source }]);
+        assert_eq!(parse_binaries(output).expect("valid cargo messages"), [Binary { name, directory, path, source }]);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Tests that return without running, because a server or a system facility is missing.
 //!
-//! Rust's test harness cannot skip a test at run time. Such a test, or the function that looks for its server, prints a
-//! line `skipped: REASON` and returns. With `--show-output` the harness lists the output of each test that passed, which
-//! attributes the line to its test.
+//! Rust's test harness cannot skip a test at run time. Instead, the test, or the function that
+//! looks for its server, prints a `skipped: REASON` line and returns. With `--show-output`, the
+//! harness lists each passing test's output, which ties the line to its test.
 
 use std::fmt;
 use std::path::Path;
@@ -15,7 +15,7 @@ pub const LIST: &str = "tests/skipped-in-ci.txt";
 /// The start of the line that a skipped test prints.
 pub const MARKER: &str = "skipped: ";
 
-/// The line before the output of the tests that passed, and again before their names.
+/// The line printed before the passing tests' output, and again before their names.
 const SUCCESSES: &str = "\nsuccesses:\n";
 
 /// A skipped test.
@@ -32,8 +32,8 @@ impl fmt::Display for Skip {
     }
 }
 
-/// Finds the skipped tests in the standard output of a binary. Also returns that output without the part that
-/// `--show-output` adds.
+/// Finds the skipped tests in a binary's standard output. Also returns that output without the part
+/// that `--show-output` adds.
 pub fn extract(binary: &str, stdout: &str) -> (String, Vec<Skip>) {
     let Some((before, rest)) = stdout.split_once(SUCCESSES) else {
         let reason = stdout.lines().find_map(|line| line.strip_prefix(MARKER));

@@ -19,7 +19,7 @@ use std::path::Path;
 
 use source::Tree;
 
-/// A violation of a rule.
+/// A rule violation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     rule: &'static str,

@@ -1,4 +1,4 @@
-//! The files of the work tree, and which of their lines are tests.
+//! The files in the work tree, and which of their lines are test code.
 
 use anyhow::{Context, Result};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +12,9 @@ const SKIPPED: [&str; 6] =
 /// Larger files are treated as data and skipped.
 const TEXT_BYTES_MAX: u64 = 2 << 20;
 
-/// One text file.
+/// A text file.
 pub struct File {
-    /// Relative to the root, with `/`.
+    /// Relative to the root, with `/` as the separator.
     pub path: String,
     pub text: String,
     /// Whether the whole file is test code.

@@ -21,8 +21,8 @@ impl Sample {
         ];
         for (path, text) in clean.iter().chain(files) {
             let path = sample.0.join(path);
-            fs::create_dir_all(path.parent().expect("has a folder")).expect("folder");
-            fs::write(path, text).expect("file");
+            fs::create_dir_all(path.parent().expect("the path has a parent")).expect("the directory can be created");
+            fs::write(path, text).expect("the file can be written");
         }
         sample
     }
@@ -38,7 +38,7 @@ impl Sample {
 
 impl Drop for Sample {
     fn drop(&mut self) {
-        fs::remove_dir_all(&self.0).expect("the folder is this test's own");
+        fs::remove_dir_all(&self.0).expect("the test's directory can be removed");
     }
 }
 
@@ -125,14 +125,14 @@ fn an_allowed_tree_passes() {
     ];
     let sample = Sample::new("allowed", &files);
     assert_eq!(sample.rules(), Vec::<String>::new());
-    run(&sample.0).expect("tidy");
+    run(&sample.0).expect("tidy should pass");
 }
 
 #[test]
 fn this_work_tree_is_tidy() {
     let findings = check(tooling::root()).expect("work tree is readable");
     let lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
-    assert!(lines.is_empty(), "not tidy:\n{}", lines.join("\n"));
+    assert!(lines.is_empty(), "tidy found violations:\n{}", lines.join("\n"));
 }
 
 #[test]

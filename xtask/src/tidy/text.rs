@@ -10,7 +10,7 @@ const NOT_IN_TESTS: [&str; 3] = ["thread::sleep(", "time::sleep(", "#[ignore]"];
 const NOT_ANYWHERE: [&str; 3] =
     [concat!("/wo", "rk/"), concat!("/root", "/"), concat!("/tmp", "/brief")];
 
-/// Words that must not open a doc comment, which should start with a noun or a verb.
+/// Words that a doc comment must not start with. It should start with a noun or a verb.
 const FORBIDDEN_OPENERS: [&str; 4] = ["What", "Who", "Whoever", "Those"];
 
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {

@@ -15,7 +15,7 @@ use tooling::{CLUSTER_ID, free_port};
 
 const TOPICS: u64 = 5;
 
-/// The fraction of the partitions that a side has.
+/// The fraction of the full partition count that a side uses.
 #[derive(Clone, Copy)]
 enum Size {
     Whole = 1,

@@ -54,7 +54,7 @@ pub fn start(
     Ok(worker)
 }
 
-/// Sends a request such as `GET /health`, which has to succeed.
+/// Sends a request such as `GET /health` and checks that it succeeds.
 pub fn request(worker: &Process, request: &str, json: &str) -> Result<()> {
     let address = worker.bootstrap();
     let mut stream = TcpStream::connect(address)?;

@@ -14,7 +14,7 @@ use super::requested::{RequestedChanges, CHANGES_MAX, format_acl, config_subject
 use super::events::truncate;
 use crate::authorization::{configured_resource, required_cluster_operation};
 
-/// The changes in one request, not yet attributed to a client.
+/// The changes in a request, not yet attributed to a client.
 #[derive(Debug)]
 pub(crate) struct Changes {
     api: ApiKey,

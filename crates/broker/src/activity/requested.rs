@@ -12,7 +12,7 @@ use ottla_wire::messages::RequestBody;
 
 use super::events::truncate;
 
-/// Maximum number of changes per request that are reported individually.
+/// Maximum number of individually reported changes per request.
 pub(super) const CHANGES_MAX: usize = 1000;
 /// Maximum number of settings or partitions listed in one change.
 const ITEMS_MAX: usize = 40;
@@ -152,12 +152,12 @@ impl RequestedChanges {
     }
 }
 
-/// Returns the subject of a configuration resource.
+/// Returns the subject for a configuration resource.
 pub(super) fn config_subject(resource_type: i8, name: &str) -> String {
     format!("{resource_type}:{name}")
 }
 
-/// Returns the subject of a quota entity. The types and names may be in any order.
+/// Returns the subject for a quota entity. The types and names may be in any order.
 pub(super) fn quota_entity<'a>(
     parts: impl Iterator<Item = (&'a String, &'a Option<String>)>,
 ) -> String {

@@ -27,12 +27,12 @@ fn table() -> String {
 fn the_documented_table_of_apis_is_current() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compatibility.md");
     let page = std::fs::read_to_string(&path).expect("docs/compatibility.md");
-    let (head, rest) = page.split_once(BEGIN).expect("the mark where the table begins");
-    let (found, tail) = rest.split_once(END).expect("the mark where the table ends");
+    let (head, rest) = page.split_once(BEGIN).expect("the table's start marker");
+    let (found, tail) = rest.split_once(END).expect("the table's end marker");
     let expected = table();
     if std::env::var_os("OTTLA_WRITE_DOCS").is_some() {
         let page = format!("{head}{BEGIN}{expected}{END}{tail}");
-        std::fs::write(&path, page).expect("docs can be written");
+        std::fs::write(&path, page).expect("the docs are writable");
         return;
     }
     assert!(found == expected, "the APIs in docs/compatibility.md are stale: run cargo xtask docs");

@@ -361,7 +361,7 @@ mod tests {
             let Some(ResponseBody::DeleteTopics(response)) =
                 error_response(&request, 6, ErrorCode::RequestTimedOut)
             else {
-                panic!("a response of the same API");
+                panic!("expected a response for the same API");
             };
             let result = &response.responses[0];
             assert_eq!((result.error_code, result.error_message.as_deref()), (7, None));
@@ -408,7 +408,7 @@ mod tests {
         for (version, top_level) in [(0, 0), (1, 7), (2, 7)] {
             let rejected = error_response(&request, version, ErrorCode::RequestTimedOut);
             let Some(ResponseBody::ElectLeaders(response)) = rejected else {
-                panic!("a response of the same API");
+                panic!("expected a response for the same API");
             };
             let partitions = &response.replica_election_results[0].partition_result;
             let codes: Vec<_> =

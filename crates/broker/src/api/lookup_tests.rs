@@ -1,4 +1,4 @@
-//! Tests of ListOffsets, OffsetForLeaderEpoch, DeleteRecords, DescribeProducers, DescribeLogDirs
+//! Tests for ListOffsets, OffsetForLeaderEpoch, DeleteRecords, DescribeProducers, DescribeLogDirs
 //! and InitProducerId against a broker with an in-memory disk.
 
 use std::sync::Arc;
@@ -226,7 +226,7 @@ async fn deleted_records_raise_the_log_start_offset() {
     let mut twice = make_request("a", 4);
     twice.topics.extend(make_request("a", 3).topics);
     let response = delete_records(&fixture.broker, &context(2), twice).await;
-    assert_eq!(response.topics.len(), 1, "a topic named twice is answered once");
+    assert_eq!(response.topics.len(), 1, "a duplicate topic gets only one result");
     assert_eq!(response.topics[0].partitions.len(), 1);
 }
 
@@ -344,7 +344,7 @@ async fn producers_are_described() {
     };
     let response = describe_producers(&fixture.broker, &context(0), make_request("a", 0)).await;
     let [producer] = &response.topics[0].partitions[0].active_producers[..] else {
-        panic!("one producer, not {response:?}")
+        panic!("expected one producer, got {response:?}")
     };
     assert_eq!((producer.producer_id, producer.producer_epoch), (9, 3));
     assert_eq!((producer.last_sequence, producer.current_txn_start_offset), (1, -1));
@@ -361,7 +361,7 @@ async fn log_directories_are_described() {
     let mut fixture = Fixture::new();
     fixture.create("a", 2, &[]);
     let records = batch(&["x"]);
-    let bytes = i64::try_from(records.len()).expect("small");
+    let bytes = i64::try_from(records.len()).expect("the value is in range");
     append_records(&fixture, "a", records);
     let some = DescribableLogDirTopic {
         topic: "a".to_owned(),
@@ -378,7 +378,7 @@ async fn log_directories_are_described() {
     for (topics, expected) in cases {
         let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
         let response = describe_log_dirs(&fixture.broker, &context(5), request).await;
-        let [result] = &response.results[..] else { panic!("one directory") };
+        let [result] = &response.results[..] else { panic!("expected exactly one directory") };
         assert_eq!((result.log_dir.as_str(), result.error_code), ("/data", 0));
         assert!(result.total_bytes >= result.usable_bytes && !result.is_cordoned);
         let found = result.topics.iter().map(|topic| {

@@ -21,7 +21,7 @@ use crate::activity::Activity;
 /// The log target that operators configure.
 const TARGET: &str = "ottla_audit";
 
-/// Minimum interval between two lines for the same denial.
+/// Minimum interval between log lines for the same denial.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of recent denials tracked to detect repeats.
@@ -32,7 +32,7 @@ pub(super) fn logs_allowed_actions() -> bool {
     tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 
-/// The audit log of one authorizer.
+/// An authorizer's audit log.
 #[derive(Debug, Default)]
 pub(super) struct AuditLog {
     /// Number of denials for resources that clients requested explicitly.
@@ -46,7 +46,7 @@ pub(super) struct AuditLog {
 /// A denial that was logged.
 #[derive(Clone, Copy, Debug)]
 struct LoggedDenial {
-    /// The hash of client and action.
+    /// A hash of the client and action.
     denial_hash: u64,
     logged_at: Instant,
     /// Number of repeats suppressed since then.
@@ -146,10 +146,10 @@ mod tests {
         let started_at = Instant::now();
         let admit_at = |denial_hash, millis| audit.admit(denial_hash, started_at + Duration::from_millis(millis));
         assert_eq!((admit_at(1, 0), admit_at(1, 1), admit_at(1, 999)), (Some(0), None, None));
-        assert_eq!(admit_at(2, 999), Some(0), "another refusal");
+        assert_eq!(admit_at(2, 999), Some(0), "a different denial");
         assert_eq!((admit_at(1, 1000), admit_at(1, 1001)), (Some(2), None));
-        assert_eq!(admit_at(1 + SLOTS as u64, 1002), Some(0), "one in the same place");
-        assert_eq!(admit_at(1, 1003), Some(0), "as if it were new");
+        assert_eq!(admit_at(1 + SLOTS as u64, 1002), Some(0), "a different denial in the same slot");
+        assert_eq!(admit_at(1, 1003), Some(0), "an evicted denial is logged as new");
     }
 
     #[test]

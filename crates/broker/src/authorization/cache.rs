@@ -20,7 +20,7 @@ const TEXT_BYTES_MAX: usize = 300;
 
 /// An allowed action.
 struct AllowedAction {
-    /// Number of the rules snapshot that allowed the action.
+    /// Identifies the rules snapshot that allowed the action.
     rules_version: u64,
     address: IpAddr,
     operation: Operation,

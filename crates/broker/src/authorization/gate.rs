@@ -37,7 +37,7 @@ pub struct AuthorizingController {
     publish_lock: Mutex<()>,
 }
 
-/// Runs authorization checks for the sender of one request.
+/// Runs authorization checks for a request's sender.
 pub(super) struct Sender<'a> {
     permissions: &'a Permissions,
     client: Client<'a>,
@@ -77,7 +77,7 @@ impl AuthorizingController {
             return None;
         }
         let denial = error_response(request, version, ErrorCode::ClusterAuthorizationFailed);
-        Some(denial.expect("every API that needs an operation has a response for errors"))
+        Some(denial.expect("every API that requires a cluster operation has an error response"))
     }
 
     /// Returns a client's authorized operations on the cluster, for DescribeCluster. The set is

@@ -26,7 +26,7 @@ use crate::api::merge_at_indexes;
 /// The name of the metadata log, which the controller refuses to create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// The error results for the items that were removed from a request.
+/// Error results for the items removed from a request.
 #[derive(Debug)]
 pub(super) enum DeniedItems {
     CreateTopics {
@@ -300,7 +300,7 @@ mod tests {
         let without_configs = BTreeSet::from(["b".to_owned()]);
         let denials = DeniedItems::CreateTopics { refused: vec![topic("c")], without_configs };
         let ResponseBody::CreateTopics(response) = denials.add_to(response.into()) else {
-            panic!("the same API");
+            panic!("expected a response for the same API");
         };
         let found = response.topics.iter().map(|topic| {
             let configs = topic.configs.as_ref().map_or(0, Vec::len);

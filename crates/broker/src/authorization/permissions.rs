@@ -34,7 +34,7 @@ pub struct Action<'a> {
     pub operation: Operation,
     pub resource: ResourceType,
     pub name: &'a str,
-    /// Number of times that the request references the resource.
+    /// Number of times the request references the resource.
     pub count: usize,
     /// Whether the client requested this resource explicitly. If not, a denial only filters the
     /// response.
@@ -88,7 +88,7 @@ impl Permissions {
         let allows_without_acl = text(ALLOW_WITHOUT_ACL).eq_ignore_ascii_case("true");
         let authorizer = |allows_without_acl| {
             let authorizer = Authorizer::new(text(SUPER_USERS), allows_without_acl);
-            authorizer.expect("super users are checked when they are given")
+            authorizer.expect("super.users has already been validated")
         };
         let source = AclSource::NotLoaded(Box::new(authorizer(allows_without_acl)));
         let rules = Rules::new(authorizer(false), source);
@@ -288,7 +288,7 @@ mod tests {
             (allow(3), true),
             (remove(Uuid::ONE), false),
         ] {
-            image.apply(&record).expect("a record that fits");
+            image.apply(&record).expect("the record applies");
             permissions.publish(&image.security);
             for _ in 0..2 {
                 assert_eq!(

@@ -1,7 +1,7 @@
 //! Receives client metrics (KIP-714) and exports them to the metrics page and to an OTLP collector.
 //!
-//! Decompressing and parsing a push, and rendering the page, all happen outside the lock. Nothing
-//! is persisted: an unknown client is registered on its next request.
+//! Push decompression, parsing and page rendering all happen outside the lock. Nothing is
+//! persisted: an unknown client is registered on its next request.
 //!
 //! # Layout
 //! - `client`: the identity of a request's sender
@@ -49,7 +49,7 @@ use subscriptions::Subscriptions;
 /// Maximum growth of a push when its client's attributes are added.
 const GROWTH_BYTES_MAX: usize = 1 << 20;
 
-/// The client telemetry state of one broker.
+/// A broker's client telemetry state.
 pub struct ClientMetrics {
     /// `telemetry.max.bytes`.
     pub(crate) push_bytes_max: usize,
@@ -169,7 +169,7 @@ impl ClientMetrics {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Removes the client instance of a closed connection.
+    /// Removes the client instance for a closed connection.
     pub fn disconnected(&self, connection: u64) {
         if self.has_exporter() {
             self.instances.lock().disconnected(connection);

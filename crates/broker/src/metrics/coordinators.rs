@@ -138,7 +138,7 @@ fn lag(metrics: &mut MetricsWriter<'_>, snapshots: &[Look], partitions: &Replica
     metrics.gauges("ottla_consumergroup_consumption_rate", help, rates)
 }
 
-/// Writes the number of transactional ids in each state.
+/// Writes the number of transactional IDs in each state.
 pub(crate) fn transactions(
     metrics: &mut MetricsWriter<'_>,
     snapshots: &[BTreeMap<ottla_transaction_coordinator::TxnState, usize>],

@@ -1,4 +1,4 @@
-//! Converts failing background jobs to the form that is sent to clients and other nodes.
+//! Converts failing background jobs to the form sent to clients and other nodes.
 
 use ottla_ids::NodeId;
 use ottla_supervision::{FailingJob, JobMonitor};
@@ -15,7 +15,7 @@ const SUBJECT_BYTES_MAX: usize = 300;
 /// Looks up the failing jobs that the active controller reported in its last heartbeat response.
 pub type ControllerJobs = Box<dyn Fn() -> Vec<JobFailure> + Send + Sync>;
 
-/// Returns the failing jobs of one node.
+/// Returns a node's failing jobs.
 #[must_use]
 pub fn job_failures(monitor: &JobMonitor, node_id: NodeId) -> JobFailures {
     let jobs = monitor.failing().into_iter().map(|job| describe(job, node_id));
@@ -38,7 +38,7 @@ fn describe(job: FailingJob, node_id: NodeId) -> JobFailure {
 }
 
 impl Broker {
-    /// Returns the failing jobs of this node and of the active controller, which clients cannot
+    /// Returns the failing jobs on this node and on the active controller, which clients cannot
     /// query directly.
     pub(crate) fn job_failures(&self) -> JobFailures {
         let mut failures = job_failures(self.replicas.jobs(), self.node_id);

@@ -48,7 +48,7 @@ struct PartitionSnapshot {
     usage: LogUsage,
 }
 
-/// Writes the metrics of partitions and fetch sessions.
+/// Writes the partition and fetch session metrics.
 pub(crate) fn write(
     metrics: &mut MetricsWriter<'_>,
     partitions: &ReplicaManager,

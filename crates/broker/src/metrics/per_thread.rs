@@ -79,6 +79,6 @@ mod tests {
             scope.spawn(|| (0..6).for_each(|_| gauge.decrement()));
         });
         assert_eq!(gauge.value(), 0);
-        assert!(gauge.0.iter().count() >= 2, "each thread has its own");
+        assert!(gauge.0.iter().count() >= 2, "each thread has its own copy");
     }
 }

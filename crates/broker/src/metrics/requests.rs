@@ -21,7 +21,7 @@ use ottla_world::Clock;
 use super::per_thread::{Gauge, PerThread};
 use crate::request::{Completion, RequestOutcome};
 
-/// A phase of a request.
+/// A request phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     Total,
@@ -70,7 +70,7 @@ impl Phase {
     }
 }
 
-/// The counters of one API.
+/// The counters for one API.
 #[derive(Debug, Default)]
 struct Meter {
     count: AtomicU64,
@@ -84,7 +84,7 @@ impl Meter {
         self.phases[phase as usize].observe(elapsed);
     }
 
-    /// Adds up the counters of all threads.
+    /// Sums the counters across all threads.
     fn sum<'a>(shards: impl Iterator<Item = &'a Meter>) -> Meter {
         let sum = Meter::default();
         let add = |to: &AtomicU64, from: &AtomicU64| {
@@ -102,7 +102,7 @@ impl Meter {
     }
 }
 
-/// The counters of every API.
+/// The counters for every API.
 #[derive(Debug)]
 pub struct RequestMetrics {
     meters: Vec<PerThread<Meter>>,

@@ -1,4 +1,4 @@
-//! Tests of the metrics page.
+//! Tests for the metrics page.
 
 use ottla_wire::codec::Message as _;
 use ottla_wire::messages::OffsetCommitRequest;

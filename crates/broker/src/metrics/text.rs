@@ -7,7 +7,7 @@ use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_log::WalStats;
 use ottla_replicas::{ReplicaManager, CleanerReport};
 
-/// Writes the metrics of the log cleaner.
+/// Writes the log cleaner metrics.
 pub(crate) fn cleaner(metrics: &mut MetricsWriter<'_>, report: &CleanerReport) -> fmt::Result {
     const CLEANER: &str = "kafka_log_logcleaner_";
     const MANAGER: &str = "kafka_log_logcleanermanager_";
@@ -53,7 +53,7 @@ pub(crate) fn cleaner(metrics: &mut MetricsWriter<'_>, report: &CleanerReport) -
     metrics.gauges(&name, "Bytes of logs that can't be cleaned", bytes)
 }
 
-/// Writes the metrics of the write-ahead logs used by `ottla.durability=fsync`.
+/// Writes metrics for the write-ahead logs used by `ottla.durability=fsync`.
 pub(crate) fn wals(metrics: &mut MetricsWriter<'_>, partitions: &ReplicaManager) -> fmt::Result {
     let all = || {
         partitions.wal_stats().map(|(directory, stats, elapsed)| {

@@ -1,4 +1,4 @@
-//! Tests of throttle times and connection muting for clients that exceed a quota.
+//! Tests for throttle times and connection muting when a client exceeds a quota.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +54,7 @@ async fn send<R: Request>(
     };
     let mut bytes = BytesMut::new();
     for piece in pieces {
-        let ResponseChunk::Bytes(piece) = piece else { panic!("no records") };
+        let ResponseChunk::Bytes(piece) = piece else { panic!("expected no records in the response") };
         bytes.extend_from_slice(&piece);
     }
     let bytes = bytes.freeze();
@@ -101,7 +101,7 @@ async fn producers_over_their_quota_are_throttled_and_muted() {
     fixture.clock.advance(Duration::from_secs(10));
     assert_eq!(muted_ms(&fixture, &connection), 0);
     assert_eq!(send(&fixture, &connection, &produce(0), 8).await, None);
-    assert!(muted_ms(&fixture, &connection) > 0, "without a response too");
+    assert!(muted_ms(&fixture, &connection) > 0, "the connection is muted even without a response");
     fixture.clock.advance(Duration::from_secs(60));
     fixture.apply([quota("producer_byte_rate", None)]);
     assert_eq!(throttled(&fixture).await, 0);
@@ -139,7 +139,7 @@ async fn consumers_over_their_quota_get_no_records() {
     fixture.apply([quota("consumer_byte_rate", Some(2500.0))]);
     assert_eq!(fetch_once(&fixture, -1).await, (1, false, false, 1));
     assert_eq!(fetch_once(&fixture, -1).await, (1, false, false, 1));
-    assert_eq!(fetch_once(&fixture, 0).await, (0, true, false, 0), "and no session");
+    assert_eq!(fetch_once(&fixture, 0).await, (0, true, false, 0), "no session is created");
     let delay = muted_ms(&fixture, &context.connection);
     // The quota is exceeded by slightly more than 5,000 bytes.
     assert!((2000..3000).contains(&delay), "{delay}");

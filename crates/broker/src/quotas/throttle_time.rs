@@ -120,7 +120,7 @@ mod tests {
             let mut response = decode(0, first)
                 .or_else(|| decode(1, first))
                 .or_else(|| decode(1, last))
-                .unwrap_or_else(|| panic!("no bytes for {api}"));
+                .unwrap_or_else(|| panic!("cannot decode an empty response for {api}"));
             assert_eq!(throttle_time_mut(&mut response).is_none(), without.contains(api), "{api}");
         }
     }

@@ -28,7 +28,7 @@ const DELETED_TOPICS: JobKind = JobKind {
     name: "remote-delete-topic",
     summary: "Remote segments of deleted topics cannot be deleted",
     hint: "Their records stay in object storage. Check the bucket and the broker's permission to delete objects.",
-    // Longer than the default interval between two attempts, so that a single failure is not listed.
+    // Longer than the default retry interval, so that a single failure is not listed.
     grace: Duration::from_secs(40),
 };
 

@@ -148,7 +148,7 @@ fn subject(leader: NodeId) -> String {
     }
 }
 
-/// Reads the partitions of one leader.
+/// Reads the partitions led by one broker.
 struct Follower {
     broker: Arc<Broker>,
     progress: Arc<CatalogProgress>,

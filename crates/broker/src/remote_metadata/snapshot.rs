@@ -29,7 +29,7 @@ const FILE_BYTES_MAX: u64 = 16 << 30;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
-/// The snapshot of one broker.
+/// A broker's snapshot file.
 pub(super) struct SnapshotFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
@@ -208,7 +208,7 @@ mod tests {
         for event in events {
             batch.append(0, None, Some(&event.encode().expect("an event")), &[]).expect("a record");
         }
-        progress.apply(3, batch.build().expect("a batch").freeze()).expect("whole");
+        progress.apply(3, batch.build().expect("a batch").freeze()).expect("a valid batch");
     }
 
     async fn started(disk: &Arc<MemoryDisk>, topic_id: Uuid) -> Arc<SnapshotFile> {

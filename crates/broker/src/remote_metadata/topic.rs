@@ -45,7 +45,7 @@ pub(super) struct MetadataTopic {
     progress: Arc<CatalogProgress>,
 }
 
-/// The metadata partition that holds the events of one tiered partition.
+/// The metadata partition that holds a tiered partition's events.
 struct MetadataPartition {
     topic_id: Uuid,
     leader: NodeId,

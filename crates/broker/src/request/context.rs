@@ -15,10 +15,10 @@ use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::metrics::requests::WorkTime;
 
-/// Maximum length of a client-supplied name that is retained after its request.
+/// Maximum length of a client-supplied name that outlives its request.
 const NAME_BYTES_MAX: usize = 512;
 
-/// One connection's identity, shared by all its requests.
+/// A connection's identity, shared by all its requests.
 #[derive(Clone, Debug)]
 pub struct Connection {
     /// Unique for the lifetime of the process.
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn connections_are_muted_for_the_longest_time() {
         let mute = Mute::default();
-        assert_eq!(mute.remaining(|| panic!("nobody asks for the time")), None);
+        assert_eq!(mute.remaining(|| panic!("the clock should not be read")), None);
         let seconds = Duration::from_secs;
         mute.extend(MonotonicTime(seconds(7)));
         mute.clone().extend(MonotonicTime(seconds(5)));

@@ -102,8 +102,8 @@ mod tests {
     }
 
     fn response_correlation_id(outcome: Option<RequestOutcome>) -> Option<i32> {
-        let RequestOutcome::Reply { chunks: pieces, .. } = outcome? else { panic!("acks=all is answered") };
-        let Some(ResponseChunk::Bytes(bytes)) = pieces.first() else { panic!("no records in it") };
+        let RequestOutcome::Reply { chunks: pieces, .. } = outcome? else { panic!("expected a response for acks=all") };
+        let Some(ResponseChunk::Bytes(bytes)) = pieces.first() else { panic!("expected no records in the response") };
         bytes.first_chunk().map(|id| i32::from_be_bytes(*id))
     }
 
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(response_correlation_id(pending[0].try_complete(broker)), None);
         advance_follower(&fixture, 2);
         assert_eq!(response_correlation_id(pending[2].try_complete(broker)), None);
-        assert_eq!(response_correlation_id(pending[1].try_complete(broker)), Some(8), "in any order");
+        assert_eq!(response_correlation_id(pending[1].try_complete(broker)), Some(8), "requests can complete in any order");
         let first = &mut pending[0];
         assert_eq!(response_correlation_id(Some(first.complete(broker).await)), Some(7));
         let last = &mut pending[2];

@@ -34,8 +34,7 @@ use crate::broker::Broker;
 use crate::metrics::requests::WorkTime;
 use crate::quotas::throttle_time_mut;
 
-/// Memory limit for the decoded array elements of one request, enough for nearly a million
-/// partitions.
+/// Memory limit for a request's decoded array elements, enough for nearly a million partitions.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 impl Broker {
@@ -389,8 +388,8 @@ impl Call<'_> {
         self.throttled(response.clone().into())
     }
 
-    /// Boxes the future of a less frequent API. Every connection holds the router's future, which
-    /// would otherwise be as large as the largest handler.
+    /// Boxes the future for a less frequently used API. Every connection holds the router's future,
+    /// which would otherwise be as large as the largest handler.
     fn boxed<'a>(
         &'a self,
         response: impl Future<Output = impl Message + Into<ResponseBody>> + Send + 'a,

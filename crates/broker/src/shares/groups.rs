@@ -45,8 +45,8 @@ pub(crate) struct ShareGroups {
 struct Registry {
     sessions: Sessions,
     groups: HashMap<Arc<str>, Group>,
-    /// Retry backoffs of groups that have no members. A record that crashed the only member must
-    /// not be redelivered immediately.
+    /// Retry backoffs for groups with no members. A record that crashed the only member must not be
+    /// redelivered immediately.
     backoffs: HashMap<(Arc<str>, TopicIdPartition), SavedBackoffs>,
 }
 
@@ -81,7 +81,7 @@ impl ShareGroups {
         self.release(member, SessionEnd::Closed);
     }
 
-    /// Closes the sessions of a closed connection.
+    /// Closes the sessions that belonged to a closed connection.
     pub fn disconnected(&self, connection: u64) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;

@@ -100,7 +100,7 @@ fn batch_keys(
     (found, last_error)
 }
 
-/// Reads the offset and the key of the next record.
+/// Reads the next record's offset and key.
 fn next_key(records: &mut RecordReader) -> Option<Result<(i64, Option<Key>), BatchError>> {
     let hash = |key: &[u8]| Key::Hash(FixedState::default().hash_one(key));
     Some(records.next_view()?.map(|record| (record.offset, record.key.map(hash))))

@@ -403,7 +403,7 @@ impl ShareLeader {
         if is_released {
             self.waiters.changed();
         }
-        // The share partition may be unused now.
+        // The share partition may now be unused.
         self.has_work.notify_one();
     }
 

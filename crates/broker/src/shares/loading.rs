@@ -31,7 +31,7 @@ pub(super) enum LoadError {
     Partition(ErrorCode),
 }
 
-/// State carried across the attempts to load one share partition.
+/// State carried across attempts to load a share partition.
 pub(super) struct Loader<'a> {
     task: &'a SharePartitionTask,
     /// The leader epoch in which the state was previously loaded. It is fetched only once, because

@@ -37,7 +37,7 @@ const CONNECTIONS: [&str; 4] = ["share state 0", "share state 1", "share state 2
 pub(crate) struct PersisterParts {
     pub node_id: NodeId,
     pub replicas: Arc<ReplicaManager>,
-    /// The coordinators of this broker.
+    /// This broker's coordinators.
     pub coordinators: Arc<ShareCoordinators>,
     pub topics: TopicCreator,
     pub random: Arc<dyn Random>,
@@ -183,7 +183,7 @@ impl Persister {
                 self.parts.coordinators.handle_partition::<R>(key.clone(), part.clone()).await
             }
             Some(broker) => {
-                let connections = i32::try_from(CONNECTIONS.len()).expect("a few");
+                let connections = i32::try_from(CONNECTIONS.len()).expect("the connection count fits in an i32");
                 let connection = CONNECTIONS[partition_for(&key.group_id, connections) as usize];
                 let response = remote.request((broker, connection), (key.clone(), part.clone())).await;
                 response.flatten().unwrap_or_else(|| error_outcome(ErrorCode::NetworkException))

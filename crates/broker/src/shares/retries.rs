@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_time::{ExponentialBackoff, with_jitter};
 use ottla_world::Random;
 
-/// Maximum number of retries of a share state request, for five attempts in total.
+/// Maximum number of retries for a share state request (five attempts in total).
 pub(super) const RETRIES_MAX: u32 = 4;
 pub(super) const BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_secs(1), Duration::from_secs(8));

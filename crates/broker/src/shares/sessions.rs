@@ -17,7 +17,7 @@ pub(crate) const INITIAL_EPOCH: i32 = 0;
 /// Epoch of the request that closes a session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
 
-/// A member of a group.
+/// A group member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Member {
     pub group_id: Arc<str>,
@@ -50,7 +50,7 @@ struct Session {
     epoch: i32,
     connection: u64,
     opened_at: Instant,
-    /// In the order in which they were added.
+    /// In insertion order.
     partitions: IndexSet<TopicIdPartition>,
 }
 
@@ -200,9 +200,9 @@ mod tests {
     fn a_late_disconnect_leaves_the_new_session_alone() {
         let mut sessions = Sessions::default();
         let on = |connection| SessionRequest { connection, ..request(0, &[0], &[]) };
-        sessions.fetch(&member("a"), on(1), 2).expect("room");
-        sessions.fetch(&member("a"), on(2), 2).expect("room");
-        sessions.fetch(&member("b"), on(3), 2).expect("room");
+        sessions.fetch(&member("a"), on(1), 2).expect("room for a new session");
+        sessions.fetch(&member("a"), on(2), 2).expect("room for a new session");
+        sessions.fetch(&member("b"), on(3), 2).expect("room for a new session");
         let full = sessions.fetch(&member("c"), on(4), 2);
         assert_eq!(full, Err(ErrorCode::ShareSessionLimitReached));
         assert_eq!(sessions.disconnected(1), []);

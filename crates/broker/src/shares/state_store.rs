@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{Persister, ShareLeader};
 
-/// Access to the persisted state of one share partition.
+/// Access to a share partition's persisted state.
 #[derive(Clone, Copy)]
 pub(super) struct StateStore<'a> {
     pub leader: &'a ShareLeader,

@@ -1,4 +1,4 @@
-//! The background task of one share partition. It loads the state, persists changes, detects offset
+//! A share partition's background task. It loads the state, persists changes, detects offset
 //! resets, expires acquisition locks, and runs the dead-letter writer.
 
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const SHARE_STATE: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// The background task of one share partition.
+/// A share partition's background task.
 pub(super) struct SharePartitionTask {
     pub leader: Arc<ShareLeader>,
     pub groups: Arc<ShareGroups>,
@@ -84,7 +84,7 @@ impl SharePartitionTask {
     /// between writes.
     async fn serve(&self) {
         let leader = &self.leader;
-        // A successful read does not show that writes work again.
+        // A successful read does not prove that writes are working again.
         let reads = self.jobs.job(&SHARE_STATE);
         let writes = self.jobs.job(&SHARE_STATE);
         loop {

@@ -15,7 +15,7 @@ const LOADED_GROUPS_MAX: usize = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Terms(HashMap<TopicIdPartition, Term>);
 
-/// One leader epoch of a partition.
+/// A single leader epoch for a partition.
 #[derive(Debug)]
 pub(super) struct Term {
     leader_epoch: LeaderEpoch,
@@ -31,7 +31,7 @@ impl Term {
         }
     }
 
-    /// Returns false if the group has certainly not loaded the partition in this term.
+    /// Returns false if the group has definitely not loaded the partition in this term.
     pub fn may_have_loaded(&self, group_id: &str) -> bool {
         self.loaded.len() >= LOADED_GROUPS_MAX || self.loaded.contains(group_id)
     }

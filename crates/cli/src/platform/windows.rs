@@ -16,7 +16,8 @@ pub(crate) use crate::wsl::{
 /// The server commands have no options to complete.
 pub(crate) const SERVER_OPTIONS: &[(&str, &[&str])] = &[];
 
-/// Stack size of the main thread on Linux, which the nesting limits of the SQL and schema parsers assume.
+/// The main thread's stack size on Linux. The nesting limits in the SQL and schema parsers assume
+/// this size.
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
 /// Prepares the console and runs the program on a new thread, because the main thread may have only 1 MB of stack.

@@ -36,7 +36,7 @@ pub(super) async fn start<P: HttpService>(node: HostNode<'_>, others: Values) ->
     started.inspect_err(warn).ok()
 }
 
-/// Logs a failure with its hint on one line: the log escapes line breaks.
+/// Logs a failure and its hint on one line, because the log escapes line breaks.
 pub(super) fn warn(error: &anyhow::Error) {
     let text = format!("{error:#}");
     tracing::warn!("{}", text.lines().map(str::trim).collect::<Vec<_>>().join("; "));
@@ -144,7 +144,7 @@ pub(super) fn settings<P: ClientService>(
     Ok(values)
 }
 
-/// Returns true if the file has this TLS setting, or any setting of the same key store or trust
+/// Returns true if the file has this TLS setting, or any setting for the same key store or trust
 /// store.
 fn has_store_of(configured: &Values, key: &str) -> bool {
     let store = ["ssl.key", "ssl.truststore."].into_iter().find(|store| key.starts_with(store));
@@ -164,7 +164,8 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// Returns the settings of a service whose file has these lines, embedded in a node with TLS.
+    /// Returns the settings for a service embedded in a TLS-enabled node, given the lines in the
+    /// service's file.
     fn read<P: HttpService>(lines: &str, others: &[(&str, &str)]) -> Values {
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         file.write_all(lines.as_bytes()).expect("written");

@@ -57,7 +57,7 @@ pub(super) trait HttpService: ClientService + Sized {
     /// Returns the URLs of the listeners.
     fn urls(&self) -> Vec<String>;
 
-    /// Returns the startup message's line with a command to try, or an empty string.
+    /// Returns the startup message line that suggests a command to try, or an empty string.
     fn first_command(&self) -> String;
 
     async fn stop(self);
@@ -82,7 +82,7 @@ pub(super) fn with_output(serve: impl FnOnce(&Output) -> Result<()>) -> ExitCode
     if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::from(1) }
 }
 
-/// Returns the settings of a service's file, with config provider variables resolved.
+/// Returns the settings from a service's file, with config provider variables resolved.
 pub(super) fn with_variables(entries: Vec<Property>) -> Result<Values> {
     let mut values = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
     ottla_config_providers::look_up(&mut values).map_err(anyhow::Error::msg)?;

@@ -110,7 +110,7 @@ impl<'n> Listener<'n> {
         all
     }
 
-    /// Returns the listener's value of an OAUTHBEARER setting.
+    /// Returns the listener's value for an OAUTHBEARER setting.
     fn oauth_setting(&self, key: &str) -> Option<String> {
         self.config.listener(self.name).for_mechanism(BEARER, key)
     }
@@ -155,7 +155,7 @@ pub(super) fn is_secured(config: &ServerConfig, listening: &[String]) -> bool {
     !listeners.is_empty() && listeners.iter().all(Listener::requires_authentication)
 }
 
-/// Returns true if remote clients can reach an unauthenticated listener of the node.
+/// Returns true if remote clients can reach an unauthenticated listener on the node.
 pub(super) fn is_open_to_others(config: &ServerConfig, listening: &[String]) -> bool {
     let listeners = Listener::all(config, listening);
     let is_for_clients = |one: &Listener<'_>| !one.is_inter_broker || listeners.len() == 1;
@@ -238,10 +238,10 @@ pub(super) fn settings(
 /// Returns the client settings, excluding credentials, for connections made on behalf of console
 /// users.
 ///
-/// A listener that accepts passwords or tokens is preferred, if possible not the inter-broker
-/// listener. The fallback is an unauthenticated listener. Tokens are preferred if the console has
-/// an OpenID provider, and passwords otherwise. `sasl.mechanism` lists all usable mechanisms of the
-/// listener.
+/// A listener that accepts passwords or tokens is preferred, ideally not the inter-broker listener.
+/// The fallback is an unauthenticated listener. Tokens are preferred if the console has an OpenID
+/// provider, and passwords otherwise. `sasl.mechanism` lists all of the listener's usable
+/// mechanisms.
 pub(super) fn for_users(
     config: &ServerConfig,
     listening: &[String],
@@ -280,8 +280,9 @@ pub(super) fn common_tls(
     configured_values(config, listener, &COMMON_TLS_SETTINGS)
 }
 
-/// Returns the node's TLS settings for a listener. Unset settings of a configured key store or
-/// trust store are returned as empty strings, so that they are not filled in from another source.
+/// Returns the node's TLS settings for a listener. If a key store or trust store is configured, its
+/// missing settings are returned as empty strings, so that they are not filled in from another
+/// source.
 pub(super) fn tls(config: &ServerConfig, listener: &str) -> Values {
     let keys = [&SERVER_TLS_SETTINGS[..], &COMMON_TLS_SETTINGS].concat();
     let configured: Values = configured_values(config, listener, &keys).collect();
@@ -397,7 +398,7 @@ mod tests {
         ];
         assert_eq!(settings, Ok(values(&expected)));
         let own_store = [("security.protocol", "SSL"), ("ssl.truststore.certificates", "x")];
-        assert!(read(&NODE, &all, &own_store).0.is_err(), "it has no certificate");
+        assert!(read(&NODE, &all, &own_store).0.is_err(), "the client has no certificate");
         let certificate = [&own_store[..], &[("ssl.keystore.location", "/own")]].concat();
         let expected = [("bootstrap.servers", "h:1"), ("security.protocol", "SSL")];
         assert_eq!(read(&NODE, &all, &certificate).0, Ok(values(&expected)));
@@ -423,7 +424,7 @@ mod tests {
         let plain = [("security.protocol", "PLAINTEXT")];
         assert_eq!(read("BACK", &all, &plain), (None, true));
         assert_eq!(read("OUT", &all, &[]), (at("10.0.0.1:3"), false), "BACK is for clients");
-        assert_eq!(read("BACK", &all[1..], &[]), (at("10.0.0.1:3"), false), "it is for all");
+        assert_eq!(read("BACK", &all[1..], &[]), (at("10.0.0.1:3"), false), "the listener serves both clients and brokers");
         let open = ["OUT://:1", "BACK://h:3", "OPEN://h:5"];
         assert_eq!(read("BACK", &open, &[]), (at("h:3"), false), "clients need no login anyway");
         let scram = [("security.protocol", "SASL_SSL"), ("sasl.mechanism", "SCRAM-SHA-512")];
@@ -486,7 +487,7 @@ mod tests {
             let (settings, _) = read(&[&NODE[..], more].concat(), &all, &[]);
             settings.expect("an open listener").get(HOSTNAME_VERIFICATION).cloned()
         };
-        assert_eq!(settings_with(&[]), None, "clients check them unless they are told otherwise");
+        assert_eq!(settings_with(&[]), None, "clients verify host names by default");
         assert_eq!(settings_with(&[(HOSTNAME_VERIFICATION, "")]), Some(String::new()));
     }
 

@@ -170,7 +170,7 @@ mod tests {
         let start: Targets = "info,ottla_log=warn".parse().expect("levels");
         let levels = Levels {
             explicit: Mutex::new(levels_of(&start)),
-            apply: Box::new(move |targets| *seen.lock().expect("whole") = targets),
+            apply: Box::new(move |targets| *seen.lock().expect("the lock is not poisoned") = targets),
         };
         let shown = |name: &str| levels.all().get(name).cloned();
         assert_eq!(shown(ROOT).as_deref(), Some("INFO"));
@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(shown("ottla_log").as_deref(), Some("WARN"));
         levels.set("ottla_coordinator_runtime::groups", Some("DEBUG"));
         let logs = |target: &str, level: Level| {
-            applied.lock().expect("whole").would_enable(target, &level)
+            applied.lock().expect("the lock is not poisoned").would_enable(target, &level)
         };
         assert!(logs("ottla_coordinator_runtime::groups::kind", Level::DEBUG));
         assert!(!logs("ottla_coordinator_runtime::driver", Level::DEBUG));

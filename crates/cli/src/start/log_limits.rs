@@ -76,7 +76,7 @@ where
     }
 }
 
-/// Outcome of the rate limit for one line.
+/// The rate limiter's decision for a line.
 #[derive(Debug, PartialEq, Eq)]
 enum Permit {
     Written,
@@ -89,7 +89,7 @@ enum Permit {
     Suppressed,
 }
 
-/// The token bucket of one call site.
+/// A call site's token bucket.
 struct TokenBucket {
     tokens: u32,
     /// Time up to which `tokens` has been refilled.
@@ -183,7 +183,7 @@ mod tests {
 
     impl io::Write for Buffer {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().expect("whole").write(bytes)
+            self.0.lock().expect("the lock is not poisoned").write(bytes)
         }
 
         fn flush(&mut self) -> io::Result<()> {
@@ -207,7 +207,7 @@ mod tests {
             .event_format(RateLimitedFormat::new())
             .fmt_fields(BoundedFields::new());
         tracing::subscriber::with_default(subscriber.finish(), log);
-        let bytes = page.0.lock().expect("whole").clone();
+        let bytes = page.0.lock().expect("the lock is not poisoned").clone();
         String::from_utf8(bytes).expect("text").lines().map(str::to_owned).collect()
     }
 
@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(count("too many lines like this"), 1);
         assert_eq!(count("verbose"), 3 * burst);
         assert!(lines[0].ends_with(" WARN bad request number=0"), "{}", lines[0]);
-        assert!(lines.last().expect("one").ends_with(" INFO stopped"));
+        assert!(lines.last().expect("at least one").ends_with(" INFO stopped"));
     }
 
     #[test]

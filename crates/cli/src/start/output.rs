@@ -40,7 +40,7 @@ enum Message {
 }
 
 impl Output {
-    /// Starts the thread, for the standard output and error of this process.
+    /// Starts the writer thread for this process's standard output and standard error.
     pub(crate) fn start() -> io::Result<Self> {
         // Use duplicated file descriptors, because `std` buffers standard output and retries failed
         // writes.
@@ -230,10 +230,10 @@ mod tests {
 
     impl Write for Disk {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            let mut free_bytes = self.free_bytes.lock().expect("whole");
+            let mut free_bytes = self.free_bytes.lock().expect("the lock is not poisoned");
             let count = bytes.len().min(*free_bytes);
             *free_bytes -= count;
-            self.text.lock().expect("whole").extend(&bytes[..count]);
+            self.text.lock().expect("the lock is not poisoned").extend(&bytes[..count]);
             if count == 0 { Err(ErrorKind::StorageFull.into()) } else { Ok(count) }
         }
 
@@ -246,15 +246,15 @@ mod tests {
     fn lines_lost_to_a_full_disk_are_reported_once_there_is_space() {
         let disk = Disk::default();
         let output = Output::with_writers(disk.clone(), disk.clone()).expect("a thread");
-        *disk.free_bytes.lock().expect("whole") = 9;
+        *disk.free_bytes.lock().expect("the lock is not poisoned") = 9;
         for line in ["first\n", "second\n", "third\n"] {
             output.print(line);
         }
         output.flush();
-        *disk.free_bytes.lock().expect("whole") = 1_000;
+        *disk.free_bytes.lock().expect("the lock is not poisoned") = 1_000;
         output.print("fourth\n");
         output.flush();
-        let text = disk.text.lock().expect("whole").clone();
+        let text = disk.text.lock().expect("the lock is not poisoned").clone();
         let text = String::from_utf8(text).expect("text");
         let (before, notice) = text.split_once("fourth\n").expect("it was written");
         assert_eq!(before, "first\nsec\n");

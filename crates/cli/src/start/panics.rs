@@ -1,4 +1,4 @@
-//! The panic hook of a node.
+//! The node's panic hook.
 //!
 //! The hook runs before the stack unwinds, while the panicking thread still holds its locks. A fatal panic ends the
 //! process right there, so no other thread sees the interrupted change and no clean shutdown marker is written. The
@@ -15,7 +15,7 @@ use ottla_supervision::{JobKind, JobMonitor};
 
 use super::output::Output;
 
-/// Exit status after a fatal panic: `EX_SOFTWARE` of `sysexits.h`.
+/// Exit status after a fatal panic: `EX_SOFTWARE` from `sysexits.h`.
 const EXIT_STATUS: i32 = 70;
 
 /// The number of contained panics per scope that print a backtrace. A client may be able to trigger
@@ -37,7 +37,8 @@ pub(super) fn install_hook(output: &Output, jobs: &JobMonitor) {
         let thread = std::thread::current();
         let thread = thread.name().unwrap_or("unnamed");
         let Some(scope) = record_panic() else {
-            // Not through `tracing`: the panic may come from a log statement, and log levels must not hide this.
+            // Bypass `tracing`: the panic may come from a log statement, and log levels must not
+            // hide this message.
             output.print_error(&format!(
                 "error: the node is stopping because of a bug: thread '{thread}' {panic}\n\
                  {:#}  hint: restart the node, which then recovers its logs, and report this \

@@ -24,8 +24,9 @@ use super::{console, registry, sql};
 const ENABLING_SETTINGS: [&str; 5] =
     [registry::LISTENER, sql::LISTENER, console::LISTENER, tables::LISTENER, tables::FILE];
 
-/// The runtime of the embedded services, if any is enabled. It is separate from the node's runtime,
-/// so that a panic in a service task, such as a SQL statement, does not terminate the node.
+/// The runtime for the embedded services, if any are enabled. It is separate from the node's
+/// runtime, so that a panic in a service task, such as a SQL statement, does not terminate the
+/// node.
 pub(super) struct ServicesRuntime(Option<Runtime>);
 
 impl ServicesRuntime {

@@ -11,7 +11,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// it.
 pub(super) const BACKGROUND: &str = "OTTLA_BACKGROUND";
 
-/// Handlers of all signals that concern a node.
+/// Handlers for all signals relevant to a node.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,

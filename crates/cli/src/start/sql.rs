@@ -135,7 +135,7 @@ pub(super) async fn start_embedded(
 
 /// Resumes existing queries when the node starts, without waiting for a request. If SQL is
 /// disabled, stopped queries would go unnoticed, so a warning is logged unless the listener is
-/// explicitly set to be empty.
+/// explicitly set to an empty value.
 pub(super) fn start_queries(
     server: Option<&SqlServer>,
     config: &ServerConfig,

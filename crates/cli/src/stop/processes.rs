@@ -56,7 +56,7 @@ fn inspect(processes: ProcessesToUpdate<'_>, details: ProcessRefreshKind) -> Res
 
 fn describe(process: &sysinfo::Process) -> Option<Process> {
     let id = Pid::from_raw(i32::try_from(process.pid().as_u32()).ok()?)?;
-    // The directory of another user's process cannot be read, and neither can that process be stopped.
+    // Another user's process has an unreadable working directory, and could not be stopped anyway.
     let working_directory = process.cwd()?.to_owned();
     let command_line =
         process.cmd().iter().map(|word| word.to_string_lossy().into_owned()).collect();
@@ -96,7 +96,7 @@ mod tests {
         drop(child.stdin.take());
         let deadline = Instant::now() + Duration::from_secs(60);
         while !matches!(has_exited(id), Ok(true)) {
-            assert!(Instant::now() < deadline, "the zombie counts as running");
+            assert!(Instant::now() < deadline, "the zombie is still reported as running");
             std::thread::yield_now();
         }
         child.wait().expect("a child");

@@ -1,4 +1,5 @@
-//! Subcommands and arguments of `kafka-storage.sh`, and `restore`, which only `ottla storage` has.
+//! The subcommands and arguments of `kafka-storage.sh`, plus `restore`, which exists only in
+//! `ottla storage`.
 
 use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{Argument, Command};

@@ -18,7 +18,7 @@ pub(crate) fn random_id() -> Uuid {
     }
 }
 
-/// Returns the directory of the metadata log: `metadata.log.dir`, or the first log directory.
+/// Returns the metadata log directory: `metadata.log.dir`, or the first log directory.
 pub(super) fn metadata_directory(config: &ServerConfig) -> Option<PathBuf> {
     let own = config.text("metadata.log.dir").map(PathBuf::from);
     own.or_else(|| config.list("log.dirs").first().map(PathBuf::from))

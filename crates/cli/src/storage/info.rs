@@ -1,4 +1,4 @@
-//! `storage info`: metadata of a node's log directories, and problems with them.
+//! `storage info`: shows the metadata in a node's log directories and reports any problems.
 
 use ottla_metadata::config::ServerConfig;
 use ottla_node::MetaProperties;

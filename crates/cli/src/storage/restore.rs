@@ -1,5 +1,5 @@
-//! `storage restore`: fills a node's empty directories from the object storage of a lost cluster,
-//! and reports what was restored.
+//! `storage restore`: fills a node's empty directories from a lost cluster's object storage, and
+//! reports what was restored.
 
 use std::fmt::Write as _;
 use std::sync::Arc;

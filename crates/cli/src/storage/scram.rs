@@ -1,4 +1,4 @@
-//! `--add-scram`: the initial SCRAM credentials of a new cluster.
+//! `--add-scram`: the initial SCRAM credentials for a new cluster.
 
 use std::collections::BTreeMap;
 

@@ -55,7 +55,7 @@ impl ClickHouse {
         Some(ClickHouse { server, secure })
     }
 
-    /// Runs a statement and returns the words of the response.
+    /// Runs a statement and returns the response as space-separated words.
     fn query(&self, statement: &str) -> String {
         let mut stream =
             TcpStream::connect(("127.0.0.1", self.server.port)).expect("the server is listening");
@@ -81,7 +81,7 @@ impl ClickHouse {
         );
     }
 
-    /// Returns the configuration of a sink for one topic, over TLS.
+    /// Returns the configuration for a single-topic sink that connects over TLS.
     fn sink(&self, topic: &str) -> String {
         let trust = format!(
             "jdbcConnectionProperties=?ssl=true&sslmode=strict&sslrootcert={}",

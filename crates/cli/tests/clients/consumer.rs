@@ -15,7 +15,7 @@ pub async fn read(consumer: &mut Consumer, count: usize) -> Vec<(i32, u32)> {
     let mut found = Vec::new();
     while found.len() < count {
         let records = consumer.poll(POLL).await.expect("the poll succeeds");
-        assert!(!records.is_empty(), "only {} of {count} records came", found.len());
+        assert!(!records.is_empty(), "only {} of {count} records arrived", found.len());
         found.extend(records.iter().map(|record| {
             let value = record.value.as_deref().expect("written with a value");
             let value = std::str::from_utf8(value).expect("valid text").parse().expect("a number");

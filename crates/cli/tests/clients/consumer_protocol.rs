@@ -27,7 +27,7 @@ async fn until(consumer: &mut Consumer, what: &str, holds: impl Fn(&Consumer) ->
             consumer.poll(SHORT_POLL).await.expect("the poll succeeds");
         }
     };
-    tokio::time::timeout(POLL, polled).await.unwrap_or_else(|_| panic!("never: {what}"));
+    tokio::time::timeout(POLL, polled).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,27 +50,27 @@ async fn remaining_members_take_over_partitions() {
         let mut first = Consumer::new(config()).expect("the config is valid");
         first.subscribe([name]).await.expect("subscribe succeeds");
         first.set_rebalance_listener(Listener(Arc::clone(&events))).expect("subscribed");
-        assert_eq!(read(&mut first, 20).await.len(), 20, "{name}: all records, each once");
+        assert_eq!(read(&mut first, 20).await.len(), 20, "{name}: every record is read exactly once");
         let before = first.group_metadata().expect("a group");
-        assert_eq!(before.member_id.len(), 22, "the member's own id: {before:?}");
+        assert_eq!(before.member_id.len(), 22, "expected a client-generated member ID: {before:?}");
         let mut second = Consumer::new(config()).expect("the config is valid");
         second.subscribe([name]).await.expect("subscribe succeeds");
         let again = settle(&mut first, &mut second, 2).await;
-        assert!(again.is_empty(), "{name}: what was read is committed before it is given away");
+        assert!(again.is_empty(), "{name}: offsets are committed before partitions are revoked");
         let after = first.group_metadata().expect("a group");
         assert_eq!(after.member_id, before.member_id);
         assert!(after.generation > before.generation, "the epoch goes up: {after:?}");
         let words = events.lock().expect("no thread panicked").join(" ");
         // The very first assignment may be empty.
         let words = words.trim_start_matches("+0 ");
-        assert_eq!(words, "+4 -2 +0", "{name}: only what moves is given back");
+        assert_eq!(words, "+4 -2 +0", "{name}: only partitions that move are revoked");
 
         first.close(POLL).await.expect("close succeeds");
         node.write(name, 0, 50..52).await;
         node.write(name, 3, 60..62).await;
         let mut read = values(&read(&mut second, 4).await);
         read.sort_unstable();
-        assert_eq!(read, [50, 51, 60, 61], "{name}: offsets were taken over");
+        assert_eq!(read, [50, 51, 60, 61], "{name}: the new owner resumes from the committed offsets");
         second.close(POLL).await.expect("close succeeds");
     }
 }

@@ -31,7 +31,7 @@ impl Record {
         Record { name: encode(name), kind: SRV, data }
     }
 
-    /// Creates one TXT record that consists of these strings.
+    /// Creates a single TXT record from these strings.
     pub fn txt(name: &str, strings: &[&str]) -> Record {
         Record {
             name: encode(name),

@@ -11,7 +11,7 @@ use ottla_client::consumer::{Assignor, Consumer, ConsumerConfig, OffsetReset, Re
 use crate::consumer::{POLL, read, values};
 use crate::node::Node;
 
-/// Events of rebalance listeners: `+` assigned, `-` revoked, `!` lost, each with the number of partitions.
+/// Rebalance listener events: `+` assigned, `-` revoked, `!` lost, each with a partition count.
 pub type RebalanceEvents = Arc<Mutex<Vec<String>>>;
 
 pub struct Listener(pub RebalanceEvents);
@@ -88,12 +88,12 @@ async fn remaining_members_take_over_partitions() {
         first.subscribe([name]).await.expect("subscribe succeeds");
         first.set_rebalance_listener(Listener(Arc::clone(&events))).expect("subscribed");
         let alone = read(&mut first, 20).await;
-        assert_eq!(alone.len(), 20, "{name}: all records, each once");
+        assert_eq!(alone.len(), 20, "{name}: every record is read exactly once");
         let mut second =
             Consumer::new(config(&node, name, &assignors)).expect("the config is valid");
         second.subscribe([name]).await.expect("subscribe succeeds");
         let again = settle(&mut first, &mut second, 2).await;
-        assert!(again.is_empty(), "{name}: what was read is committed before it is given away");
+        assert!(again.is_empty(), "{name}: offsets are committed before partitions are revoked");
         let kept: BTreeSet<_> = first.assignment().into_iter().collect();
         assert!(second.assignment().iter().all(|key| !kept.contains(key)), "{name}");
         let eager = !assignors.iter().all(|assignor| assignor.is_cooperative());
@@ -109,7 +109,7 @@ async fn remaining_members_take_over_partitions() {
         assert_eq!(
             after,
             [50, 51, 60, 61],
-            "{name}: offsets were taken over, nothing is read twice"
+            "{name}: the new owner resumes from the committed offsets and reads nothing twice"
         );
         second.close(POLL).await.expect("close succeeds");
     }
@@ -182,7 +182,7 @@ async fn static_members_keep_partitions_over_a_restart() {
     assert_eq!(error.code(), Some(ottla_wire::ErrorCode::FencedInstanceId));
 }
 
-/// Commits offset 5 for the first partitions that are revoked, and nothing afterward.
+/// Commits offset 5 for the first set of revoked partitions, and nothing afterward.
 struct CommitOnRevoke(bool);
 
 impl RebalanceListener for CommitOnRevoke {
@@ -211,12 +211,12 @@ async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
         let mut second = Consumer::new(config.clone()).expect("the config is valid");
         let timeout = tokio::time::Instant::now() + POLL;
         while first.assignment().len() < 4 {
-            assert!(tokio::time::Instant::now() < timeout, "the first member gets no partitions");
+            assert!(tokio::time::Instant::now() < timeout, "timed out waiting for the first member's assignment");
             first.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         }
         second.subscribe(["t"]).await.expect("subscribe succeeds");
         while first.assignment().len() == 4 {
-            assert!(tokio::time::Instant::now() < timeout, "no partition is revoked");
+            assert!(tokio::time::Instant::now() < timeout, "timed out waiting for a partition to be revoked");
             second.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
             first.poll(Duration::ZERO).await.expect("the poll succeeds");
         }
@@ -258,7 +258,7 @@ async fn members_that_are_removed_while_they_join_lose_their_partitions() {
     let mut third = Consumer::new(config).expect("the config is valid");
     third.subscribe(["t"]).await.expect("subscribe succeeds");
     while !first.is_rebalancing() {
-        assert!(tokio::time::Instant::now() < timeout, "there is no rebalance");
+        assert!(tokio::time::Instant::now() < timeout, "timed out waiting for a rebalance");
         third.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         first.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
     }

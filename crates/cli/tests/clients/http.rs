@@ -63,12 +63,13 @@ impl Platform {
         assert_eq!(status, 201, "{response}");
     }
 
-    /// Waits for the states of a connector and its task, and returns its status.
+    /// Waits until a connector and its task reach the given states, and returns the connector's
+    /// status.
     fn status(&self, name: &str, states: &str) -> String {
         self.worker.borrow().as_ref().expect("it is running").wait_for_states(name, states)
     }
 
-    /// Waits until the committed offsets of a connector contain `text`.
+    /// Waits until a connector's committed offsets contain `text`.
     fn wait_for_offset(&self, name: &str, text: &str) {
         let path = format!("/connectors/{name}/offsets");
         wait(|| self.request("GET", &path, None).1.contains(text).then_some(()));
@@ -102,7 +103,7 @@ impl Platform {
 /// Returns a configuration with additional settings.
 fn with(config: &Value, extra: Value) -> Value {
     let mut config = config.clone();
-    let Value::Object(extra) = extra else { panic!("an object") };
+    let Value::Object(extra) = extra else { panic!("expected an object") };
     config.as_object_mut().expect("an object").extend(extra);
     config
 }

@@ -1,4 +1,4 @@
-//! Tests HTTPS and authentication of all servers, using curl and the certificates in
+//! Tests HTTPS and authentication on all servers, using curl and the certificates in
 //! `crates/security/fixtures`.
 
 use std::io::{BufRead as _, BufReader};
@@ -84,7 +84,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // The process may have exited already.
+        // The process may have already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

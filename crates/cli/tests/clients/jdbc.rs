@@ -33,7 +33,7 @@ pub struct TestDatabase<'a> {
     pub sql: &'a dyn Fn(&str) -> String,
     /// The connector's connection settings.
     pub connection: String,
-    /// The types of a timestamp without a zone, of an instant, and of a generated key.
+    /// The column types for a timestamp without a time zone, an instant, and a generated key.
     pub local: &'a str,
     pub instant: &'a str,
     pub generated: &'a str,
@@ -61,7 +61,7 @@ impl TestDatabase<'_> {
         );
     }
 
-    /// A row from the future would move the offset past the rows that come before its time.
+    /// A row with a future timestamp would move the offset past rows inserted before that time.
     fn new_rows_are_found_on_the_clock_of_the_server(&self, platform: &Platform) {
         let TestDatabase { sql, local, instant, .. } = self;
         sql(&format!(
@@ -127,7 +127,7 @@ impl TestDatabase<'_> {
         assert_eq!(numbers(platform, "lax-numbered", "id", 1), [2]);
     }
 
-    /// The first query's limit falls among the rows of the second timestamp, and the third
+    /// The first query's limit falls among the rows with the second timestamp, and the third
     /// timestamp has more rows than the limit.
     fn a_row_limit_skips_no_rows_with_the_same_time(&self, platform: &Platform) {
         let TestDatabase { sql, local, .. } = self;
@@ -241,7 +241,7 @@ impl TestDatabase<'_> {
             until(offsets, |offsets| offsets.contains(&format!(r#""timestamp":{offset_ms}"#)));
         }
         platform.kill_worker();
-        // On New York's clock this row is earlier than the first.
+        // In New York local time, this row is earlier than the first.
         insert(2, "06:15:00");
         insert(3, "06:30:00");
         platform.start_worker();
@@ -253,7 +253,8 @@ impl TestDatabase<'_> {
     }
 }
 
-/// Waits until a field has this many different values in a topic, and returns them in the order of their first records.
+/// Waits until a field has this many distinct values in a topic, and returns them in order of first
+/// appearance.
 fn numbers(platform: &Platform, topic: &str, field: &str, count: usize) -> Vec<i64> {
     let distinct = |records: &[ottla_client::ConsumerRecord]| {
         let mut numbers = Vec::new();

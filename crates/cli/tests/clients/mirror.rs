@@ -195,6 +195,6 @@ fn committed_records_are_replicated_once_while_workers_are_killed() {
         let copied = runtime.block_on(committed(&b, "a.orders"));
         (copied.len() >= expected.len()).then_some(copied)
     });
-    assert!(copied == expected, "{} for {} records", copied.len(), expected.len());
+    assert!(copied == expected, "got {} records, expected {}", copied.len(), expected.len());
     worker.stop();
 }

@@ -88,13 +88,13 @@ impl Mongo {
         until(hello, |hello| hello.contains(r#""isWritablePrimary": true"#));
     }
 
-    /// Inserts documents with these ids.
+    /// Inserts documents with these IDs.
     fn insert(&self, database: &str, collection: &str, ids: std::ops::Range<u32>, extra: &str) {
         let documents: String = ids.map(|id| format!("{{_id: {id}, {extra}}},")).collect();
         self.run(database, &format!("{{insert: '{collection}', documents: [{documents}]}}"));
     }
 
-    /// Returns all documents of a collection, sorted by ID.
+    /// Returns all documents in a collection, sorted by ID.
     fn all(&self, database: &str, collection: &str, style: Style) -> String {
         let find = format!("{{find: '{collection}', sort: {{_id: 1}}, batchSize: 10000}}");
         let reply = self.query(database, &find);
@@ -113,7 +113,7 @@ impl Mongo {
     }
 }
 
-/// Waits until the offsets of a source contain `text`.
+/// Waits until a source's offsets contain `text`.
 fn await_offset(platform: &Platform, connector: &str, text: &str) -> String {
     let path = format!("/connectors/{connector}/offsets");
     until(|| platform.worker().send("GET", &path, None).1, |offsets| offsets.contains(text))
@@ -230,7 +230,7 @@ fn a_copy_that_is_broken_off_keeps_its_token_and_a_gap_is_an_error() {
     let records = platform.read("d.a", has(r#""operationType": "delete""#));
     assert!(has(r#""n": "text""#)(&records), "{records:?}");
 
-    // An event's resume token is not valid for the change stream of another collection.
+    // An event's resume token is not valid for another collection's change stream.
     let event =
         Document::parse(values(&records).last().expect("the entry exists")).expect("an event");
     let token = event.document("_id").expect("a token").to_json(Style::Relaxed);

@@ -78,7 +78,7 @@ struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // The process may have exited already.
+        // The process may have already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

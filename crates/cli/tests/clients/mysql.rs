@@ -29,7 +29,7 @@ use crate::server::{Server, program};
 /// How long to wait for a listening server to respond.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The database and the users of Debezium's tutorial.
+/// The database and users from Debezium's tutorial.
 const TUTORIAL: &str = "
     SET sql_log_bin = 0;
     CREATE DATABASE inventory CHARACTER SET utf8mb4;
@@ -102,7 +102,7 @@ impl Database {
         self.server.port
     }
 
-    /// Returns the JDBC URL of `inventory`.
+    /// Returns the JDBC URL for `inventory`.
     pub fn url(&self) -> String {
         format!("jdbc:mysql://127.0.0.1:{}/inventory", self.port())
     }
@@ -186,7 +186,7 @@ fn initial_data_directory(daemon: &Path, mut install: Command) -> PathBuf {
         run(install.arg(format!("--tmpdir={}", directory.path().display())));
         // Each copy must generate its own server UUID. MariaDB has no such file.
         let _ = fs::remove_file(made.join("auto.cnf"));
-        // Another process may have been faster.
+        // Another process may have won the race.
         assert!(fs::rename(&made, &files).is_ok() || files.exists());
     }
     files

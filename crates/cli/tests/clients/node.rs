@@ -10,7 +10,8 @@ use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{ClientConfig, Cluster};
 use tempfile::TempDir;
 
-/// Returns a command for the program under test: `OTTLA_TEST_PROGRAM`, otherwise the binary of this build.
+/// Returns a command for the program under test: `OTTLA_TEST_PROGRAM` if set, otherwise this
+/// build's binary.
 pub fn ottla() -> Command {
     let chosen = std::env::var_os("OTTLA_TEST_PROGRAM");
     Command::new(chosen.unwrap_or_else(|| env!("CARGO_BIN_EXE_ottla").into()))
@@ -25,7 +26,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node and waits until it listens.
+    /// Starts a node and waits until it is listening.
     pub fn start() -> Node {
         Node::start_with(&[])
     }
@@ -50,10 +51,10 @@ impl Node {
     /// Kills the node but keeps its data.
     pub fn stop(&mut self) {
         self.child.kill().expect("it is running");
-        self.child.wait().expect("ended");
+        self.child.wait().expect("the process exits");
     }
 
-    /// Starts a stopped node again, with its data and address.
+    /// Restarts a stopped node with the same data and address.
     pub fn restart(&mut self) {
         let settings: Vec<&str> = self.settings.iter().map(String::as_str).collect();
         self.child = Node::launch(&self.address, &self.directory, &self.options, &settings);
@@ -138,7 +139,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // The process may have exited already.
+        // The process may have already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -56,7 +56,7 @@ async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
     for (url, secret, code) in
         [("s3://absent", bucket::SECRET, "NoSuchBucket"), ("s3://bucket", "wrong", "Signature")]
     {
-        let error = read(url, Some(secret)).await.expect_err("refused");
+        let error = read(url, Some(secret)).await.expect_err("the request is rejected");
         assert!(
             matches!(&error, StoreError::Rejected { detail, .. } if detail.starts_with(code)),
             "{error}"

@@ -185,7 +185,8 @@ fn types_and_bad_records(fixture: &Fixture) -> Value {
     let records = vec![
         (Some("full"), typed(&fields, full)),
         (Some("gone"), order(2)),
-        // The first does not fit the mapping, the second has no id, the third fails its whole request.
+        // The first record does not match the mapping, the second has no ID, and the third fails
+        // its whole request.
         (
             Some("text"),
             typed(&[json!({"field": "count", "type": "string"})], json!({"count": "x"})),
@@ -215,7 +216,8 @@ fn types_and_bad_records(fixture: &Fixture) -> Value {
 }
 
 fn upserts(fixture: &Fixture) {
-    // A deletion at offset 0 or 1 with its offset as version would be older than the first upsert.
+    // If its offset were used as the version, a deletion at offset 0 or 1 would be older than the
+    // first upsert.
     let records = vec![
         (Some("gone"), Some(json!({"name": "a"}))),
         (Some("gone"), None),
@@ -259,7 +261,7 @@ fn crashes(fixture: &mut Fixture, mut orders: Value) {
     fixture.expect("web-visits", &visits(2));
     round(fixture, 2);
     fixture.engine.server.kill();
-    assert!(TcpStream::connect(fixture.engine.address()).is_err(), "the JVM has outlived its kill");
+    assert!(TcpStream::connect(fixture.engine.address()).is_err(), "the JVM is still running after being killed");
     round(fixture, 3);
     fixture.worker = None;
     // The new worker has to wait for the server.

@@ -34,7 +34,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 struct Database {
     directory: TempDir,
     programs: PathBuf,
-    /// The user and group of the server, which does not run as root.
+    /// The user and group that the server runs as, since it cannot run as root.
     owner: (u32, u32),
     /// The port of the Unix socket and, after [`Database::encrypt`], of the loopback listener.
     port: u16,
@@ -92,7 +92,7 @@ impl Database {
         command
     }
 
-    /// Starts the server again.
+    /// Restarts the server.
     fn resume(&mut self) {
         let mut server = self.program("postgres");
         server.arg("-D").arg(self.directory.path().join("data"));
@@ -179,7 +179,7 @@ impl Database {
         assert!(output.status.success(), "{file}: {output:?}");
     }
 
-    /// Returns the settings of a source connector for `database`.
+    /// Returns the source connector settings for `database`.
     fn source(&self, database: &str, extra: &str) -> String {
         format!(
             "name=source\nconnector.class=io.debezium.connector.postgresql.PostgresConnector\n\
@@ -194,7 +194,7 @@ impl Drop for Database {
     fn drop(&mut self) {
         if let Some(process) = &mut self.process {
             let id = process.id().to_string();
-            // The process may have exited already.
+            // The process may have already exited.
             let _ = Command::new("kill").args(["-QUIT", &id]).status();
             let _ = process.wait();
         }

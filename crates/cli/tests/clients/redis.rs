@@ -28,7 +28,7 @@ impl Redis {
         Some(Redis(server))
     }
 
-    /// Runs a command and returns the words of the response.
+    /// Runs a command and returns the response as space-separated words.
     fn query(&self, command: &str) -> String {
         let mut client = Command::new("redis-cli");
         client.args(["-h", "127.0.0.1", "-p", &self.0.port.to_string()]).args(command.split(' '));
@@ -42,7 +42,7 @@ impl Redis {
         );
     }
 
-    /// Returns the base configuration of a sink for one topic.
+    /// Returns the base configuration for a single-topic sink.
     fn sink(&self, topic: &str) -> String {
         format!("{CLASS}\ntasks.max=1\ntopics={topic}\nredis.uri=redis://127.0.0.1:{}", self.0.port)
     }

@@ -86,7 +86,7 @@ impl Registry {
 
 impl Drop for Registry {
     fn drop(&mut self) {
-        // The process may have exited already.
+        // The process may have already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -462,7 +462,7 @@ async fn registration_is_atomic_when_the_client_disconnects() {
             .to_owned();
         let by_id = registry.request("GET", &format!("/schemas/ids/{id}"), "").await;
         assert!(found.contains(&name) && by_id.contains(&name), "{found} {by_id}");
-        assert!(ids.insert(id), "given twice: {found}");
+        assert!(ids.insert(id), "ID assigned twice: {found}");
     }
     assert!(!ids.is_empty());
 }
@@ -491,7 +491,7 @@ async fn ids_of_deleted_schemas_are_not_reused_after_a_restart() {
 async fn topic_that_would_lose_schemas_is_rejected_with_the_command_that_fixes_it() {
     let node = Node::start();
     node.create("_schemas", 1).await;
-    let error = Registry::start(&node, &[]).map(drop).expect_err("not compacted");
+    let error = Registry::start(&node, &[]).map(drop).expect_err("the topic is not compacted");
     let command = error
         .lines()
         .find_map(|line| line.trim().strip_prefix("hint: ottla "))
@@ -516,7 +516,7 @@ async fn node_has_a_registry_that_rejects_other_machines_and_pages() {
     assert_eq!(ask("Origin", "null").await, 403);
     assert_eq!(ask("Origin", "http://localhost:3000").await, 200);
     assert_eq!(ask("Accept", "application/json").await, 200);
-    // A second node still starts although its registry port is taken.
+    // A second node starts even though its registry port is taken.
     Node::start_with(&[&setting]);
 }
 
@@ -643,7 +643,7 @@ async fn serializers_work_through_an_outage_of_the_registry() {
     let bytes = serializer.serialize("t", &8).await.expect("serialized");
     assert_eq!(id(&bytes), first);
     assert_eq!(deserializer.deserialize::<i64>("t", &bytes).await.expect("the read succeeds"), 8);
-    let error = serializer.serialize("other", &8).await.expect_err("not known");
+    let error = serializer.serialize("other", &8).await.expect_err("the schema is not cached");
     assert!(error.is_outage(), "{error}");
 
     let _registry = Registry::start_at(address, &node, &[]).expect("startup succeeds");
@@ -668,7 +668,7 @@ async fn missing_schemas_are_served_from_memory() {
         }
         quickest
     };
-    // A fetch from a broker takes half a second while nothing is written.
+    // A fetch from a broker takes half a second when nothing is being written.
     let limit = Duration::from_millis(250);
     assert!(quickest().await < limit);
     let written = registry.request("POST", "/subjects/s/versions", &schema_named(1)).await;
@@ -730,7 +730,7 @@ pub fn run(arguments: &[&str], input: &str) -> Output {
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
     let mut stdin = child.stdin.take().expect("stdio is piped");
-    stdin.write_all(input.as_bytes()).expect("read by the tool");
+    stdin.write_all(input.as_bytes()).expect("the tool reads its input");
     drop(stdin);
     child.wait_with_output().expect("the process exits")
 }

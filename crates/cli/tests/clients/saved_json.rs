@@ -30,7 +30,7 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
     [encoded(text), encoded(&format!("\u{feff}{text}"))].concat()
 }
 
-/// Sends a request and returns the status and body of the response.
+/// Sends a request and returns the response status and body.
 async fn send(address: &str, method: &str, path: &str, body: Vec<u8>) -> String {
     let request = Request::builder().method(method).uri(path);
     let request = request.header(CONTENT_TYPE, "application/json").body(body.into());

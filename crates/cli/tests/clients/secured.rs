@@ -31,7 +31,7 @@ struct Secured {
     /// The listener for administration, without TLS or authentication.
     open: String,
     encrypted: String,
-    /// The certificate names another host.
+    /// The certificate is for a different host.
     elsewhere: String,
     /// PLAIN, SCRAM-SHA-512 and OAUTHBEARER.
     login: String,
@@ -232,7 +232,7 @@ async fn client_errors(address: &str, settings: &Settings) -> [Error; 3] {
     consumer.subscribe(["t"]).await.expect("subscribe succeeds");
     let polled = consumer.poll(POLL).await;
     assert!(started_at.elapsed() < Duration::from_secs(20), "{settings:?}: {:?}", started_at.elapsed());
-    [listed.expect_err("refused"), sent.expect_err("refused"), polled.expect_err("refused")]
+    [listed.expect_err("the request is rejected"), sent.expect_err("the request is rejected"), polled.expect_err("the request is rejected")]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -18,8 +18,8 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Ports below the ephemeral range, so that no other socket takes a port while its server is down.
 const PORTS: Range<u16> = 20_000..32_000;
 
-/// Finds a program. If it is not installed, prints the `skipped:` line by which `cargo xtask test` reports the calling
-/// test as skipped, and returns `None`.
+/// Finds a program. If it is not installed, returns `None` and prints the `skipped:` line that
+/// makes `cargo xtask test` report the calling test as skipped.
 pub fn program(name: &str, package: &str) -> Option<PathBuf> {
     let lists = [std::env::var_os(SERVER_PATH_VARIABLE), std::env::var_os("PATH"), Some("/usr/sbin".into())];
     let mut directories = lists.iter().flatten().flat_map(std::env::split_paths);
@@ -59,7 +59,7 @@ impl Server {
         self.directory.path()
     }
 
-    /// Runs the program in the directory, and waits until it listens.
+    /// Runs the program in the directory, and waits until it is listening.
     pub fn start(&mut self, program: &Path, arguments: &[String]) {
         self.command =
             [program.into()].into_iter().chain(arguments.iter().map(Into::into)).collect();
@@ -77,7 +77,7 @@ impl Server {
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
             let has_ended = process.try_wait().expect("a process").is_some();
             if has_ended || started_at.elapsed() > WAIT_TIMEOUT {
-                panic!("the server does not listen:\n{}", self.log());
+                panic!("the server is not listening:\n{}", self.log());
             }
             std::thread::park_timeout(Duration::from_millis(20));
         }
@@ -86,13 +86,13 @@ impl Server {
     /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
-            // The process may have exited already.
+            // The process may have already exited.
             let _ = process.kill();
             let _ = process.wait();
         }
     }
 
-    /// Returns the output of all runs of the server.
+    /// Returns the server's output from all runs.
     pub fn log(&self) -> String {
         fs::read_to_string(self.log_file()).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! Tests of signals and incremental snapshots that PostgreSQL and MySQL share.
+//! Signal and incremental snapshot tests shared by PostgreSQL and MySQL.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -15,11 +15,11 @@ use crate::node::Node;
 
 /// The timeout when waiting for a condition.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Rows of `table2`, ten for each value of `a`.
+/// Number of rows in `table2`, ten for each value of `a`.
 const ROWS: u32 = 300;
 const PLAIN: [&str; 2] =
     ["key.converter.schemas.enable=false", "value.converter.schemas.enable=false"];
-/// Members of an offset.
+/// Field names in an offset.
 const TABLES: &str = "incremental_snapshot_collections";
 const LAST_KEY: &str = "incremental_snapshot_primary_key";
 const PAUSED: &str = "incremental_snapshot_paused";
@@ -112,7 +112,7 @@ impl<'a> Source<'a> {
         });
     }
 
-    /// Inserts signals, by type and data, in one transaction.
+    /// Inserts signals, given as type and data, in one transaction.
     fn signal(&self, signals: &[(&str, &str)]) {
         let row =
             |(kind, data): &(&str, &str)| format!("('{}', '{kind}', '{data}')", self.number());

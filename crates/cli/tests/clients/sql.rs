@@ -34,7 +34,7 @@ impl Server {
         Server::start_in("UTC", node, state, address, settings)
     }
 
-    /// Starts a server in a time zone.
+    /// Starts a server in the given time zone.
     fn start_in(
         zone: &str,
         node: &Node,
@@ -105,7 +105,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // Send SIGKILL. The process may have exited already.
+        // Send SIGKILL. The process may have already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -212,7 +212,7 @@ fn latest_value_is_the_last_one_written_to_any_partition() {
     let rows = server.run("SELECT first, last FROM ends WHERE name = 'x';");
     assert_eq!(rows, "FIRST,LAST\n1,5\n");
     let misspelt = server.try_run("SET 'auto.ofset.reset' = 'earliest'; SHOW STREAMS;");
-    assert!(misspelt.expect_err("unknown").contains("Not recognizable as ksql"));
+    assert!(misspelt.expect_err("the property is unknown").contains("Not recognizable as ksql"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,7 +236,7 @@ async fn paused_query_stands_still_and_its_table_can_be_read() {
     server.run(&format!("PAUSE {id};"));
     assert!(server.run("SHOW QUERIES;").contains("PAUSED"));
     server.run(&visit.repeat(2));
-    // The other query has read what the paused one has not.
+    // The other query has read records that the paused one has not.
     server.run_until("SELECT n FROM other;", |rows| rows == "N\n5\n");
     assert_eq!(server.run("SELECT n FROM paused;"), "N\n3\n");
     server.run(&format!("RESUME {id};"));

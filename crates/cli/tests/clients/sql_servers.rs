@@ -158,7 +158,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
         assert_eq!(found, BTreeSet::from([key.clone()]));
     }
     let missing = keys(&servers[0], "SELECT * FROM t;", "{}", WAIT_TIMEOUT).await;
-    assert!(missing.expect_err("half of the table").contains("did not respond"));
+    assert!(missing.expect_err("half of the table is unavailable").contains("did not respond"));
     signal(&servers[1], "-CONT");
 }
 

@@ -98,7 +98,7 @@ impl Platform {
         });
     }
 
-    /// Reads a topic from its beginning until its records are complete.
+    /// Reads a topic from the beginning until the records satisfy `is_complete`.
     pub fn read(
         &self,
         topic: &str,

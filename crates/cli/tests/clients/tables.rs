@@ -92,7 +92,7 @@ impl IcebergNode {
         }
     }
 
-    /// Sends a request such as `GET /v1/config`, and returns the status and body of the response.
+    /// Sends a request such as `GET /v1/config`, and returns the response status and body.
     async fn request(&self, line: &str, login: &str, body: &str) -> (u16, Value) {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let mut request =

@@ -21,7 +21,7 @@ struct Background(Child);
 
 impl Drop for Background {
     fn drop(&mut self) {
-        // The process may have exited already.
+        // The process may have already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -48,21 +48,21 @@ fn cluster_tools_output_matches_apache_kafka() {
             let quiet = tool.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             background.push(Background(quiet.spawn().expect("the binary starts")));
         } else if let Some(wait) = line.strip_prefix("wait ") {
-            let (text, tool) = wait.split_once(' ').expect("a text and a tool");
+            let (text, tool) = wait.split_once(' ').expect("the expected text and a tool");
             let since = Instant::now();
             while !format_output(&run(command(&node, tool, directory.path()), ""), &node).contains(text) {
-                assert!(since.elapsed() < WAIT_TIMEOUT, "never {text}: {tool}");
+                assert!(since.elapsed() < WAIT_TIMEOUT, "timed out waiting for {text}: {tool}");
             }
         } else {
             let output = run(command(&node, line, directory.path()), &std::mem::take(&mut stdin));
             let found = format!("{line}\n{}", format_output(&output, &node));
-            let expected = expected.next().expect("as many as there are cases");
+            let expected = expected.next().expect("one expected output per case");
             if found != expected {
                 wrong.push(format!("== expected\n{expected}== found\n{found}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} cases differ:\n{}", wrong.len(), wrong.join("\n"));
     assert_eq!(expected.next(), None);
 }
 
@@ -86,7 +86,7 @@ fn command(node: &Node, line: &str, directory: &Path) -> Command {
 fn run(mut command: Command, stdin: &str) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the binary starts");
-    // A tool that does not read its input may have exited already.
+    // A tool that does not read its input may have already exited.
     let _ = child.stdin.take().expect("stdio is piped").write_all(stdin.as_bytes());
     child.wait_with_output().expect("the process exits")
 }
@@ -108,10 +108,10 @@ fn plain(name: &str, bytes: &[u8], node: &Node) -> String {
         ("\"logDir\":\"[^\"]*\"", "\"logDir\":\"DIR\""),
         ("Cluster ID: .*", "Cluster ID: ID"),
     ] {
-        let pattern = Regex::new(pattern).expect("an expression");
+        let pattern = Regex::new(pattern).expect("a valid regex");
         text = pattern.replace_all(&text, replacement).into_owned();
     }
-    let noise = Regex::new(r"^\[[^]]*\] +(WARN|INFO|ERROR) ").expect("an expression");
+    let noise = Regex::new(r"^\[[^]]*\] +(WARN|INFO|ERROR) ").expect("a valid regex");
     let is_err = name == "err";
     let mut lines: Vec<&str> =
         text.lines().filter(|line| !(is_err && noise.is_match(line))).collect();

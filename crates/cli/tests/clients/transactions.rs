@@ -1,4 +1,4 @@
-//! Transactions of the Rust producer, with each level of `transaction.version`.
+//! Tests the Rust producer's transactions at each `transaction.version` level.
 
 use std::time::{Duration, Instant};
 
@@ -78,7 +78,7 @@ async fn stored(node: &Node, topic: &str, isolation: IsolationLevel) -> Vec<u32>
     let since = Instant::now();
     for (key, end) in ends {
         while consumer.position(&key).await.expect("the lookup succeeds") < end {
-            assert!(since.elapsed() < POLL, "{key} is not read up to {end}: {found:?}");
+            assert!(since.elapsed() < POLL, "timed out reading {key} up to {end}: {found:?}");
             let records =
                 consumer.poll(Duration::from_millis(50)).await.expect("the poll succeeds");
             found.extend(records.iter().map(|record| {
@@ -118,7 +118,7 @@ async fn only_committed_records_are_read_committed() {
             }
         }
         let epoch = description(&node, &topic).await.producer_epoch;
-        assert_eq!(epoch > 0, version == 2, "{version}: each transaction has its epoch, or none");
+        assert_eq!(epoch > 0, version == 2, "{version}: only version 2 bumps the epoch for each transaction");
         producer.begin_transaction().expect("the transaction begins");
         send(&producer, &topic, 100..103).await;
         producer.flush().await;
@@ -183,7 +183,7 @@ async fn offsets_are_committed_with_the_transaction() {
         producer.begin_transaction().expect("the transaction begins");
         let stranger = GroupMetadata { generation: 99, ..member };
         let rejected = producer.send_offsets_to_transaction(&offsets(3), &stranger).await;
-        let error = rejected.expect_err("another generation");
+        let error = rejected.expect_err("wrong generation");
         assert!(matches!(error, Error::TransactionFailed { .. }), "{error:?}");
         assert_eq!(error.code(), Some(ErrorCode::IllegalGeneration));
         assert!(producer.commit_transaction().await.is_err());
@@ -229,7 +229,7 @@ async fn timed_out(node: &Node, id: &str) -> Producer {
     producer.flush().await;
     let since = Instant::now();
     while description(node, id).await.state != "CompleteAbort" {
-        assert!(since.elapsed() < POLL, "never aborted");
+        assert!(since.elapsed() < POLL, "timed out waiting for the abort");
     }
     producer
 }
@@ -252,7 +252,7 @@ async fn transactions_that_time_out_can_not_be_committed() {
         let writes = timed_out(&node, &format!("writes{version}")).await;
         let delivery =
             writes.send(ProducerRecord::new("t", "9")).await.expect("the record is queued");
-        let error = delivery.await.expect_err("an old epoch");
+        let error = delivery.await.expect_err("the epoch is stale");
         assert_eq!(error.code(), Some(ErrorCode::InvalidProducerEpoch), "{version}");
         let error = writes.commit_transaction().await.expect_err("a record is missing");
         assert_eq!(error.code(), Some(ErrorCode::InvalidProducerEpoch), "{version}");
@@ -302,5 +302,5 @@ async fn producer_perf_test_commits_transactions() {
     assert_eq!(found, (0..500).collect::<Vec<u32>>());
     let described = description(&node, "perf").await;
     assert_eq!(described.state, "CompleteCommit");
-    assert!(described.producer_epoch > 1, "several transactions");
+    assert!(described.producer_epoch > 1, "expected several transactions");
 }

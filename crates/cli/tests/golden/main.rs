@@ -46,7 +46,7 @@ fn cases(file: &str) -> Vec<Case> {
     let mut stdin = String::new();
     for line in text.lines().filter(|line| !line.starts_with(['#', '@'])) {
         if let Some(file) = line.strip_prefix("> ") {
-            let (name, text) = file.split_once(' ').expect("a name and a text");
+            let (name, text) = file.split_once(' ').expect("a file name and its contents");
             files.push((name.to_owned(), text.replace("\\n", "\n")));
         } else if let Some(text) = line.strip_prefix("< ") {
             stdin = text.replace("\\n", "\n");
@@ -92,7 +92,7 @@ const VOLATILE_PATTERNS: [(&str, &str); 7] = [
     (r"(TopicId: |directory\.id=)[\w-]{22}", "${1}ID"),
 ];
 
-/// The secret of a delegation token.
+/// A delegation token's secret.
 const HMAC: &str = r"[\w+/]{86}==";
 
 /// Matches a consumer's random number and the padding after it.
@@ -129,7 +129,7 @@ const OWN_OPTIONS: [(&str, &[&str]); 2] = [
     ("share-groups", &["--redrive"]),
 ];
 
-/// Removes the help lines of Ottla-specific options, all of which must be present.
+/// Removes the help lines for Ottla-specific options, all of which must be present.
 fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {
     let own = OWN_OPTIONS.iter().find(|(name, _)| *name == tool).map_or(&[][..], |(_, own)| own);
     if !lines.iter().any(|line| line.starts_with("--help ")) {
@@ -147,7 +147,7 @@ fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {
             kept.push(line);
         }
     }
-    assert_eq!(found, own.len(), "{tool} names its own options in its help");
+    assert_eq!(found, own.len(), "the help for {tool} should list its Ottla-specific options");
     kept
 }
 
@@ -214,13 +214,13 @@ impl Drop for Node {
     }
 }
 
-/// Runs every case of a file and reports all differences together.
+/// Runs every case in a file and reports all differences together.
 fn compare(file: &str) {
     let dir = tempfile::tempdir().expect("temp dir is created");
     let directory = dir.path().join("work");
     fs::create_dir(&directory).expect("the directory is writable");
     let shown = directory.display().to_string();
-    for entry in fs::read_dir(golden()).expect("the folder of captured files").flatten() {
+    for entry in fs::read_dir(golden()).expect("the directory of captured files").flatten() {
         let path = entry.path();
         if path.extension().is_some_and(|extension| extension == "properties") {
             let text = fs::read_to_string(&path).expect("valid text").replace("DIR", &shown);
@@ -228,7 +228,7 @@ fn compare(file: &str) {
         }
     }
     let certificates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tls/fixtures");
-    for entry in fs::read_dir(certificates).expect("the folder of certificates").flatten() {
+    for entry in fs::read_dir(certificates).expect("the certificate directory").flatten() {
         fs::copy(entry.path(), directory.join(entry.file_name())).expect("copied");
     }
     let mut node: Option<Node> = None;

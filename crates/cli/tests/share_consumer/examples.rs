@@ -1,4 +1,4 @@
-//! The examples of `docs/queues.md`.
+//! The examples from `docs/queues.md`.
 
 #![expect(dead_code, reason = "each example has a `main`")]
 #![allow(clippy::duplicate_mod, reason = "each example names the module that they share")]

@@ -35,7 +35,8 @@ pub async fn start_node() -> Node {
     node
 }
 
-/// Starts a node whose topic has the numbers up to `count`, each at the offset of its value.
+/// Starts a node whose topic holds the numbers up to `count`, each at the offset equal to its
+/// value.
 pub async fn start_with_records(count: u32) -> Node {
     let node = start_node().await;
     node.create(TOPIC, 1).await;
@@ -44,7 +45,7 @@ pub async fn start_with_records(count: u32) -> Node {
     node
 }
 
-/// Changes a setting of the group.
+/// Changes a group setting.
 pub async fn configure(node: &Node, key: &str, value: &str) {
     let resource = ConfigResource { kind: ConfigResourceKind::Group, name: GROUP.to_owned() };
     let changes = vec![(key.to_owned(), AlterConfigOp::Set(value.to_owned()))];

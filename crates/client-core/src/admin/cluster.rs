@@ -38,7 +38,7 @@ pub struct ClusterNode {
     pub is_fenced: bool,
 }
 
-/// API versions of one broker.
+/// A broker's API versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerApiVersions {
     /// The broker.
@@ -47,7 +47,7 @@ pub struct BrokerApiVersions {
     pub versions: Vec<ApiVersionRange>,
 }
 
-/// The supported versions of one API.
+/// The supported versions of an API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApiVersionRange {
     /// The raw API key. [`ApiKey::try_from`] converts it if this client recognizes it.

@@ -24,7 +24,7 @@ pub enum ConfigResourceKind {
     Topic,
     /// A broker, or the cluster-wide default if the name is empty.
     Broker,
-    /// The loggers of a broker.
+    /// A broker's loggers.
     BrokerLogger,
     /// A client metrics subscription (KIP-714).
     ClientMetrics,

@@ -32,7 +32,7 @@ pub struct TopicDescription {
     pub authorized_operations: Option<i32>,
 }
 
-/// One partition and its replicas.
+/// A partition and its replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionDescription {
     /// Partition index.

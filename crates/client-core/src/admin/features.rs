@@ -38,7 +38,7 @@ pub enum FeatureUpgrade {
     UnsafeDowngrade,
 }
 
-/// A change of a feature's level.
+/// A change to a feature's level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureUpdate {
     /// The feature name.
@@ -78,7 +78,7 @@ impl Admin {
         Ok(features)
     }
 
-    /// Changes the levels of features.
+    /// Changes feature levels.
     pub async fn update_features(
         &self,
         updates: &[FeatureUpdate],

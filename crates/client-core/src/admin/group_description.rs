@@ -50,7 +50,7 @@ pub struct GroupDescription {
     pub explanation: Option<GroupExplanation>,
 }
 
-/// A member of a group.
+/// A group member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMember {
     /// The member ID.
@@ -71,7 +71,7 @@ pub struct GroupMember {
     pub subscription: Vec<String>,
     /// The partitions that the member owns.
     pub assignment: MemberPartitions,
-    /// Partitions of the target assignment (KIP-848 groups).
+    /// Partitions in the target assignment (KIP-848 groups).
     pub target_assignment: Option<MemberPartitions>,
 }
 

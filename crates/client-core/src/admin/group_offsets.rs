@@ -1,4 +1,4 @@
-//! Committed offsets of groups: OffsetFetch, OffsetCommit, OffsetDelete.
+//! Committed group offsets: OffsetFetch, OffsetCommit, OffsetDelete.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub struct OffsetAndMetadata {
 /// longer have.
 const TOPIC_NAMES_MAX_VERSION: i16 = 9;
 
-/// The first version that can fetch the offsets of several groups at once (KIP-709).
+/// The first version that can fetch offsets for several groups at once (KIP-709).
 const BATCHED_GROUPS_MIN_VERSION: i16 = 8;
 
 impl Admin {
@@ -80,7 +80,7 @@ impl Admin {
         }
     }
 
-    /// Sets offsets of a group that has no members.
+    /// Sets the offsets for a group that has no members.
     pub async fn alter_group_offsets(
         &self,
         group: &str,

@@ -1,4 +1,4 @@
-//! Log directories of brokers and the replicas in them: DescribeLogDirs, AlterReplicaLogDirs.
+//! Broker log directories and the replicas in them: DescribeLogDirs, AlterReplicaLogDirs.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
-/// A log directory of a broker.
+/// A broker's log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogDirDescription {
     /// The path on the broker.
@@ -45,7 +45,7 @@ pub struct ReplicaLog {
     pub is_future: bool,
 }
 
-/// A move of a replica to another log directory of its broker.
+/// A request to move a replica to another log directory on the same broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaMove {
     /// The replica's partition.

@@ -26,7 +26,7 @@ pub enum OffsetSpec {
     EarliestLocal,
     /// The last offset in remote storage.
     LatestTiered,
-    /// The first offset that is waiting to be uploaded to remote storage.
+    /// The first offset awaiting upload to remote storage.
     EarliestPendingUpload,
     /// The first offset with a timestamp at or after the given time, in milliseconds since the Unix
     /// epoch.

@@ -1,4 +1,5 @@
-//! Replicas and leaders of partitions: AlterPartitionReassignments, ListPartitionReassignments, ElectLeaders.
+//! Partition replicas and leaders: AlterPartitionReassignments, ListPartitionReassignments,
+//! ElectLeaders.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ pub struct PartitionReassignment {
     pub removing: Vec<i32>,
 }
 
-/// The type of a leader election.
+/// The leader election type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionKind {
     /// Elect the preferred (first) replica, if it is in sync.

@@ -1,4 +1,4 @@
-//! DescribeProducers: active producers of partitions.
+//! DescribeProducers: each partition's active producers.
 
 use std::sync::Arc;
 

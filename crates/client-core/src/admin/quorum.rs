@@ -12,7 +12,7 @@ use super::Admin;
 use crate::cluster::Target;
 use crate::error::{ApiError, Error};
 
-/// The topic of the metadata log; it has one partition.
+/// The metadata log's topic, which has a single partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The metadata quorum, according to its leader.
@@ -28,7 +28,7 @@ pub struct QuorumInfo {
     pub voters: Vec<QuorumReplica>,
     /// Replicas that do not vote.
     pub observers: Vec<QuorumReplica>,
-    /// Endpoints of voters, by id.
+    /// Voter endpoints, by ID.
     pub nodes: Vec<(i32, Vec<QuorumEndpoint>)>,
 }
 
@@ -47,10 +47,10 @@ pub struct QuorumReplica {
     pub last_caught_up_ms: Option<i64>,
 }
 
-/// A listener of a voter.
+/// A voter's listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumEndpoint {
-    /// Name of the listener.
+    /// The listener name.
     pub listener: String,
     /// The host name or IP address.
     pub host: String,

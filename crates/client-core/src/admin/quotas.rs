@@ -36,7 +36,7 @@ pub struct QuotaFilter {
     pub is_strict: bool,
 }
 
-/// The quotas of an entity.
+/// An entity's quotas.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientQuotas {
     /// The entity.
@@ -45,7 +45,7 @@ pub struct ClientQuotas {
     pub values: Vec<(String, f64)>,
 }
 
-/// Changes to the quotas of an entity.
+/// Changes to an entity's quotas.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QuotaAlteration {
     /// The entity.

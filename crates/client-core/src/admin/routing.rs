@@ -32,7 +32,7 @@ pub(super) fn in_order_of<K: Hash + Eq + Clone, T>(
         message: Some("the broker returned no result for this item".to_owned()),
     };
     let mut seen = HashSet::new();
-    // A repeated key has one result.
+    // A duplicate key gets only one result.
     keys.filter(|key| seen.insert(key.clone()))
         .map(|key| {
             let result = by_key.remove(&key).unwrap_or_else(|| Err(missing()));

@@ -17,7 +17,7 @@ use super::Admin;
 use crate::cluster::Target;
 use crate::error::{ApiError, Error, PerItem};
 
-/// Size of the random salt of a credential.
+/// Size of a credential's random salt.
 const SALT_BYTES: usize = 24;
 
 /// The non-secret properties of a user's SCRAM credential.

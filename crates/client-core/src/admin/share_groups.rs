@@ -24,7 +24,7 @@ use crate::cluster::Node;
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
-/// The position of a share group in a partition.
+/// A share group's position in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharePartitionOffset {
     /// The offset of the first record whose delivery is not complete.

@@ -51,7 +51,7 @@ pub struct CreateTopicsOptions {
     pub validate_only: bool,
 }
 
-/// A topic that was created.
+/// A newly created topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreatedTopic {
     /// The topic ID.
@@ -64,7 +64,7 @@ pub struct CreatedTopic {
     pub configs: Vec<CreatedConfig>,
 }
 
-/// A setting of a newly created topic.
+/// A setting on a newly created topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreatedConfig {
     /// The name of the setting.
@@ -79,7 +79,7 @@ pub struct CreatedConfig {
     pub is_sensitive: bool,
 }
 
-/// A topic by name or by id.
+/// A topic, identified by name or ID.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum TopicRef {
     /// By name.

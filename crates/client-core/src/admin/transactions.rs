@@ -20,15 +20,15 @@ use crate::topic_partition::{TopicPartition, by_topic};
 pub struct TransactionsFilter {
     /// States: `Ongoing`, `PrepareCommit`, …
     pub states: Vec<String>,
-    /// Producer ids.
+    /// Producer IDs.
     pub producer_ids: Vec<i64>,
-    /// The minimum duration of a transaction in milliseconds, or `None` for no minimum.
+    /// The minimum transaction duration in milliseconds, or `None` for no minimum.
     pub running_longer_than_ms: Option<i64>,
-    /// A regular expression for transactional ids.
+    /// A regular expression for transactional IDs.
     pub transactional_id_pattern: Option<String>,
 }
 
-/// A transactional id and its state.
+/// A transactional ID and its state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionListing {
     /// The transactional ID.
@@ -39,7 +39,7 @@ pub struct TransactionListing {
     pub state: String,
 }
 
-/// State of a transactional id at its coordinator.
+/// A transactional ID's state on its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionDescription {
     /// The node ID of the transaction coordinator.
@@ -87,7 +87,7 @@ impl Admin {
         Ok(listings)
     }
 
-    /// Describes transactional ids.
+    /// Describes transactional IDs.
     pub async fn describe_transactions(
         &self,
         transactional_ids: &[String],

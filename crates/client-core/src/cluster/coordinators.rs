@@ -12,7 +12,7 @@ use crate::error::{ApiError, Error};
 /// Maximum number of cached coordinators. The cache is cleared when it is full.
 const CACHED_COORDINATORS_MAX: usize = 10_000;
 
-/// The first version with several keys in a request (KIP-699).
+/// The first version that allows multiple keys per request (KIP-699).
 const BATCHED_MIN_VERSION: i16 = 4;
 
 /// FindCoordinator key types.
@@ -43,7 +43,7 @@ impl Coordinators {
 }
 
 impl Cluster {
-    /// Returns the coordinator of a group or transactional ID. If it is not cached, looks it up
+    /// Returns the coordinator for a group or transactional ID. If it is not cached, looks it up
     /// without retrying.
     pub async fn coordinator(&self, target: &Target) -> Result<Node, Error> {
         let (key_type, key) = match target {

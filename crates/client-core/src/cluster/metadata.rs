@@ -44,7 +44,7 @@ impl fmt::Display for Node {
     }
 }
 
-/// The metadata of a partition.
+/// A partition's metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionMetadata {
     /// Partition index.
@@ -59,11 +59,11 @@ pub struct PartitionMetadata {
     pub replicas: Vec<i32>,
     /// The in-sync replicas.
     pub in_sync: Vec<i32>,
-    /// Replicas that are offline.
+    /// The offline replicas.
     pub offline: Vec<i32>,
 }
 
-/// The metadata of a topic.
+/// A topic's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMetadata {
     /// The topic name.
@@ -79,15 +79,15 @@ pub struct TopicMetadata {
 /// A snapshot of the cluster's metadata.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataImage {
-    /// The cluster's id, once known.
+    /// The cluster ID, once known.
     pub cluster_id: Option<String>,
     /// The broker that accepts requests for the controller, if known.
     pub controller_id: Option<i32>,
-    /// Brokers by id.
+    /// Brokers by ID.
     pub nodes: BTreeMap<i32, Node>,
     /// Topics that exist.
     pub topics: HashMap<Arc<str>, TopicMetadata>,
-    /// The error code of each topic for which the broker returned no metadata.
+    /// Error codes for the topics whose metadata the broker did not return.
     pub refused: HashMap<Arc<str>, ErrorCode>,
 }
 

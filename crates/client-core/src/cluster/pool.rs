@@ -200,8 +200,8 @@ impl Pool {
                 Ok(connection) => return Some(Ok(connection)),
                 // Fail fast like the Java clients: the other brokers would also reject the client,
                 // and this is the error to report. If the client has authenticated before, keep
-                // trying, because a password or certificate may be being rotated one broker at a
-                // time.
+                // trying, because a password or certificate rotation may be rolling through the
+                // brokers.
                 Err(error) if error.kind() == ErrorKind::Authentication && !self.has_authenticated() => {
                     return Some(Err(error));
                 }

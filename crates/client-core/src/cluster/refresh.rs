@@ -27,7 +27,7 @@ const EXTRA_BROKERS_MAX: usize = 8;
 /// Timeout for the additional brokers. Responses from a majority of them are enough.
 const EXTRA_RESPONSES_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// `EndpointType` code of controllers.
+/// The `EndpointType` code for controllers.
 pub(crate) const CONTROLLERS: i8 = 2;
 
 /// The topics to fetch metadata for.
@@ -42,7 +42,7 @@ pub enum Topics<'a> {
         /// Whether to create missing topics, if the broker allows auto-creation.
         create: bool,
     },
-    /// The topics with these ids.
+    /// The topics with these IDs.
     WithIds(&'a [Uuid]),
     /// All topics that the client is authorized to see.
     All,
@@ -60,8 +60,8 @@ impl Cluster {
         Arc::clone(&self.inner.image.read())
     }
 
-    /// Returns metadata that contains either each of `topics` or its error. Refreshes the cache if
-    /// necessary.
+    /// Returns metadata with either an entry or an error for each of `topics`. Refreshes the cache
+    /// if necessary.
     pub async fn metadata_of(&self, topics: &[&str]) -> Result<Arc<MetadataImage>, Error> {
         let image = self.metadata();
         if self.is_fresh() && topics.iter().all(|topic| image.topic(topic).is_some()) {
@@ -354,7 +354,7 @@ pub fn metadata_is_stale(&self) { self.invalidate_metadata() }
     fn clear_nodes(&self) {
         let mut image = MetadataImage::clone(&self.inner.image.read());
         image.nodes.clear();
-        // The bootstrap list may lead to another cluster now.
+        // The bootstrap list may now lead to a different cluster.
         image.cluster_id = None;
         *self.inner.image.write() = Arc::new(image);
         self.invalidate_metadata();

@@ -31,7 +31,7 @@ impl Backoff {
     }
 }
 
-/// The retry state of one operation.
+/// The retry state for an operation.
 pub struct Retry {
     operation: String,
     started: Instant,

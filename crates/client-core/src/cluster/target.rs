@@ -16,11 +16,11 @@ pub enum Target {
     Node(i32),
     /// The broker that accepts requests for the controller.
     Controller,
-    /// The leader of a partition.
+    /// A partition's leader.
     Leader(TopicPartition),
-    /// The coordinator of a group.
+    /// A group's coordinator.
     Group(String),
-    /// The coordinator of a transactional id.
+    /// The coordinator for a transactional ID.
     Transaction(String),
 }
 

@@ -25,7 +25,7 @@ pub enum MetadataRecovery {
     Keep,
 }
 
-/// Connection settings of a client. Defaults are those of Kafka's admin client.
+/// Client connection settings. The defaults match Kafka's admin client.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     /// `bootstrap.servers`: `host:port`, comma-separated.

@@ -77,7 +77,7 @@ impl fmt::Display for Warning {
     }
 }
 
-/// A configuration with the warnings about its properties.
+/// A configuration, along with any warnings about its properties.
 #[derive(Clone, Debug)]
 pub struct Configured<T> {
     /// The configuration.

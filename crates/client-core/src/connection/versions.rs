@@ -10,7 +10,7 @@ use ottla_wire::messages::ApiVersionsResponse;
 
 use crate::error::Error;
 
-/// Levels of a feature that the cluster finalized.
+/// A feature's finalized levels in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finalized {
     /// The feature's name.
@@ -21,7 +21,7 @@ pub struct Finalized {
     pub max_level: i16,
 }
 
-/// Levels of a feature that the broker supports.
+/// A feature's supported levels on the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Supported {
     /// The feature's name.
@@ -32,7 +32,7 @@ pub struct Supported {
     pub max: i16,
 }
 
-/// APIs and features of one broker.
+/// A broker's APIs and features.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BrokerVersions {
     /// The lowest and highest version for each API key, as reported by the broker.

@@ -23,7 +23,7 @@ type MetricName = (ClientKind, &'static str);
 /// A snapshot of all counters.
 pub(crate) type Totals = BTreeMap<MetricName, u64>;
 
-/// The measurements of the clients that share a cluster.
+/// Measurements from the clients that share a cluster.
 #[derive(Debug, Default)]
 pub struct Meters {
     totals: Totals,
@@ -41,7 +41,7 @@ struct Samples {
     max: f64,
 }
 
-/// One value that is pushed.
+/// A single value to push.
 #[derive(Debug, PartialEq)]
 pub(crate) struct DataPoint {
     pub(crate) name: String,

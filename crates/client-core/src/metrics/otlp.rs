@@ -27,7 +27,7 @@ const ATTRIBUTE_KEY: u32 = 1;
 const ATTRIBUTE_VALUE: u32 = 2;
 const VALUE_TEXT: u32 = 1;
 
-// Temporalities of sums.
+// Aggregation temporalities for sums.
 const DELTA: u32 = 1;
 const CUMULATIVE: u32 = 2;
 
@@ -40,7 +40,7 @@ pub(crate) struct Period {
     pub(crate) is_delta: bool,
 }
 
-/// Encodes the points of a client that has these attributes.
+/// Encodes the points for a client with these attributes.
 pub(crate) fn metrics_data(
     attributes: &[(&str, String)],
     points: &[DataPoint],

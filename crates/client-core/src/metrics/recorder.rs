@@ -1,4 +1,4 @@
-//! The meters of one cluster. While no broker requests metrics, a measurement costs only a flag
+//! A cluster's meters. As long as no broker requests metrics, a measurement costs only a flag
 //! check.
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ impl Recorder {
     }
 }
 
-/// Measures the requests of one connection.
+/// Measures the requests on a connection.
 #[derive(Debug)]
 pub(crate) struct RequestMeter {
     pub(crate) recorder: Arc<Recorder>,
@@ -40,7 +40,7 @@ pub(crate) struct RequestMeter {
     pub(crate) address: String,
 }
 
-/// The timer of an in-flight request.
+/// The timer for an in-flight request.
 #[derive(Debug)]
 pub(crate) struct RequestTimer {
     meter: Arc<RequestMeter>,

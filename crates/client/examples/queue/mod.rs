@@ -12,7 +12,7 @@ use ottla_client::{
     ShareConsumerConfig,
 };
 
-/// The result type of the examples.
+/// The result type used by the examples.
 pub type ExampleResult<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// How long a poll waits for records.
@@ -58,7 +58,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Changes settings of the group, as `ottla configs --alter --entity-type groups` does.
+    /// Changes the group's settings, as `ottla configs --alter --entity-type groups` does.
     pub async fn configure(&self, settings: &[(&str, &str)]) -> ExampleResult {
         let resource = ConfigResource { kind: ConfigResourceKind::Group, name: self.name.clone() };
         let set = |&(key, value): &(&str, &str)| (key.into(), AlterConfigOp::Set(value.into()));

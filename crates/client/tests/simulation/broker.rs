@@ -345,7 +345,7 @@ fn init_producer_id(simulated: &SimulatedCluster) -> InitProducerIdResponse {
     }
     state.next_producer_id += 1;
     let producer_id = state.next_producer_id;
-    // With some seeds the epoch overflows soon.
+    // With some seeds, the epoch starts close to overflowing.
     let producer_epoch = if simulated.rng.chance_per_mille(200) { i16::MAX - 2 } else { 0 };
     InitProducerIdResponse { producer_id, producer_epoch, ..InitProducerIdResponse::default() }
 }
@@ -409,7 +409,7 @@ fn write(
         return (rng.pick(&RETRIABLE), -1);
     }
     if batch.bytes().len() > bytes_max {
-        // A batch of one record can't be split, so it is accepted.
+        // A single-record batch can't be split, so it is accepted.
         if batch.count > 1 {
             partition.forget_sequences(batch);
             return (ErrorCode::MessageTooLarge, -1);

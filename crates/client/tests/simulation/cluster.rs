@@ -82,7 +82,7 @@ pub struct FaultRates {
     pub hang: u64,
     /// A connection is refused, or never accepted.
     pub connect_failure: u64,
-    /// Requests are served though the client has closed the connection.
+    /// Requests are served even though the client has closed the connection.
     pub serves_closed_connections: bool,
     /// The response has a throttle time.
     pub throttle: u64,
@@ -115,7 +115,7 @@ pub enum DataLoss {
     Retention,
 }
 
-/// Outcome of an attempt to connect.
+/// Outcome of a connection attempt.
 pub enum ConnectOutcome {
     Accept(i32),
     Refuse,

@@ -78,7 +78,7 @@ fn records_wait_for_a_broker_that_starts_later_with_few_retries() {
             };
             let producer = producer(&simulated, &config);
             let (first, ()) = tokio::join!(deliver(&producer, "first"), start);
-            first.expect("written after the start");
+            first.expect("the write succeeds once the broker starts");
         }
     });
 }
@@ -110,7 +110,7 @@ fn records_without_a_key_stay_in_the_rack_of_their_producer() {
         let near = producer(&simulated, &config);
         for _ in 0..20 {
             let partition = deliver(&near, "near").await.expect("the write succeeds");
-            assert_eq!(partition % 3, 1, "partition {partition} is led from another rack");
+            assert_eq!(partition % 3, 1, "the leader of partition {partition} is in another rack");
         }
         config.client.rack = "elsewhere".to_owned();
         deliver(&producer(&simulated, &config), "far")
@@ -195,7 +195,7 @@ fn a_node_at_the_address_of_another_leads_to_a_new_bootstrap() {
             assert_eq!(cluster.metadata().nodes.is_empty(), cluster_check);
             simulated.state.lock().catch_all_node = None;
             cluster.refresh(Topics::None).await.expect("metadata from the bootstrap list");
-            cluster.connection(&Target::Node(2)).await.expect("the node itself");
+            cluster.connection(&Target::Node(2)).await.expect("a connection to the intended node");
         }
     });
 }
@@ -253,7 +253,7 @@ fn second_address_of_a_name_is_tried_when_the_first_is_silent() {
     in_virtual_time(async {
         let started_at = Instant::now();
         let cluster = cluster_with_names(true, &ClientConfig::new("n1:9092"));
-        cluster.refresh(Topics::None).await.expect("the second address");
+        cluster.refresh(Topics::None).await.expect("the second address works");
         assert!(started_at.elapsed() < Duration::from_secs(12), "{:?}", started_at.elapsed());
     });
 }

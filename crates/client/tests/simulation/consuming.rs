@@ -18,7 +18,7 @@ use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_v
 use crate::network::connect;
 use crate::partition::Partition;
 
-/// Virtual time that the group has to read everything after the last fault.
+/// Virtual time allowed for the group to read everything after the last fault.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Clone)]

@@ -19,7 +19,7 @@ use crate::broker::TOPIC_ID;
 use crate::cluster::{SimulatedCluster, TOPIC, advance_time};
 use crate::group::Phase;
 
-/// Virtual time between two checks of a condition that a request waits for.
+/// Virtual time between checks while a request waits for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const HEARTBEAT_INTERVAL_MS: i32 = 200;
 

@@ -26,7 +26,7 @@ pub struct Member {
     last_heartbeat: Instant,
     session: Duration,
     pub assignment: Option<Bytes>,
-    /// Fields of the consumer protocol.
+    /// Consumer protocol fields.
     pub epoch: i32,
     previous_epoch: i32,
     owned: BTreeSet<i32>,
@@ -45,7 +45,7 @@ pub struct Group {
     pub committed_epochs: BTreeMap<i32, i32>,
     member_id_counter: u32,
     pending: BTreeSet<String>,
-    /// Member id of each static member.
+    /// Member ID of each static member.
     instances: BTreeMap<String, String>,
 }
 

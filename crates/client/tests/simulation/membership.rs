@@ -64,7 +64,7 @@ fn member(
 }
 
 async fn next(member: &mut GroupMember) -> Result<GroupEvent, Error> {
-    timeout(CONVERGENCE_TIMEOUT, member.poll()).await.expect("a change of the membership")
+    timeout(CONVERGENCE_TIMEOUT, member.poll()).await.expect("a membership change")
 }
 
 /// Polls until the member has this assignment.
@@ -176,7 +176,7 @@ fn static_member_stays_when_it_leaves_and_is_fenced_when_replaced() {
         let mut third = member(&simulated, "one", Some("i1"));
         assigned(&mut third, "one").await;
         for _ in 0..2 {
-            let error = next(&mut second).await.expect_err("replaced");
+            let error = next(&mut second).await.expect_err("the member was replaced");
             assert_eq!(error.code(), Some(ErrorCode::FencedInstanceId));
         }
     });

@@ -16,7 +16,7 @@ use crate::cluster::{ConnectOutcome, SimulatedCluster, advance_time};
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Capacity of a pipe.
+/// Pipe capacity.
 const PIPE_BYTES: usize = 1 << 20;
 
 /// Connects a client to the simulated cluster.
@@ -49,7 +49,7 @@ impl Clock for SteppingClock {
     }
 }
 
-/// Network of the simulated cluster.
+/// The simulated cluster's network.
 pub struct PipeNetwork(pub Arc<SimulatedCluster>);
 
 impl Network for PipeNetwork {

@@ -25,7 +25,7 @@ pub struct Partition {
     pub log_start: i64,
     /// Offset up to which members have read everything.
     pub read: i64,
-    /// Values of records that a truncation removed.
+    /// Values of the records removed by truncation.
     pub lost: HashSet<String>,
     producers: HashMap<i64, Producer>,
     /// The last sequence number and checksum of every batch received, keyed by producer ID, epoch
@@ -61,7 +61,7 @@ impl AppendedBatch {
 }
 
 impl Partition {
-    /// Appends records of another producer.
+    /// Appends records from another producer.
     pub fn append_records(&mut self, count: usize) {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         for _ in 0..count.max(1) {
@@ -100,7 +100,8 @@ impl Partition {
         })
     }
 
-    /// Forgets a batch that was too large, since the client sends its parts with the same sequences.
+    /// Forgets an oversized batch, since the client splits it and resends the parts with the same
+    /// sequence numbers.
     pub fn forget_sequences(&mut self, batch: &BatchView<'_>) {
         if let Some(Sequences { producer_id, epoch, first, .. }) = sequences(batch) {
             self.arrived.remove(&(producer_id, epoch, first));

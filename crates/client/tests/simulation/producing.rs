@@ -87,7 +87,7 @@ impl ProducerScenario {
 }
 
 impl ProducerScenario {
-    /// Whether a record may expire although the cluster has recovered.
+    /// Whether a record may expire even though the cluster has recovered.
     fn may_fail(&self) -> bool {
         self.config.delivery_timeout < RECOVERY_TIMEOUT || self.config.client.retries < u32::from(u16::MAX)
     }

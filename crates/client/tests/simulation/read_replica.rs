@@ -31,13 +31,13 @@ async fn time_to_next_record(change: fn(&SimulatedCluster)) -> Duration {
     config.offset_reset = OffsetReset::Earliest;
     let mut consumer = Consumer::with_cluster(connect(&simulated, &config.client), config);
     consumer.assign(&[TopicPartition::new(TOPIC, 0)]).await.expect("not subscribed");
-    let first = consumer.recv().await.expect("the follower has it");
+    let first = consumer.recv().await.expect("the follower has the record");
     assert_eq!(first.offset, 0);
 
     // Receiving a record that only the follower can serve proves that the consumer reads from it.
     with_partition(&simulated, |partition| partition.leader = None);
     with_partition(&simulated, |partition| partition.append_records(1));
-    assert_eq!(consumer.recv().await.expect("the follower has it").offset, 1);
+    assert_eq!(consumer.recv().await.expect("the follower has the record").offset, 1);
     with_partition(&simulated, |partition| partition.leader = Some(LEADER));
 
     change(&simulated);

@@ -31,7 +31,7 @@ fn recv_moves_the_position_by_one_record() {
         for offset in 0..5 {
             assert_eq!(consumer.recv().await.expect("readable").offset, offset);
             let position = consumer.position(&TopicPartition::new(TOPIC, 0)).await;
-            assert_eq!(position.expect("known"), offset + 1, "later records are not consumed yet");
+            assert_eq!(position.expect("the position is known"), offset + 1, "later records are not consumed yet");
         }
     });
 }

@@ -37,7 +37,7 @@ pub struct ShareGroup {
     members: HashMap<String, Vec<i32>>,
     sessions: HashMap<(i32, String), Session>,
     locks: HashMap<PartitionOffset, Lock>,
-    /// The final acknowledgement of each offset.
+    /// The final acknowledgement for each offset.
     pub finished: HashMap<PartitionOffset, i8>,
 }
 

@@ -15,7 +15,7 @@ use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_v
 use crate::network::connect;
 use crate::share_group::{ACCEPT, GAP, PartitionOffset, REJECT, RELEASE, RENEW, is_control};
 
-/// Virtual time that the group has to finish every record after the last fault.
+/// Virtual time allowed for the group to finish every record after the last fault.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Runs a series of members, starting the next when the previous member closes.

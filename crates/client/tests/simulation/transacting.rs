@@ -85,7 +85,7 @@ struct Run {
     rng: SimRng,
     partitions: usize,
     next: usize,
-    /// Values of transactions whose commit succeeded.
+    /// Values from successfully committed transactions.
     expected: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ use crate::coordinator::coordinator_error;
 
 const PRODUCER_ID: i64 = 77;
 
-/// Transactional id state.
+/// Transactional ID state.
 #[derive(Default)]
 pub struct Transaction {
     /// `transaction.version`.
@@ -25,7 +25,7 @@ pub struct Transaction {
     ended: Option<(i16, bool)>,
     /// Values written in the open transaction.
     open: Vec<String>,
-    /// Values of committed transactions.
+    /// Values from committed transactions.
     pub committed: Vec<String>,
 }
 

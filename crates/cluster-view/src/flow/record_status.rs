@@ -1,5 +1,5 @@
-//! Determines the status of one record for each reader of its topic, from committed offsets, stack
-//! traces and the processing log. No I/O.
+//! Determines a record's status for each reader of its topic, from committed offsets, stack traces
+//! and the processing log. Performs no I/O.
 
 use ottla_client::TopicPartition;
 

@@ -48,7 +48,7 @@ async fn await_response<T: Default>(
 ) -> Result<T, String> {
     let Some(request) = request else { return Ok(T::default()) };
     match timeout(WAIT_TIMEOUT, request).await {
-        // The worker's address has a default, and most clusters have no worker.
+        // The worker address may just be the default, and most clusters have no worker.
         Ok(Err(ServiceError::Unavailable {
             kind: ServiceKind::Connect,
             source: HttpError::Connect { .. },
@@ -58,7 +58,8 @@ async fn await_response<T: Default>(
     }
 }
 
-/// Returns all connectors, with the active topics of those whose configuration lists no topics.
+/// Returns all connectors. If a connector's configuration lists no topics, its active topics are
+/// included.
 async fn connectors(service: &Service) -> Result<Vec<(Connector, Vec<String>)>, ServiceError> {
     let mut requests = Vec::new();
     for connector in connect::connectors(service).await? {

@@ -1,5 +1,4 @@
-//! Fetches the groups of one coordinator with their members and offsets, hundreds of groups per
-//! request.
+//! Fetches a coordinator's groups with their members and offsets, hundreds of groups per request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ const BATCH_MAX: usize = 250;
 const BATCHED_FETCH_MIN_VERSION: i16 = 8;
 const TOPIC_NAMES_MAX_VERSION: i16 = 9;
 
-/// Groups of one coordinator that are requested together.
+/// Groups that share a coordinator and are requested together.
 pub(super) struct Batch<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) broker: i32,
@@ -190,7 +189,7 @@ impl Batch<'_> {
     }
 }
 
-/// Builds a request for all offsets of these groups, or only of the first group if `version` does
+/// Builds a request for all of these groups' offsets, or only the first group's if `version` does
 /// not support batching.
 fn offset_fetch(version: i16, ids: &[String]) -> OffsetFetchRequest {
     let mut requests = ids.iter().map(|id| fetch_offsets(version, id, None, false));

@@ -1,4 +1,4 @@
-//! A group, its members, and its position in each partition. No I/O.
+//! A group, its members, and its position in each partition. Performs no I/O.
 
 use std::ops::Range;
 
@@ -10,8 +10,8 @@ use crate::authorized_operations::AuthorizedOperations;
 /// Minimum difference between the read and write rates, as a fraction of the write rate, to count
 /// as a trend. The two rates are sampled at different times.
 const TREND_FRACTION_MIN: f64 = 0.1;
-/// Lag, in seconds of writes, that is normal for a group that keeps up, because offsets are
-/// committed only periodically.
+/// Normal lag for a group that keeps up, in seconds of writes. Some lag is expected because offsets
+/// are committed only periodically.
 const COMMIT_INTERVAL_MAX_SECONDS: f64 = 30.0;
 
 /// Kafka's group types.
@@ -46,7 +46,7 @@ pub struct Group {
     pub error: Option<ApiError>,
 }
 
-/// A member of a group.
+/// A group member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
     pub id: String,

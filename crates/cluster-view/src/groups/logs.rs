@@ -19,7 +19,7 @@ const AGE_MS_MAX: f64 = 1e12;
 /// Number of bisection steps, which gives an error of 2%.
 const SEARCH_STEPS: usize = 10;
 
-/// Fills in the log offsets and write rates of the groups' positions.
+/// Fills in the log offsets and write rates for the groups' positions.
 pub(super) async fn add_log_offsets(admin: &Admin, groups: &mut [Group]) {
     let positions = groups.iter().flat_map(|group| &group.positions);
     let partitions: BTreeSet<_> = positions.map(|position| position.partition.clone()).collect();

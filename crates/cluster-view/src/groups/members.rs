@@ -1,5 +1,5 @@
-//! Fetches group members with the describe API of each group type, along with the
-//! `GroupExplanation` that Ottla coordinators add.
+//! Fetches group members using each group type's describe API, along with the `GroupExplanation`
+//! that Ottla coordinators add.
 
 use std::sync::Arc;
 
@@ -186,7 +186,7 @@ fn inputs(topology: &[Subtopology], tasks: &[TaskIds]) -> Vec<TopicPartition> {
     inputs
 }
 
-/// Returns the partitions of an assignment. Each group type has its own topic struct, from which
+/// Returns the partitions in an assignment. Each group type has its own topic struct, from which
 /// `parts` extracts the name and partitions.
 fn assigned<T>(topics: &[T], parts: fn(&T) -> (&String, &Vec<i32>)) -> Vec<TopicPartition> {
     topics.iter().map(parts).flat_map(|(topic, indexes)| partitions(topic, indexes)).collect()

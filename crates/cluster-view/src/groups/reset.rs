@@ -81,7 +81,7 @@ pub async fn plan(admin: &Admin, positions: &[Position], target: ResetTarget) ->
     Ok(plan_with(positions, target, &found)?)
 }
 
-/// Commits the offsets of a plan.
+/// Commits a plan's offsets.
 ///
 /// # Errors
 /// Fails if the group has members or the user is not authorized.

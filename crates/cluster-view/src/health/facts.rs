@@ -1,4 +1,4 @@
-//! A snapshot of the cluster state that the health rules evaluate. No I/O.
+//! A snapshot of the cluster state that the health rules evaluate. Performs no I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
@@ -33,11 +33,11 @@ pub struct Facts {
     /// The quorum, or the reason why the controllers did not respond. `None` if the user is not
     /// authorized.
     pub(super) quorum: Option<Result<QuorumInfo, String>>,
-    /// Partitions that are being reassigned, each with the number of replicas that it is adding.
+    /// Partitions being reassigned, each with the number of replicas being added.
     pub(super) moving: HashMap<TopicPartition, usize>,
-    /// `min.insync.replicas` of the topics that have a replica out of sync.
+    /// `min.insync.replicas` for each topic with an out-of-sync replica.
     pub(super) min_in_sync: HashMap<String, usize>,
-    /// Single-replica topics that are diskless.
+    /// Single-replica diskless topics.
     pub(super) diskless: HashSet<String>,
     pub groups: Vec<Group>,
     /// Upcoming retention deletions in partitions where a group has lag.
@@ -75,7 +75,7 @@ pub(super) struct Deletion {
     pub(super) retention_ms: i64,
 }
 
-/// Records that one query skipped.
+/// Records skipped by a query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SkippedRecords {
     pub(super) count: usize,
@@ -173,7 +173,7 @@ impl Facts {
         self.partitions().filter(|(_, partition)| partition.leader == Some(broker)).count()
     }
 
-    /// Returns the number of a broker's out-of-sync replicas, excluding partitions that are being
+    /// Returns the number of out-of-sync replicas on a broker, excluding partitions being
     /// reassigned.
     #[must_use]
     pub fn out_of_sync(&self, broker: i32) -> usize {
@@ -293,7 +293,7 @@ pub(super) mod examples {
     }
 
     pub(in crate::health) fn node(facts: &mut Facts, id: i32) -> &mut NodeFacts {
-        facts.nodes.get_mut(&id).expect("a node of the cluster")
+        facts.nodes.get_mut(&id).expect("the node is in the cluster")
     }
 
     /// Formats each finding as one line.

@@ -1,4 +1,4 @@
-//! The output of a health rule. No I/O.
+//! The output of a health rule. Performs no I/O.
 //!
 //! A finding's strings contain user-supplied names and messages, so they must go through
 //! `text::visible` before display.
@@ -34,7 +34,7 @@ pub enum Subject {
     Client(String),
 }
 
-/// One problem. The strings are sentence fragments: lowercase, with no final period.
+/// A single problem. The strings are sentence fragments: lowercase, with no final period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub urgency: Urgency,
@@ -100,7 +100,7 @@ impl fmt::Display for Subject {
 }
 
 impl Finding {
-    /// Returns the label that is shown in front of the finding.
+    /// Returns the label shown before the finding.
     #[must_use]
     pub fn label(&self) -> &'static str {
         match (&self.subject, self.urgency) {

@@ -75,7 +75,7 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
     Ok(facts)
 }
 
-/// Fetches the metadata of all topics. On failure, returns the error of the last attempt, which is
+/// Fetches metadata for all topics. On failure, returns the error from the last attempt, which is
 /// more informative than a timeout.
 async fn metadata(cluster: &Cluster) -> Result<Arc<MetadataImage>, Error> {
     let deadline = Instant::now() + METADATA_TIMEOUT;
@@ -195,7 +195,7 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
     };
 }
 
-/// Returns the single-replica topics that are diskless, if the cluster has multiple brokers.
+/// Returns the single-replica diskless topics, if the cluster has multiple brokers.
 async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
     let single: BTreeSet<String> = facts
         .partitions()
@@ -214,7 +214,7 @@ async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
     settings.into_iter().filter(|(_, values)| is_diskless(values)).map(|(topic, _)| topic).collect()
 }
 
-/// Fetches the quorum state and the partitions that are being reassigned.
+/// Fetches the quorum state and the partitions being reassigned.
 async fn query_controllers(
     shared: &Admin,
     include_reassignments: bool,
@@ -224,7 +224,7 @@ async fn query_controllers(
     if !include_reassignments {
         return Ok((quorum, Vec::new()));
     }
-    // If this request fails, replicas that are being added are treated as out of sync.
+    // If this request fails, replicas being added are treated as out of sync.
     let moves = with_timeout("ListPartitionReassignments", admin.list_partition_reassignments(None))
         .await
         .unwrap_or_default()

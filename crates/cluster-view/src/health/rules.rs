@@ -1,4 +1,5 @@
-//! The health rules. Findings of equal urgency are shown in the order of the rules. No I/O.
+//! The health rules. Findings of equal urgency are shown in the order of the rules. Performs no
+//! I/O.
 
 mod clients;
 mod groups;
@@ -13,7 +14,7 @@ use super::facts::Facts;
 use super::finding::Finding;
 use crate::format::join_truncated;
 
-/// The name of the rule about background jobs.
+/// The name of the background job rule.
 pub(super) const JOB_RULE: &str = "job-failing";
 
 /// Maximum number of names listed in one message.

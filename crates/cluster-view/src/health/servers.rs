@@ -16,7 +16,7 @@ use crate::traffic::MINUTE_MS;
 const SKIPPED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
 const CONNECTORS: &str = "connectors";
 
-/// Adds connectors and queries. Returns false if there is no worker to ask.
+/// Adds connectors and queries. Returns false if there is no worker to query.
 pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts) -> bool {
     let worker = sources.services.get(ServiceKind::Connect);
     let server = sources.services.get(ServiceKind::Sql);

@@ -112,7 +112,7 @@ mod tests {
 
     const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    /// Starts 50 logins of one user at once, and returns how many of them had their password checked.
+    /// Starts 50 concurrent logins for one user, and returns how many had their password checked.
     async fn checked_logins(is_correct: bool) -> usize {
         let logins = &PendingLogins::default();
         let throttle = &RefCell::new(LoginThrottle::default());
@@ -146,7 +146,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn waiting_is_bounded_in_time_and_in_number() {
         let logins = PendingLogins::default();
-        let _stuck = logins.begin("ann", ADDRESS, || Ok(())).await.expect("it is admitted");
+        let _stuck = logins.begin("ann", ADDRESS, || Ok(())).await.expect("the login is admitted");
         let reject = || Err::<(), _>(Duration::from_secs(1));
         let started_at = Instant::now();
         assert!(logins.begin("ann", ADDRESS, reject).await.is_err());

@@ -1,4 +1,4 @@
-//! Throttles failed logins per user and per IP address. No I/O.
+//! Throttles failed logins per user and per IP address. Performs no I/O.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

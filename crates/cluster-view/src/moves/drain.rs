@@ -1,4 +1,4 @@
-//! The state machine of a broker drain, driven by polling the cluster. No I/O.
+//! The state machine for draining a broker, driven by polling the cluster. Performs no I/O.
 //!
 //! A drain runs in rounds. Each round plans reassignments for all of the broker's replicas, waits
 //! for them to finish, and checks again, because topics may have been created in the meantime.
@@ -16,7 +16,7 @@ use super::{Partition, Placement, Plan, Progress, ReassignmentError};
 const POLLS_UNTIL_DONE: u32 = 2;
 const POLLS_UNTIL_PLANNED: u32 = 6;
 
-/// A drain of one broker.
+/// A broker drain.
 #[derive(Debug)]
 pub struct Drain {
     broker: i32,
@@ -31,12 +31,12 @@ pub struct Drain {
 /// The action to take after a poll.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Start this plan and poll again. The plan of a resumed drain is empty, because its
-    /// reassignments are already in progress.
+    /// Start this plan and poll again. A resumed drain has an empty plan, because its reassignments
+    /// are already in progress.
     Start(Plan),
     /// Poll again.
     Wait,
-    /// The broker holds no replica.
+    /// The broker holds no replicas.
     Done,
 }
 
@@ -145,7 +145,7 @@ mod tests {
                 Step::Wait => {}
             }
         }
-        panic!("the drain still waits");
+        panic!("the drain is still waiting");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Reasons why replicas cannot be reassigned, each with a hint. No I/O.
+//! Reasons why replicas cannot be reassigned, each with a hint. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

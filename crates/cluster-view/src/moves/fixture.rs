@@ -49,7 +49,7 @@ pub(super) fn set_replicas(placement: &mut Placement, key: &TopicPartition, repl
     placement.partitions.insert(key.clone(), partition);
 }
 
-/// Simulates a reassignment of one replica that is in progress.
+/// Simulates an in-progress reassignment of one replica.
 pub(super) fn start_reassignment(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
     let partition = partition(placement, key);
     partition.replicas.push(to);

@@ -13,7 +13,7 @@ use crate::timeouts::with_timeout;
 /// The brokers of a cluster, and the partitions that the user may describe.
 #[derive(Clone, Debug, Default)]
 pub struct Placement {
-    /// Brokers that are registered or have a replica, by id.
+    /// Brokers that are registered or have a replica, by ID.
     pub brokers: BTreeMap<i32, Broker>,
     pub partitions: BTreeMap<TopicPartition, Partition>,
 }
@@ -41,11 +41,11 @@ pub enum BrokerState {
     Unregistered,
 }
 
-/// Replicas of a partition.
+/// A partition's replicas.
 #[derive(Clone, Debug, Default)]
 pub struct Partition {
     pub leader: Option<i32>,
-    /// All replicas in preference order, including those that are being added or removed.
+    /// All replicas in preference order, including those being added or removed.
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
     pub adding: Vec<i32>,
@@ -157,7 +157,7 @@ impl Placement {
         self.partitions.iter().filter(move |(_, partition)| partition.replicas.contains(&id))
     }
 
-    /// Returns the partitions that are being reassigned.
+    /// Returns the partitions being reassigned.
     pub fn moving(&self) -> impl Iterator<Item = (&TopicPartition, &Partition)> {
         self.partitions.iter().filter(|(_, partition)| partition.is_moving())
     }

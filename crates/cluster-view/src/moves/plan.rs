@@ -1,4 +1,5 @@
-//! Plans the reassignments that drain a broker or spread partitions across chosen brokers. No I/O.
+//! Plans the reassignments that drain a broker or spread partitions across chosen brokers. Performs
+//! no I/O.
 //!
 //! A new replica takes the old replica's position in the replica list, so the replication factor is
 //! unchanged and a preferred leader has a successor. Load is measured in replicas rather than

@@ -1,4 +1,4 @@
-//! Reassignment progress in bytes. No I/O.
+//! Reassignment progress in bytes. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::iter::Sum;
@@ -34,7 +34,7 @@ impl Sum for Progress {
 }
 
 impl Placement {
-    /// Returns the progress of a partition's reassignment across all replicas that are being added.
+    /// Returns the progress of a partition's reassignment across all replicas being added.
     #[must_use]
     pub fn progress(&self, key: &TopicPartition, partition: &Partition) -> Progress {
         let total_bytes = self.size(key).unwrap_or_default();
@@ -49,7 +49,7 @@ impl Placement {
         partition.adding.iter().map(replica_progress).sum()
     }
 
-    /// Returns the destination brokers of these partitions that are down, which stalls the
+    /// Returns any destination brokers that are down and therefore stalling these partitions'
     /// reassignments.
     pub fn unavailable_destinations<'p>(
         &self,

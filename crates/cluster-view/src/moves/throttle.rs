@@ -25,7 +25,7 @@ pub const RATES: [&str; 2] =
 pub const REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
-/// The source and destination brokers of each partition that is being reassigned.
+/// The source and destination brokers for each partition being reassigned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transfers(BTreeMap<TopicPartition, [BTreeSet<i32>; 2]>);
 
@@ -99,7 +99,7 @@ pub fn rate(text: &str) -> Option<i64> {
     (1.0..1e18).contains(&rate).then_some(rate.round() as i64)
 }
 
-/// Builds an alteration that applies the same change to several settings of a topic or broker.
+/// Builds an alteration that applies the same change to several settings on a topic or broker.
 #[must_use]
 pub fn alteration(
     kind: ConfigResourceKind,
@@ -147,8 +147,8 @@ pub(super) async fn set(
         .await
 }
 
-/// Returns the per-broker throttle rate of each of `brokers` that has a rate set and responds in
-/// time.
+/// Returns the per-broker throttle rate for each broker in `brokers` that has one set and responds
+/// in time.
 pub async fn rates(admin: &Admin, brokers: &[i32]) -> BTreeMap<i32, i64> {
     let broker_rate = |id: i32| async move {
         let resource = ConfigResource { kind: Broker, name: id.to_string() };
@@ -191,7 +191,8 @@ pub async fn remove_completed(admin: &Admin, own: &BTreeSet<TopicPartition>) -> 
     let is_removed = |key: &TopicPartition| moving.is_empty() || (own.contains(key) && has_ended(key));
     let removal = Removal::new(&lists, is_removed);
     if !removal.topics.is_empty() {
-        // The user might not be authorized to see the list of every topic that is moving.
+        // The user might not be authorized to see the throttled replica list for every topic being
+        // moved.
         let is_busy = |id: i32| moving.values().any(|item| item.replicas.contains(&id));
         apply_removal(admin, &removal, |id| removal.needs_rate(id) || is_busy(id)).await?;
     }

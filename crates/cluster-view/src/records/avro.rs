@@ -1,5 +1,5 @@
 //! Converts between Avro and human-friendly JSON, in which union values are untagged and decimals
-//! are numbers. No I/O.
+//! are numbers. Performs no I/O.
 
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;

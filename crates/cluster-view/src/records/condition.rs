@@ -1,4 +1,4 @@
-//! Evaluates a SQL `WHERE` condition on records that have no declared columns. No I/O.
+//! Evaluates a SQL `WHERE` condition on records that have no declared columns. Performs no I/O.
 //!
 //! Each path becomes a column with the type of its value, so the condition is compiled once for
 //! each combination of types that occurs. A comparison that cannot be evaluated for a record is

@@ -1,4 +1,4 @@
-//! Exports records as JSON Lines or CSV. No I/O.
+//! Exports records as JSON Lines or CSV. Performs no I/O.
 
 use ottla_java::json::Json;
 

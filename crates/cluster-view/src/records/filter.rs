@@ -1,4 +1,4 @@
-//! Record filters: either search terms or a SQL condition. No I/O.
+//! Record filters: either search terms or a SQL condition. Performs no I/O.
 //!
 //! Input that looks like a condition is parsed as a condition, so that syntax errors are reported.
 //! Double quotes force a text search.

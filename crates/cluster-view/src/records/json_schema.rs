@@ -1,4 +1,4 @@
-//! Validates a value against a JSON Schema. No I/O.
+//! Validates a value against a JSON Schema. Performs no I/O.
 //!
 //! Types, properties, items, bounds, enums and combinators are validated. String patterns and
 //! formats, conditionals and dependencies are not.
@@ -36,7 +36,7 @@ impl Checker<'_> {
         if fits? { Ok(()) } else { Err(format!("{pointer}: {value} is not allowed")) }
     }
 
-    /// Returns whether `value` matches a schema node, or the error of an invalid property or item.
+    /// Returns whether `value` matches a schema node, or the error for an invalid property or item.
     fn fits(&mut self, id: NodeId, value: &Value, pointer: &str) -> Result<bool, String> {
         let schema = self.schema;
         Ok(match (&schema.node(id).1.kind, value) {

@@ -12,7 +12,7 @@ use super::reader::{RecordReader, Source};
 /// Maximum bytes per partition in a fetch, and how long the broker waits for data.
 const PARTITION_BYTES_MAX: usize = 1 << 20;
 const FETCH_WAIT: Duration = Duration::from_millis(500);
-/// Interval and timeout of the metadata refresh that discovers new partitions and leaders.
+/// Interval and timeout for the metadata refresh that discovers new partitions and leaders.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -153,7 +153,7 @@ impl LiveReader {
 }
 
 /// A bounded sample. It keeps every item at first, then every second item, every fourth, and so on.
-/// No I/O.
+/// Performs no I/O.
 pub struct Sample<T> {
     /// Sampled items in arrival order.
     pub items: Vec<T>,

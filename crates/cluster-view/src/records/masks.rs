@@ -1,4 +1,4 @@
-//! Masks sensitive fields in values, keys and headers. No I/O.
+//! Masks sensitive fields in values, keys and headers. Performs no I/O.
 //!
 //! Masking errs on the side of hiding too much. Names match regardless of case and underscores. A
 //! string found where a mask expects an object is hidden entirely, because it may contain the
@@ -12,14 +12,14 @@ use ottla_java::json::Json;
 use super::decode;
 use super::record::{Content, HIDDEN, Payload};
 
-/// The masks of all topics.
+/// The masks for all topics.
 #[derive(Clone, Debug, Default)]
 pub struct Masks {
     /// Pairs of topic name (optionally ending in `*`) and field path.
     masks: Vec<(String, String)>,
 }
 
-/// The masks of one topic.
+/// The masks for one topic.
 #[derive(Clone, Debug, Default)]
 pub struct MaskedFields {
     paths: Vec<String>,
@@ -89,7 +89,7 @@ impl MaskedFields {
         }
     }
 
-    /// Hides the fields of a key, or the whole key if its schema cannot decode it.
+    /// Hides the masked fields in a key, or the whole key if its schema cannot decode it.
     pub(super) fn apply_to_key(&self, key: &mut Payload) {
         if key.error.is_some() {
             self.apply(key);
@@ -100,7 +100,7 @@ impl MaskedFields {
         }
     }
 
-    /// Hides the fields of a header that holds JSON. The header remains text.
+    /// Hides the masked fields in a JSON header. The header remains text.
     pub(super) fn apply_to_header(&self, content: &mut Content) {
         if self.is_empty() {
             return;
@@ -181,7 +181,8 @@ fn hide_nested(json: &mut Json, path: &str) {
     }
 }
 
-/// Hides a member if `path` names it, or the part of it that `path` names. Flattened values have dots in their names.
+/// Hides the member, or the part of it, that `path` refers to. Flattened values have dots in their
+/// names.
 fn hide_member(name: &str, value: &mut Json, path: &str) {
     if name == path || strip_path_prefix(name, path).is_some() {
         *value = HIDDEN.into();

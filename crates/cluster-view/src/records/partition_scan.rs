@@ -5,9 +5,9 @@
 //! previous window. The window size grows as long as the records fit in the buffer, which also gets
 //! it across gaps left by compaction and transactions.
 //!
-//! A record that is larger than the buffer is oversized, and a lane holds at most one such record.
-//! If the search has no room for it, the lane defers it: the lane keeps only the offset and
-//! timestamp, and fetches the record again when it is needed.
+//! A record larger than the buffer is oversized, and a lane holds at most one such record. If the
+//! search has no room for it, the lane defers it: the lane keeps only the offset and timestamp, and
+//! fetches the record again when it is needed.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,15 +15,15 @@ use std::ops::Range;
 use bytes::Bytes;
 use ottla_client::{ConsumerRecord, RecordHeader};
 
-/// Offsets in the first window.
+/// Number of offsets in the first window.
 const FIRST_WINDOW: i64 = 128;
 
-/// A partition that is being searched.
+/// A partition being searched.
 pub(super) struct PartitionScan {
     is_backward: bool,
     /// Offsets that have been neither buffered nor returned.
     unread: Range<i64>,
-    /// Offsets that are being fetched. No record may be taken from the buffer until the window is
+    /// The offsets being fetched. No record may be taken from the buffer until the window is
     /// complete.
     window: Option<Range<i64>>,
     window_length: i64,
@@ -143,8 +143,8 @@ impl PartitionScan {
         true
     }
 
-    /// Returns the next record's timestamp, or `None` if the record is not fetched yet or the lane
-    /// is exhausted.
+    /// Returns the next record's timestamp, or `None` if the record has not been fetched yet or the
+    /// lane is exhausted.
     pub(super) fn next_timestamp(&self) -> Option<i64> {
         self.next().map(|record| record.timestamp)
     }
@@ -220,7 +220,8 @@ mod tests {
         }
     }
 
-    /// Reads a log in polls of seven records, with a new lane from the cursor after every `page` records.
+    /// Reads a log seven records per poll, starting a new lane from the cursor after every `page`
+    /// records.
     fn read(log: &[i64], all: Range<i64>, is_backward: bool, page: usize) -> (Vec<i64>, usize) {
         let mut scan = PartitionScan::new(all.clone(), is_backward, 4000);
         let mut taken = Vec::new();

@@ -1,4 +1,4 @@
-//! Field paths in a filter condition, and their SQL values. No I/O.
+//! Field paths in a filter condition, and their SQL values. Performs no I/O.
 
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;

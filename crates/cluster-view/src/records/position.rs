@@ -1,4 +1,4 @@
-//! Positions in a topic where reading starts or resumes. No I/O.
+//! Positions in a topic where reading starts or resumes. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -18,12 +18,13 @@ use crate::timeouts::list_offsets;
 
 /// Maximum bytes per fetch request.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
-/// The largest record of a compressed batch that is shown. A page holds several copies of a record.
+/// The largest record that can be shown from a compressed batch. A page holds several copies of
+/// each record.
 const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Timeout for draining in-flight responses and closing the consumer.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The partitions to read, and the client of the user who reads them.
+/// The partitions to read, and the user's client for reading them.
 #[derive(Clone)]
 pub struct Source {
     pub admin: Admin,
@@ -65,7 +66,7 @@ impl Source {
 /// A consumer with dedicated connections, so that its fetches do not block the user's other
 /// requests.
 pub(crate) struct RecordReader {
-    /// `None` once it is dropped.
+    /// `None` once the reader is dropped.
     consumer: Option<Consumer>,
     /// A message with the location and error of the last unreadable batch.
     pub(super) unreadable: Option<String>,
@@ -85,7 +86,7 @@ impl RecordReader {
         let config = ConsumerConfig {
             client: client.clone(),
             isolation: source.isolation,
-            // Retention may delete records while they are read.
+            // Retention may delete records while they are being read.
             offset_reset: OffsetReset::Earliest,
             create_topics: false,
             poll_records_max: 2000,
@@ -103,7 +104,7 @@ impl RecordReader {
     }
 
     pub(crate) fn consumer(&mut self) -> &mut Consumer {
-        self.consumer.as_mut().expect("it is not dropped")
+        self.consumer.as_mut().expect("the reader has not been dropped")
     }
 
     /// Returns the next records. A corrupt batch is skipped one offset at a time. A record larger

@@ -1,4 +1,4 @@
-//! A record in display form. No I/O.
+//! A record in display form. Performs no I/O.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -23,7 +23,7 @@ pub struct Record {
     pub headers: Vec<Header>,
 }
 
-/// A header of a record.
+/// A record header.
 #[derive(Clone, Debug)]
 pub struct Header {
     pub name: String,
@@ -64,7 +64,7 @@ impl Record {
         self.key.size + self.value.size + headers.sum::<usize>()
     }
 
-    /// Returns the decoding error of the value or key, if any.
+    /// Returns the decoding error for the value or key, if any.
     #[must_use]
     pub fn error(&self) -> Option<&str> {
         self.value.error.as_deref().or(self.key.error.as_deref())

@@ -1,4 +1,4 @@
-//! A cache of the schemas of a topic's keys or values.
+//! A schema cache for a topic's keys or values.
 //!
 //! Failures are cached too, so that an unavailable registry, or binary data that only looks like
 //! schema IDs, does not cause a request per record.
@@ -28,7 +28,7 @@ pub(super) struct Schema {
     pub(super) parsed: ParsedSchema,
 }
 
-/// Schemas by id.
+/// Schemas by ID.
 pub(super) struct SchemaCache {
     registry: Result<RegistryClient, String>,
     field: Field,
@@ -103,7 +103,7 @@ impl SchemaCache {
     }
 }
 
-/// Creates a registry client with a timeout that is short enough for interactive use.
+/// Creates a registry client with a timeout short enough for interactive use.
 pub(super) fn client(config: RegistryClientConfig) -> Result<RegistryClient, String> {
     let config = RegistryClientConfig { timeout: WAIT_TIMEOUT, ..config };
     RegistryClient::new(config).map_err(|error| error.to_string())

@@ -27,7 +27,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(5);
 /// How long to poll without progress before skipping the stalled partitions.
 const STALL_MAX: Duration = Duration::from_secs(15);
 
-/// A search that is bounded by the end offsets at the time it was opened.
+/// A search bounded by the end offsets at the time it was opened.
 pub struct Search {
     source: Source,
     reader: RecordReader,

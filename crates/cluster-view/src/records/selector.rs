@@ -1,4 +1,4 @@
-//! Decodes, masks and filters the records of a topic, and counts them.
+//! Decodes, masks, filters and counts a topic's records.
 
 use ottla_client::ConsumerRecord;
 use ottla_serializers::{Field, RegistryClientConfig};

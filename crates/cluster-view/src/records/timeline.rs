@@ -6,7 +6,7 @@ use ottla_client::admin::OffsetSpec;
 
 use super::reader::Source;
 
-/// Maximum number of steps in a timeline, and the minimum that is worth showing.
+/// Maximum number of steps in a timeline, and the minimum worth showing.
 const STEPS_MAX: usize = 60;
 const STEPS_MIN: usize = 10;
 /// Maximum offset lookups per timeline. Each step needs one lookup per partition.

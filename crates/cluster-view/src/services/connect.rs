@@ -35,7 +35,7 @@ pub struct Connector {
     /// Status of the connector instance, which can be running even if all its tasks have failed.
     pub status: Status,
     pub tasks: Vec<Task>,
-    /// Consumer group of a sink.
+    /// A sink's consumer group.
     pub group: Option<String>,
     /// Topics listed in a sink's configuration. For other topics, see [`active_topics`].
     pub topics: Vec<String>,
@@ -66,7 +66,7 @@ pub enum ConnectorAction {
     Pause,
     Resume,
     Stop,
-    /// Removes the offsets of a stopped connector.
+    /// Removes a stopped connector's offsets.
     ResetOffsets,
     Delete,
 }

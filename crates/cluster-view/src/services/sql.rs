@@ -28,7 +28,7 @@ const LOG_TOPIC: &str = "ksql.logging.processing.topic.name";
 /// The queries, streams and tables of a SQL server.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    /// Persistent queries, by id.
+    /// Persistent queries, by ID.
     pub queries: Vec<Query>,
     /// Streams and tables, by name.
     pub sources: Vec<Source>,

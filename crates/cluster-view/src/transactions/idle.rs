@@ -31,7 +31,7 @@ pub(crate) const ALL_IDS: &str = "*";
 #[derive(Clone, Debug)]
 pub struct IdleTransaction {
     pub transaction: PartitionTransaction,
-    /// High watermark of the partition.
+    /// The partition's high watermark.
     pub end_offset: i64,
     /// The coordinator's view. `None` if the transaction is hanging: it has been idle longer than
     /// the maximum transaction timeout, and no coordinator has it open.

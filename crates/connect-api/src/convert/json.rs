@@ -74,9 +74,9 @@ pub struct JsonConverter {
     replace_null: bool,
     /// `schema.content`.
     schema: Option<Arc<Schema>>,
-    /// The last schema that was written, and its text.
+    /// The last schema written, and its text.
     written: Mutex<Option<(Arc<Schema>, String)>>,
-    /// The last schema that was read, with its JSON.
+    /// The last schema read, and its JSON.
     read: Mutex<Option<(Json, Option<Arc<Schema>>)>>,
 }
 

@@ -4,10 +4,10 @@ use std::sync::{Arc, LazyLock};
 
 use super::value::Value;
 
-/// The shared schema of a required string, which most records use.
+/// The shared schema for a required string, which most records use.
 pub static STRING: LazyLock<Arc<Schema>> =
     LazyLock::new(|| Arc::new(Schema::new(SchemaType::String)));
-/// The shared schema of an optional string.
+/// The shared schema for an optional string.
 pub static OPTIONAL_STRING: LazyLock<Arc<Schema>> =
     LazyLock::new(|| Arc::new(Schema::optional(SchemaType::String)));
 
@@ -57,7 +57,7 @@ pub const TYPES: [SchemaType; 12] = [
 ];
 
 impl SchemaType {
-    /// Returns the uppercase name that is used in messages.
+    /// Returns the uppercase name used in messages.
     pub fn name(self) -> &'static str {
         match self {
             SchemaType::Int8 => "INT8",
@@ -113,7 +113,7 @@ pub struct Schema {
     pub doc: Option<String>,
     /// Additional properties as name-value pairs, such as the [`SCALE`] of a decimal.
     pub parameters: Vec<(String, String)>,
-    /// Fields of a struct, in order.
+    /// A struct's fields, in order.
     pub fields: Vec<Field>,
     /// The schema of a map's keys.
     pub key: Option<Arc<Schema>>,
@@ -121,7 +121,7 @@ pub struct Schema {
     pub element: Option<Arc<Schema>>,
 }
 
-/// Field of a struct.
+/// A struct field.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Field {
     /// The name of the field.
@@ -152,7 +152,7 @@ impl Schema {
         Schema { optional: true, ..Schema::new(kind) }
     }
 
-    /// Creates the schema of a [`logical`] type. `scale` applies only to decimals.
+    /// Creates the schema for a [`logical`] type. `scale` applies only to decimals.
     pub fn logical(name: &str, scale: i32) -> Schema {
         let kind = match name {
             logical::DECIMAL => SchemaType::Bytes,

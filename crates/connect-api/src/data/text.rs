@@ -101,7 +101,7 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Parses a value that is inside `depth` lists or maps.
+    /// Parses a value nested inside `depth` lists or maps.
     fn value(&mut self, depth: usize) -> Option<SchemaAndValue> {
         let is_embedded = depth > 0;
         self.rest = self.rest.trim_start();

@@ -35,9 +35,9 @@ pub type Acknowledged = (Json, Json, Option<RecordPosition>);
 pub enum Call {
     /// `SinkTask::assigned`
     Assigned {
-        /// The partitions that were newly assigned to the task.
+        /// The partitions newly assigned to the task.
         given: Vec<SinkPartition>,
-        /// The partitions that were revoked from the task.
+        /// The partitions revoked from the task.
         taken: Vec<SinkPartition>,
     },
     /// `SinkTask::tick`

@@ -64,7 +64,7 @@ impl Flatten {
         Ok(())
     }
 
-    /// Adds the fields of a struct; `record` is `None` where the struct itself is null.
+    /// Adds a struct's fields. `record` is `None` if the struct itself is null.
     fn fields(
         &self,
         prefix: &str,

@@ -126,11 +126,11 @@ pub fn all() -> impl Iterator<Item = &'static TransformPlugin> {
 
 /// The result of looking up a transform by name.
 pub enum Found {
-    /// The transform that has the name.
+    /// The transform with this name.
     Transform(&'static TransformPlugin),
     /// The name lacks `$Key` or `$Value`.
     Abstract(String),
-    /// No transform has the name.
+    /// No transform has this name.
     Nothing,
 }
 

@@ -6,7 +6,7 @@ use crate::data::{Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::error::ConnectError;
 use crate::record::ConnectRecord;
 
-/// Part of the record that a transform works on.
+/// The part of the record that a transform works on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Key,
@@ -78,7 +78,7 @@ pub fn put(entries: &mut Entries, name: &str, value: Value) {
     }
 }
 
-/// Returns an entry of a schemaless map, or null if it is absent.
+/// Returns an entry from a schemaless map, or null if it is absent.
 pub fn entry(entries: &Entries, name: &str) -> Value {
     let found = entries.iter().find(|(key, _)| key.as_str() == Some(name));
     found.map_or(Value::Null, |(_, value)| value.clone())

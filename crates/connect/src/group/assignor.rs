@@ -26,7 +26,7 @@ pub struct AssignmentDelta {
 pub struct Assignor {
     /// All units that were assigned as of the last round.
     previously_assigned: Assignment,
-    /// The time at which the units of departed workers are reassigned.
+    /// When departed workers' units are reassigned.
     lost_until_ms: Option<u64>,
 }
 
@@ -85,7 +85,8 @@ impl Assignor {
                 deltas.entry(member).or_default().revoked.insert(unit);
             }
         }
-        // Work that waits for its worker counts as assigned. Revoked work does not, so that it is assigned next.
+        // Work awaiting its worker's return counts as assigned. Revoked work does not, so that it
+        // is assigned in the next round.
         let delayed: Assignment = self
             .previously_assigned
             .iter()
@@ -96,7 +97,7 @@ impl Assignor {
         Round { deltas, delay_ms: remaining_ms }
     }
 
-    /// Returns the time remaining until the units of departed workers are reassigned.
+    /// Returns the time remaining until departed workers' units are reassigned.
     fn remaining_delay_ms(&mut self, is_lost: bool, now_ms: u64, delay_ms: u64) -> u64 {
         if !is_lost {
             self.lost_until_ms = None;

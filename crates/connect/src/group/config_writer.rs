@@ -1,8 +1,8 @@
 //! Writes to the config topic.
 //!
-//! With exactly-once source support, the leader writes in transactions, under a transactional ID
-//! that is the same for the whole group. Initializing that producer fences any previous leader that
-//! has not yet noticed that it was replaced.
+//! With exactly-once source support, the leader writes in transactions, using a transactional ID
+//! shared by the whole group. Initializing that producer fences any previous leader that has not
+//! yet noticed it was replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,9 @@ const UNPRIVILEGED_KEY_PREFIXES: [&str; 2] = ["target-state-", "logger-cluster-"
 /// Writes to the config topic, and waits until the records are read back.
 pub struct ConfigWriter {
     log: Arc<TopicLog>,
-    /// The leader's producer settings; `None` where it writes without transactions.
+    /// The leader's producer settings, or `None` if it writes without transactions.
     leader: Option<ProducerConfig>,
-    /// The leader's producer, while this worker leads.
+    /// The leader's producer, set while this worker is the leader.
     producer: Mutex<Option<Producer>>,
 }
 
@@ -33,7 +33,7 @@ impl ConfigWriter {
     /// Creates a writer for `log`.
     ///
     /// # Errors
-    /// Fails if a producer setting of the worker is invalid.
+    /// Fails if one of the worker's producer settings is invalid.
     pub fn new(
         worker: &WorkerConfig,
         cluster: &ClusterConfig,

@@ -61,7 +61,7 @@ pub fn authority(url: &str) -> &str {
 /// Sends a request to the worker at `url`.
 ///
 /// # Errors
-/// The worker can't be reached.
+/// Fails if the worker is unreachable.
 pub async fn send(client: &HttpClient, url: &str, message: Message<'_>) -> RestResult<RestResponse> {
     let failed = |error: &dyn std::fmt::Display| {
         RestError::internal(format!("IO Error trying to forward REST request: {url}: {error}"))

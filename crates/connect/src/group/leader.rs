@@ -21,7 +21,7 @@ use crate::store::{TaskId, Unit, records};
 
 /// How long to retry fencing, which allows time to elect a leader or distribute a new session key.
 const FENCING_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time after which failed attempts to fence are no longer explained by a rebalance.
+/// How long fencing may keep failing before a rebalance no longer explains it.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
@@ -56,7 +56,8 @@ impl Leader {
         self.send_request(&herder, "PUT", connector, "fence", Bytes::new()).await
     }
 
-    /// Returns the message of a failed request, with a hint if the leader may be unreachable from this machine.
+    /// Returns the error message for a failed request, with a hint if the leader may be unreachable
+    /// from this machine.
     async fn with_hint(&self, error: &RestError) -> String {
         let is_remote_failure = error.status >= 500 && !self.membership.is_leading();
         if !is_remote_failure || !is_loopback(authority(&self.membership.leader_url().await)) {

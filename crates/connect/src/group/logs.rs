@@ -57,7 +57,7 @@ pub async fn create_internal_topics(
     Ok(created)
 }
 
-/// The three topics of a group, and what they hold.
+/// A group's three internal topics and their contents.
 pub struct Logs {
     pub configs: Arc<Mutex<Configs>>,
     pub statuses: Arc<StatusStore>,
@@ -79,7 +79,7 @@ pub struct OpenLogs {
 }
 
 impl OpenLogs {
-    /// Writes the last statuses, and closes the logs.
+    /// Writes the final statuses and closes the logs.
     pub async fn close(self) {
         let _ = self.last_status.send(());
         let abort = self.statuses.abort_handle();

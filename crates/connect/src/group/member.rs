@@ -39,11 +39,11 @@ const REJOIN_DELAY: Duration = Duration::from_millis(100);
 /// The backoff after failing to reach the group coordinator.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Membership state that is shared with the rest of the worker.
+/// Membership state shared with the rest of the worker.
 #[derive(Default)]
 pub struct Membership {
     owned: Mutex<Assignment>,
-    /// Address of the leader; empty before the first assignment.
+    /// The leader's address; empty before the first assignment.
     leader_url: watch::Sender<String>,
     is_leading: AtomicBool,
     /// The error message if this worker and the leader use different config topics.
@@ -215,7 +215,7 @@ pub struct WorkerComponents {
 /// Joins the group, and follows its assignments until `stop`.
 ///
 /// # Errors
-/// The settings of the client are invalid.
+/// Fails if the client settings are invalid.
 pub fn join(
     components: WorkerComponents,
     cluster: &ClusterConfig,
@@ -281,7 +281,7 @@ async fn follow(
     if let Some(probe) = probe {
         watching.spawn(probe.watch(lost));
     }
-    // The time of the scheduled rebalance that reassigns the work of departed workers.
+    // The time of the scheduled rebalance that reassigns departed workers' units.
     let mut rejoin_at: Option<Instant> = None;
     let mut new_key_at: Option<Instant> = None;
     loop {

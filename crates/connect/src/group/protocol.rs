@@ -6,7 +6,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use crate::store::{Assignment, Unit};
 
-/// Protocol type of the group.
+/// The group's protocol type.
 pub const PROTOCOL_TYPE: &str = "connect";
 /// The protocol names and versions that Kafka's workers offer, in order of preference.
 pub const PROTOCOLS: [(&str, i16); 2] = [("sessioned", 2), ("compatible", 1)];
@@ -34,7 +34,7 @@ pub struct MemberAssignment {
     /// Whether the leader is behind on the config topic, in which case all members must rejoin. An
     /// Ottla leader never sets this.
     pub has_failed: bool,
-    /// Member id of the leader.
+    /// The leader's member ID.
     pub leader: String,
     pub leader_url: String,
     /// The config topic offset on which this assignment is based.

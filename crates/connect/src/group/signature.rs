@@ -9,7 +9,7 @@ use sha2::Sha256;
 use crate::herder::{RestResult, RestError};
 use crate::store::SessionKey;
 
-/// The algorithm of all keys and signatures.
+/// The algorithm used for all keys and signatures.
 pub const ALGORITHM: &str = "HmacSHA256";
 const KEY_BYTES: usize = 32;
 
@@ -21,7 +21,7 @@ pub struct Signature {
     pub value: String,
 }
 
-/// Names of the headers for algorithm and value.
+/// Header names for the signature's algorithm and value.
 pub const HEADERS: [&str; 2] = ["x-connect-request-signature-algorithm", "x-connect-authorization"];
 
 /// Generates a session key.
@@ -41,7 +41,7 @@ fn mac(key: &SessionKey, body: &[u8]) -> Hmac<Sha256> {
     mac
 }
 
-/// Signs the body of a request.
+/// Signs a request body.
 pub fn sign(key: &SessionKey, body: &[u8]) -> Signature {
     let value = BASE64.encode(mac(key, body).finalize().into_bytes());
     Signature { algorithm: ALGORITHM.to_owned(), value }

@@ -240,7 +240,7 @@ impl Herder {
     /// Starts, pauses or stops a connector.
     ///
     /// # Errors
-    /// There is no such connector.
+    /// Fails if the connector does not exist.
     pub async fn set_target(&self, name: &str, target: TargetState) -> RestResult<()> {
         let _guard = self.change_lock.lock().await;
         let configs = self.configs();
@@ -295,10 +295,10 @@ impl Herder {
         Ok(Some(response))
     }
 
-    /// Sets the level of a logger in all workers of a group. Returns false in a standalone worker.
+    /// Sets a logger's level on all workers in the group. Returns false on a standalone worker.
     ///
     /// # Errors
-    /// The config topic can't be written.
+    /// Fails if the config topic cannot be written.
     pub async fn set_cluster_logger(&self, name: &str, level: &str) -> RestResult<bool> {
         let Some(log) = &self.log else { return Ok(false) };
         log.write(vec![records::logger(name, level)]).await?;

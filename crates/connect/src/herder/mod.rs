@@ -66,7 +66,7 @@ impl From<ConnectError> for RestError {
 /// Outcome of a request.
 pub type RestResult<T> = Result<T, RestError>;
 
-/// The config topic of a group. A standalone worker has none.
+/// A group's config topic. A standalone worker has none.
 pub trait ConfigLog: Send + Sync {
     /// Writes records and waits until they have been read back and applied (see [`Herder::apply`]).
     fn write(&self, records: Vec<ConfigRecord>) -> BoxFuture<'_, Result<(), ConnectError>>;

@@ -29,7 +29,7 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for the rest of stderr after a program exits.
 const STDERR_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The channel to one task's program. Requests and responses alternate, and all operations are
+/// The channel to a task's program. Requests and responses alternate, and all operations are
 /// cancel-safe.
 pub struct Channel {
     stream: Option<UnixStream>,
@@ -232,7 +232,7 @@ fn wait_or_kill(child: &mut Child) -> Option<ExitStatus> {
     child.wait().ok()
 }
 
-/// The threads that are waiting for programs to exit.
+/// The threads waiting for programs to exit.
 static EXIT_WAITERS: Mutex<Vec<std::thread::JoinHandle<()>>> = Mutex::new(Vec::new());
 
 /// Waits until every program that was asked to stop has exited. The worker must not exit earlier,
@@ -278,7 +278,7 @@ mod tests {
         let error = loop {
             let result = channel.call(&Request::Poll);
             if let Ok(response) = tokio::time::timeout(Duration::from_millis(1), result).await {
-                break response.expect_err("the program has ended");
+                break response.expect_err("the program has exited");
             }
         };
         let error = format!("{error:?}");

@@ -23,7 +23,7 @@ use invoke::run_program;
 pub use channel::wait_for_exits;
 use connector::{Program, ProgramSink, ProgramSource};
 
-/// The file name prefix of connector programs.
+/// The file name prefix for connector programs.
 const PREFIX: &str = "ottla-connector-";
 
 /// Registers the connector programs found in a comma-separated list of directories. A program that

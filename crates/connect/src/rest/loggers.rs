@@ -22,11 +22,11 @@ pub trait LogLevels: Send + Sync {
     /// Returns whether a logger with this name could emit messages.
     fn exists(&self, logger: &str) -> bool;
 
-    /// Sets the level of a logger.
+    /// Sets a logger's level.
     fn set(&self, logger: &str, level: &str);
 }
 
-/// The loggers of a worker, with the time of their last change.
+/// A worker's loggers, with the time each was last changed.
 pub struct Loggers {
     levels: Box<dyn LogLevels>,
     modified: Mutex<BTreeMap<String, i64>>,
@@ -50,7 +50,7 @@ impl Loggers {
         RestResponse::ok(Json::object(all.iter().map(|(name, level)| (name, self.logger(name, level)))))
     }
 
-    /// Returns the effective level of one logger.
+    /// Returns a logger's effective level.
     pub fn get(&self, name: &str) -> RestResult<RestResponse> {
         let name = canonical(name);
         let all = self.levels.all();
@@ -81,7 +81,7 @@ impl Loggers {
             .ok_or_else(|| RestError::not_found(format!("invalid log level '{level}'.")))
     }
 
-    /// Sets a level and returns the loggers that it has changed.
+    /// Sets a level and returns the affected loggers.
     pub fn set(&self, name: &str, level: &str) -> Vec<String> {
         let name = canonical(name);
         let before = self.levels.all();

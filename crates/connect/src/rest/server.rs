@@ -41,7 +41,7 @@ enum EndpointSet {
     /// Everything except the logger endpoints, which have a separate listener or are disabled.
     WithoutAdmin,
     Admin,
-    /// Only requests between workers, after two path segments that select the worker.
+    /// Only requests between workers, whose paths start with two segments that select the worker.
     Internal,
 }
 
@@ -60,11 +60,11 @@ impl EndpointSet {
     }
 }
 
-/// The listeners of a worker.
+/// A worker's listeners.
 pub struct RestServer {
     /// The advertised protocol, `http` or `https`.
     pub protocol: &'static str,
-    /// `host:port` by which other workers and users reach the worker.
+    /// The `host:port` at which other workers and users reach this worker.
     pub address: String,
     servers: Vec<HttpServer>,
 }
@@ -89,7 +89,7 @@ impl RestServer {
     /// Binds the listeners, and serves only the requests between workers.
     ///
     /// # Errors
-    /// An address is in use, or does not belong to this machine.
+    /// Fails if an address is in use or does not belong to this machine.
     pub async fn start_internal(
         config: &RestConfig,
         handler: Handler,

@@ -34,7 +34,7 @@ impl Stage {
     }
 }
 
-/// A failure that is reported, whether the task continues or not.
+/// A failure to report, whether or not the task continues.
 pub struct RecordFailure<'a> {
     pub stage: Stage,
     /// Class of the converter or transform.
@@ -83,7 +83,7 @@ pub struct ErrorPolicy {
 }
 
 impl ErrorPolicy {
-    /// Reads a configuration that was validated.
+    /// Reads an already validated configuration.
     pub fn new(config: &Properties) -> Self {
         let number = |key: &str, default: i64| {
             config.get(key).and_then(|value| value.trim().parse().ok()).unwrap_or(default)

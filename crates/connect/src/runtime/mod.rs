@@ -68,17 +68,17 @@ pub struct Context {
     pub statuses: Arc<StatusStore>,
     /// The protocol that workers use to reach each other, `http` or `https`.
     pub protocol: &'static str,
-    /// `host:port` by which the worker is known.
+    /// The `host:port` that identifies the worker.
     pub worker_id: String,
-    /// Generation of the group; 0 in a standalone worker.
+    /// The group generation; 0 in a standalone worker.
     pub generation: AtomicI32,
-    /// Number of tasks that have ended with a panic.
+    /// Number of tasks that have panicked.
     pub task_panics: AtomicU64,
     /// Set in distributed mode, before the first task starts.
     pub fencing: OnceLock<Box<dyn Fencing>>,
 }
 
-/// Time for an aborted task to reach its next await.
+/// Time allowed for an aborted task to reach its next await point.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Context {
@@ -109,7 +109,7 @@ impl Context {
         }
     }
 
-    /// Remembers that a task has used a topic.
+    /// Records that a task has used a topic.
     fn track_topic(&self, id: &TaskId, topic: &str) {
         // This runs for every record, so check before writing.
         if self.config.tracks_topics && !self.statuses.has_topic(id, topic) {

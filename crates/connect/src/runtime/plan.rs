@@ -7,7 +7,7 @@ use ottla_connect_api::config::Properties;
 use super::TaskTarget;
 use crate::store::TaskId;
 
-/// Configuration of a task.
+/// A task's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskSpec {
     /// The connector's configuration: converters, transforms, errors.

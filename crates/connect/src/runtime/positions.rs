@@ -1,4 +1,4 @@
-//! Appends the positions of the records on which a sink failed to its error trace.
+//! Appends the positions of the failed records to a sink's error trace.
 //!
 //! The console parses these lines and links to the records.
 

@@ -43,7 +43,7 @@ struct Delivery {
 
 type Delivered = Arc<Mutex<Delivery>>;
 
-/// Commits what was delivered before partitions go to another task.
+/// Commits the delivered offsets before partitions move to another task.
 struct CommitOnRevoke(Delivered);
 
 fn committable(offset: i64) -> OffsetAndMetadata {
@@ -83,7 +83,7 @@ struct SinkRunner {
     origins: Vec<ConsumerRecord>,
     /// Offsets after `batch` and after skipped records.
     reached: BTreeMap<TopicPartition, i64>,
-    /// Partitions that the sink knows of.
+    /// Partitions that the sink knows about.
     assigned: BTreeSet<TopicPartition>,
     /// `revoked` holds the offsets after all records that the sink has accepted; `committable` holds the
     /// offsets that it has reported as committable.
@@ -94,7 +94,7 @@ struct SinkRunner {
     ticked_at: Instant,
 }
 
-/// The IDs of the assigned topics, as of the last metadata that was checked.
+/// The IDs of the assigned topics, as of the last metadata check.
 #[derive(Default)]
 struct SeenTopics {
     image: Arc<MetadataImage>,
@@ -274,7 +274,8 @@ impl SinkRunner {
         self.consumer.seek_to_beginning(&recreated).map_err(client_error)
     }
 
-    /// Drops records of revoked partitions, and notifies the sink of revoked and new ones.
+    /// Drops records from revoked partitions, and notifies the sink of revoked and newly assigned
+    /// partitions.
     async fn follow_assignment(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
         let revoked = std::mem::take(&mut self.delivered.lock().revoked);
         let assigned = self.consumer.assignment();
@@ -318,7 +319,7 @@ impl SinkRunner {
         }
     }
 
-    /// Asks which offsets may be committed.
+    /// Asks the sink which offsets may be committed.
     async fn update_committable(&mut self, task: &mut dyn SinkTask) -> Result<(), ConnectError> {
         let offsets = task.committable(&self.accepted).await.map_err(unrecoverable)?;
         let mut delivered = self.delivered.lock();
@@ -334,7 +335,7 @@ impl SinkRunner {
         Ok(())
     }
 
-    /// Converts and transforms what was polled.
+    /// Converts and transforms the polled records.
     async fn convert_records(&mut self, polled: Vec<ConsumerRecord>) -> Result<(), ConnectError> {
         let mut dlq_records = Vec::new();
         // Records from the same partition are consecutive.

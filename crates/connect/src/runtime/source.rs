@@ -23,7 +23,7 @@ use crate::store::{ConnectorOffsets, TaskId};
 
 /// The backoff after a retriable error from the source.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
-/// Time after which waiting for a topic or its brokers is logged.
+/// How long to wait for a topic or its brokers before logging a warning.
 const SEND_WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of a running source task.
@@ -49,7 +49,8 @@ enum Commits {
 }
 
 impl Commits {
-    /// Waits for the outcome of the first record in flight. In a transaction the commit reports it.
+    /// Waits for the outcome of the oldest in-flight record. In a transaction, the commit reports
+    /// the outcome instead.
     async fn oldest_result(&mut self) -> SendResult {
         match self {
             Commits::Acknowledged(acknowledged) => acknowledged.oldest_result().await,
@@ -222,7 +223,7 @@ impl SourceRunner {
         }
     }
 
-    /// Waits for records, and commits meanwhile. `None` when the goal has changed.
+    /// Waits for records, committing in the meantime. Returns `None` if the goal has changed.
     async fn poll(
         &mut self,
         task: &mut dyn SourceTask,
@@ -274,7 +275,8 @@ impl SourceRunner {
                 };
             }
         };
-        // A stop waits for the end of the batch: its transaction is committed whole or not at all.
+        // A stop waits for the batch to finish, so its transaction is committed in full or not at
+        // all.
         self.send(task, records, &ends, without_records).await?;
         Ok(true)
     }

@@ -82,10 +82,10 @@ impl Stages {
         })
     }
 
-    /// Applies all transforms. `Ok(None)` is a record that was dropped or skipped.
+    /// Applies all transforms. `Ok(None)` means that the record was dropped or skipped.
     ///
     /// # Errors
-    /// The task fails.
+    /// An error fails the task.
     pub async fn transform(
         &self,
         policy: &ErrorPolicy,
@@ -112,10 +112,10 @@ impl Stages {
         Ok(Some(record))
     }
 
-    /// Converts a source's record to bytes.
+    /// Converts a source record to bytes.
     ///
     /// # Errors
-    /// The task fails.
+    /// An error fails the task.
     pub async fn to_bytes(
         &self,
         policy: &ErrorPolicy,
@@ -150,10 +150,10 @@ impl Stages {
         Ok(value.map(|value| Converted { key, value, headers }))
     }
 
-    /// Converts a topic's record for a sink.
+    /// Converts a consumed record for a sink.
     ///
     /// # Errors
-    /// The task fails.
+    /// An error fails the task.
     pub async fn to_record(
         &self,
         policy: &ErrorPolicy,
@@ -209,7 +209,8 @@ fn converter(
     side: &str,
 ) -> Result<NamedConverter, ConnectError> {
     let name = format!("{side}.converter");
-    // A converter takes its settings from the configuration that selects it, never from both.
+    // A converter takes its settings from whichever configuration selects it, the connector's or
+    // the worker's, never both.
     let source = if config.contains_key(&name) { config } else { &context.config.properties };
     let class = source.get(&name).map_or("SimpleHeaderConverter", String::as_str);
     let plugin = context

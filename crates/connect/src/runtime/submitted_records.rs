@@ -36,7 +36,7 @@ pub struct SubmittedRecords {
     id: TaskId,
     tolerates_all: bool,
     in_flight: VecDeque<InFlight>,
-    /// Latest acknowledged offset of each partition that is not committed yet.
+    /// The latest acknowledged but uncommitted offset for each partition.
     offsets: Vec<OffsetPair>,
 }
 
@@ -46,7 +46,7 @@ impl SubmittedRecords {
         Self { id, tolerates_all, in_flight: VecDeque::new(), offsets: Vec::new() }
     }
 
-    /// Remembers a record that was sent or dropped.
+    /// Tracks a record that was sent or dropped.
     pub fn add(&mut self, delivery: Option<Delivery>, partition: Json, offset: Json) {
         self.in_flight.push_back(InFlight { delivery, partition, offset });
     }
@@ -163,7 +163,7 @@ pub fn expand_offsets(task: &dyn SourceTask, offsets: Vec<OffsetPair>) -> Vec<Of
     offsets.into_iter().map(|(partition, offset)| task.written_out(partition, offset)).collect()
 }
 
-/// Sets the offset of a partition.
+/// Sets a partition's offset.
 pub fn set(offsets: &mut Vec<OffsetPair>, partition: Json, offset: Json) {
     // A linear search is enough: a task reads few partitions, usually the same as before.
     match offsets.iter_mut().rev().find(|(known, _)| *known == partition) {

@@ -22,7 +22,7 @@ struct Group {
     configs: Properties,
 }
 
-/// Creates the topics of a source's task.
+/// Creates topics for a source task.
 pub struct TopicCreation {
     groups: Vec<Group>,
     admin: Admin,
@@ -65,7 +65,7 @@ impl TopicCreation {
     /// Makes sure that a topic exists.
     ///
     /// # Errors
-    /// The cluster can't be reached or refuses the topic.
+    /// Fails if the cluster is unreachable or rejects the topic.
     pub async fn ensure(&mut self, topic: &str) -> Result<(), ConnectError> {
         if self.existing.contains(topic) {
             return Ok(());

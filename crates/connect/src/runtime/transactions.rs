@@ -32,7 +32,7 @@ pub enum Boundary {
 }
 
 impl Boundary {
-    /// Reads a configuration that was validated.
+    /// Reads an already validated configuration.
     pub fn new(config: &Properties, offset_flush_interval: Duration) -> Boundary {
         let value = config.get("transaction.boundary").map(|value| value.trim().to_lowercase());
         match value.as_deref() {
@@ -48,13 +48,13 @@ impl Boundary {
     }
 }
 
-/// The transaction of a task, and the offsets that belong to it.
+/// A task's transaction and the offsets that belong to it.
 pub struct Transactions {
     id: TaskId,
     producer: Producer,
     pub boundary: Boundary,
     is_open: bool,
-    /// Records of the transaction.
+    /// The records in the transaction.
     sent: Vec<InFlight>,
     offsets: Vec<OffsetPair>,
     committed_at: Instant,
@@ -110,10 +110,10 @@ impl Transactions {
         }
     }
 
-    /// Commits when the interval is over.
+    /// Commits if the interval has elapsed.
     ///
     /// # Errors
-    /// The transaction was not committed.
+    /// Fails if the transaction cannot be committed.
     pub async fn commit_if_due(
         &mut self,
         offsets: &ConnectorOffsets,

@@ -13,7 +13,7 @@ use super::TaskId;
 /// A config topic record as key and value. A `None` value is a tombstone.
 pub type ConfigRecord = (String, Option<Json>);
 
-/// State that a user wants a connector to have.
+/// The connector state that a user has requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TargetState {
     #[default]
@@ -30,13 +30,13 @@ pub struct RestartRequest {
     pub only_failed: bool,
 }
 
-/// Effect of a record.
+/// The effect of applying a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A connector was created or reconfigured.
     Connector(String),
     Removed(String),
-    /// The tasks of a connector have changed.
+    /// A connector's tasks have changed.
     Tasks(String),
     Target(String),
     Restart(RestartRequest),
@@ -46,17 +46,17 @@ pub enum Change {
     },
 }
 
-/// All connectors of a worker or a group.
+/// All connectors on a worker or in a group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Configs {
     connectors: BTreeMap<String, Properties>,
     targets: BTreeMap<String, TargetState>,
     tasks: BTreeMap<String, Vec<Properties>>,
-    /// Task configurations that are waiting for their commit record.
+    /// Task configurations awaiting their commit record.
     pending: BTreeMap<TaskId, Properties>,
     /// The number of task commit records read so far, by connector.
     generations: BTreeMap<String, u64>,
-    /// The latest task count record of each source, for zombie fencing.
+    /// The latest task count record for each source, used for zombie fencing.
     task_counts: BTreeMap<String, usize>,
     /// Connectors whose task configurations are newer than their task count record.
     pending_fencing: BTreeSet<String>,
@@ -106,7 +106,7 @@ impl Configs {
         self.generations.get(name).copied().unwrap_or_default()
     }
 
-    /// True if producers of earlier tasks may still write.
+    /// Returns true if producers from earlier tasks may still be able to write.
     pub fn is_fencing_due(&self, name: &str) -> bool {
         self.pending_fencing.contains(name)
     }

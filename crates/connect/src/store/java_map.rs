@@ -1,5 +1,5 @@
-//! The offset file of a standalone worker: a serialized `java.util.HashMap` of byte arrays. The
-//! format matches Kafka's, so either worker can resume from the other's file.
+//! A standalone worker's offset file: a serialized `java.util.HashMap` of byte arrays. The format
+//! matches Kafka's, so either worker can resume from the other's file.
 
 use ottla_java::order::{TABLE_MIN, table_len};
 
@@ -40,7 +40,7 @@ pub fn write(entries: &[MapEntry]) -> Vec<u8> {
     bytes
 }
 
-/// Reads a map that Kafka's worker or [`write`] has written.
+/// Reads a map written by Kafka's worker or by [`write`].
 pub fn read(bytes: &[u8]) -> Option<Vec<MapEntry>> {
     let mut rest = bytes.strip_prefix(HEAD)?.get(4..)?.strip_prefix(BLOCK)?;
     let number = |rest: &mut &[u8]| {
@@ -74,7 +74,7 @@ pub fn read(bytes: &[u8]) -> Option<Vec<MapEntry>> {
 mod tests {
     use super::*;
 
-    /// Written by the worker of Apache Kafka 4.4.0.
+    /// Written by an Apache Kafka 4.4.0 worker.
     const KAFKA: &[u8] = include_bytes!("../../tests/data/connect.offsets");
 
     #[test]

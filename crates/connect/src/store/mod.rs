@@ -27,7 +27,7 @@ pub use topic_log::{LogRecord, TopicLog, create as create_topic};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Identifies a task of a connector.
+/// Identifies a connector task.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TaskId {
     pub connector: String,
@@ -45,11 +45,11 @@ impl TaskId {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Unit {
     pub connector: String,
-    /// `None` is the connector itself.
+    /// `None` means the connector itself.
     pub task: Option<usize>,
 }
 
-/// Connectors and tasks of a worker.
+/// A worker's connectors and tasks.
 pub type Assignment = BTreeSet<Unit>;
 
 impl fmt::Display for TaskId {

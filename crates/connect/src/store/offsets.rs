@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::java_map::{self, MapEntry};
 use super::topic_log::TopicLog;
 
-/// A partition with its offset; null removes it.
+/// A partition and its offset. A null offset removes the entry.
 pub type OffsetPair = (Json, Json);
 
 /// Durable storage for offsets.
@@ -21,7 +21,7 @@ pub trait OffsetLog: Send + Sync {
     /// so an offset that has been reported survives a crash.
     fn write(&self, entries: Vec<MapEntry>) -> BoxFuture<'_, Result<(), ConnectError>>;
 
-    /// Waits until everything that other workers have written has been read.
+    /// Catches up on everything that other workers have written.
     fn read_to_end(&self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(std::future::ready(Ok(())))
     }
@@ -39,13 +39,13 @@ type OffsetMap = BTreeMap<String, BTreeMap<String, OffsetPair>>;
 pub struct OffsetCache(Arc<Mutex<OffsetMap>>);
 
 impl OffsetCache {
-    /// Returns the offset of a source partition.
+    /// Returns the offset for a source partition.
     pub fn get(&self, connector: &str, partition: &Json) -> Option<Json> {
         let known = self.0.lock();
         known.get(connector)?.get(&canonical(partition)).map(|(_, offset)| offset.clone())
     }
 
-    /// Returns all offsets of a connector.
+    /// Returns all of a connector's offsets.
     pub fn for_connector(&self, connector: &str) -> Vec<OffsetPair> {
         let known = self.0.lock();
         known.get(connector).map(|pairs| pairs.values().cloned().collect()).unwrap_or_default()
@@ -57,7 +57,7 @@ impl OffsetCache {
     }
 }
 
-/// Offsets of all sources.
+/// The offsets for all sources.
 pub struct OffsetStore {
     cache: OffsetCache,
     log: Box<dyn OffsetLog>,
@@ -103,7 +103,7 @@ pub fn entry(connector: &str, partition: &Json, offset: &Json) -> MapEntry {
 }
 
 impl OffsetStore {
-    /// Opens the file-backed store of a standalone worker.
+    /// Opens a standalone worker's file-backed store.
     ///
     /// # Errors
     /// Fails if the file exists but cannot be read.
@@ -136,10 +136,10 @@ impl OffsetStore {
         OffsetStore { cache: known, log }
     }
 
-    /// Waits until the offsets that other workers have committed are known.
+    /// Catches up on the offsets that other workers have committed.
     ///
     /// # Errors
-    /// The topic can't be read.
+    /// Fails if the topic cannot be read.
     pub async fn read_to_end(&self) -> Result<(), ConnectError> {
         self.log.read_to_end().await
     }

@@ -1,4 +1,4 @@
-//! The offsets of one source. They are read from the connector's dedicated topic
+//! A source's offsets. They are read from the connector's dedicated topic
 //! (`offsets.storage.topic`), if it has one, and otherwise from the worker's shared store.
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Statuses of connectors and tasks, and the topics that they have used.
+//! Connector and task statuses, and the topics they have used.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,9 +45,9 @@ pub struct Status {
     pub state: RunState,
     /// Cause of a failure.
     pub trace: Option<String>,
-    /// `host:port` of the worker.
+    /// The worker's `host:port`.
     pub worker_id: String,
-    /// Generation of the group in which the status was written.
+    /// The group generation in which the status was written.
     pub generation: i32,
     pub version: Option<String>,
 }
@@ -82,7 +82,7 @@ struct StatusCache {
     topics: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// Record of the status topic.
+/// A status topic record.
 pub type StatusRecord = (String, Option<Json>);
 
 /// The maximum number of records queued for the status topic.
@@ -192,7 +192,7 @@ impl StatusStore {
         known.topics.get(&id.connector).is_some_and(|topics| topics.contains(topic))
     }
 
-    /// Remembers that a task has used a topic.
+    /// Records that a task has used a topic.
     pub fn add_topic(&self, id: &TaskId, topic: &str, now_ms: i64) {
         let mut known = self.cache.lock();
         known.topics.entry(id.connector.clone()).or_default().insert(topic.to_owned());

@@ -111,10 +111,10 @@ impl TopicLog {
         self.read_up_to(IsolationLevel::ReadUncommitted).await
     }
 
-    /// Waits until everything before the first open transaction was read.
+    /// Waits until everything before the first open transaction has been read.
     ///
     /// # Errors
-    /// The cluster can't be reached.
+    /// Fails if the cluster is unreachable.
     pub async fn read_committed(&self) -> Result<(), ConnectError> {
         self.read_up_to(self.isolation).await
     }
@@ -197,10 +197,10 @@ fn setup_error(topic: &str, key: &str, error: &dyn std::fmt::Display) -> Connect
     ConnectError::connect(format!("cannot prepare topic {topic}, the value of {key}: {error}"))
 }
 
-/// Creates a topic. Returns false if it is there already.
+/// Creates a topic. Returns false if it already exists.
 ///
 /// # Errors
-/// The cluster can't be reached or rejects the topic.
+/// Fails if the cluster is unreachable or rejects the topic.
 pub async fn create(admin: &Admin, topic: &InternalTopic, key: &str) -> Result<bool, ConnectError> {
     let name = &topic.name;
     let failed = |error: &dyn std::fmt::Display| setup_error(name, key, error);

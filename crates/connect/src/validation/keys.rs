@@ -13,7 +13,7 @@ use crate::plugins::VERSION;
 const COMMON: &str = "Common";
 const ERRORS: &str = "Error Handling";
 
-/// The setting groups of a source, in display order.
+/// A source's setting groups, in display order.
 pub const SOURCE_GROUPS: [&str; 7] = [
     COMMON,
     "Transforms",
@@ -23,7 +23,7 @@ pub const SOURCE_GROUPS: [&str; 7] = [
     "Exactly Once Support",
     "offsets.topic",
 ];
-/// The setting groups of a sink, in display order.
+/// A sink's setting groups, in display order.
 pub const SINK_GROUPS: [&str; 4] = [COMMON, "Transforms", "Predicates", ERRORS];
 
 fn key(

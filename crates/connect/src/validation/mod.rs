@@ -584,7 +584,7 @@ fn check_topics(keys: &mut [Validated]) {
     }
 }
 
-/// Returns the setting definitions of a transform, predicate or converter.
+/// Returns the setting definitions for a transform, predicate or converter.
 pub fn definition_of_step(plugins: &Plugins, name: &str) -> Option<Vec<ConfigKey>> {
     let config = match transform::find(name) {
         Found::Transform(plugin) => Some(plugin.config),

@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn values_are_read_by_the_type_of_the_clients_key() {
         let find = |own, name: &str| of_client(own).find(|(_, key)| key.name == name);
-        let read = |own, name, value| read(find(own, name).expect("known").1, value);
+        let read = |own, name, value| read(find(own, name).expect("a known setting").1, value);
         assert_eq!(read(PRODUCER, "linger.ms", " 5 "), Ok("5".to_owned()));
         assert_eq!(
             read(CONSUMER, "max.poll.records", "many"),

@@ -45,7 +45,7 @@ fn definition(key: &ConfigKey) -> Json {
 }
 
 fn value(validated: &Validated) -> Json {
-    // Hide the version setting of a plugin that does not exist.
+    // Hide the version setting for a nonexistent plugin.
     let is_visible = !validated.key.name.ends_with(".plugin.version")
         || validated.key.default != DefaultValue::Null;
     let texts =

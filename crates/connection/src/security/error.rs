@@ -21,7 +21,7 @@ pub enum SecurityError {
     /// A `sasl.*` setting is invalid.
     #[error(transparent)]
     Login(#[from] ClientLoginError),
-    /// The configuration of a login module is malformed.
+    /// A login module's configuration is malformed.
     #[error(transparent)]
     Jaas(#[from] JaasError),
     /// A file can't be read.
@@ -68,7 +68,7 @@ pub enum AuthenticationError {
     /// SASL authentication failed.
     #[error("{message}")]
     Sasl {
-        /// The peer's code.
+        /// The peer's error code.
         code: ErrorCode,
         /// The peer's message.
         message: String,

@@ -14,7 +14,7 @@ use super::assertion::assertion;
 use super::refresh::RefreshPolicy;
 use super::values::number;
 
-/// Maximum number of characters of an error response to include in a message.
+/// Maximum number of characters from an error response to include in a message.
 const ERROR_BODY_CHARACTERS_MAX: usize = 1000;
 
 /// How long to keep using the old token after a failed refresh before trying again. The Java
@@ -52,7 +52,7 @@ enum TokenRequestError {
     Fatal(String),
 }
 
-/// Reads a setting that is a duration in milliseconds.
+/// Reads a duration setting given in milliseconds.
 pub(super) fn millis(settings: Settings<'_>, key: &str, default: f64) -> Duration {
     Duration::from_millis(number(settings, key, default).max(1.0) as u64)
 }
@@ -184,7 +184,7 @@ mod tests {
         let module = LoginModule::parse(r#"a.B required clientId="id" clientSecret="hush";"#);
         let credentials = ClientCredentials::new(&module.expect("valid"), |_| None);
         let issuer =
-            Issuer::new(endpoint.expect("a URL"), credentials.expect("complete"), &|key| {
+            Issuer::new(endpoint.expect("a URL"), credentials.expect("complete credentials"), &|key| {
                 (key == "sasl.login.retry.backoff.max.ms").then(|| "1".to_owned())
             });
         let now_ms = SystemClock::new().now_ms();

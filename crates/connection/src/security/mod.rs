@@ -38,7 +38,7 @@ use ottla_security::jaas::LoginFile;
 use ottla_security::sasl::ClientLogin;
 use ottla_tls::{ClientTls, Settings};
 
-/// The security configuration of a connection. The default is plaintext without authentication.
+/// A connection's security configuration. The default is plaintext without authentication.
 #[derive(Clone, Debug, Default)]
 pub struct Security {
     /// The TLS configuration, or `None` for plaintext.
@@ -142,12 +142,12 @@ mod tests {
         ];
         for (protocol, has_sasl) in [("PLAINTEXT", false), ("sasl_plaintext", true)] {
             let security = read(&[&common[..], &[("security.protocol", protocol)]].concat())
-                .expect("the trust store does not count");
+                .expect("the trust store is ignored");
             assert_eq!((security.tls.is_some(), security.login.is_some()), (false, has_sasl));
             assert!(!format!("{security:?}").contains("secret"));
         }
         let error =
-            read(&[&common[..], &[("security.protocol", "SSL")]].concat()).expect_err("absent");
+            read(&[&common[..], &[("security.protocol", "SSL")]].concat()).expect_err("the trust store is absent");
         assert!(error.to_string().contains("/absent"), "{error}");
     }
 

@@ -22,7 +22,7 @@ use crate::error::Error;
 /// Peers reject re-authentication more often than once per second.
 const INTERVAL_MIN: Duration = Duration::from_millis(1_010);
 
-/// The SASL session of a connection.
+/// A connection's SASL session.
 #[derive(Clone, Debug)]
 pub(crate) struct Reauthenticator {
     security: Security,

@@ -6,7 +6,7 @@ use ottla_tls::Settings;
 use super::error::SecurityError;
 use super::keys::KEYS;
 
-/// Validates every setting that is set. The Java clients also do this regardless of the security
+/// Validates every configured setting. The Java clients also do this regardless of the security
 /// protocol.
 pub(super) fn check(settings: Settings<'_>) -> Result<(), SecurityError> {
     for key in KEYS.iter().flat_map(|(_, keys)| *keys) {
@@ -53,11 +53,11 @@ mod tests {
             let expected = format!("Invalid value {value} for configuration {key}: {reason}");
             assert_eq!(error.to_string(), expected);
         }
-        check(&|_| None).expect("nothing is wrong");
+        check(&|_| None).expect("nothing is set, so validation passes");
         for (text, factor) in [("1", 1.0), ("0.9f", 0.9)] {
             let valid =
                 |key: &str| (key == "sasl.login.refresh.window.factor").then(|| text.to_owned());
-            check(&valid).expect("nothing is wrong");
+            check(&valid).expect("nothing is set, so validation passes");
             assert_eq!(number(&valid, "sasl.login.refresh.window.factor", 0.8), factor);
         }
         assert_eq!(number(&|_| None, "sasl.login.retry.backoff.ms", 100.0), 100.0);

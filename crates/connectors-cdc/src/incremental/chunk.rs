@@ -1,5 +1,5 @@
-//! Buffers the rows of a chunk until its window closes, and reconciles them with the changes
-//! streamed in the meantime. Pure.
+//! Buffers a chunk's rows until its window closes, and reconciles them with the changes streamed in
+//! the meantime. Performs no I/O.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -19,7 +19,7 @@ pub trait Cell: Clone + Send + Sync {
     fn is_sent(&self) -> bool;
 }
 
-/// `None` is a value that cannot be represented in an event.
+/// `None` stands for a value that cannot be represented in an event.
 impl Cell for Option<Value> {
     fn identity(&self) -> Option<Cow<'_, str>> {
         match self.as_ref()? {
@@ -77,7 +77,7 @@ pub struct Chunk<C, E> {
     /// Whether this is the last chunk of the range.
     pub(super) is_last: bool,
     rows: VecDeque<BufferedRow<C>>,
-    /// Columns that identify the row of a change.
+    /// Columns that identify the row a change applies to.
     identity: Vec<String>,
     /// Row indexes, keyed by the values of the `identity` columns.
     indexes: BTreeMap<Vec<String>, usize>,

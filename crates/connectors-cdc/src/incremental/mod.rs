@@ -1,4 +1,5 @@
-//! Incremental snapshots, which read tables in chunks while change streaming continues. Pure.
+//! Incremental snapshots, which read tables in chunks while change streaming continues. Performs no
+//! I/O.
 //!
 //! Each chunk is read between two watermarks in the database's log, which delimit its window. The
 //! rows are buffered until the change stream reaches the second watermark. In the meantime, every

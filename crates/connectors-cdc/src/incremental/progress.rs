@@ -1,4 +1,4 @@
-//! Progress of incremental snapshots, stored as fields of the source offset. Pure.
+//! Progress of incremental snapshots, stored as fields of the source offset. Performs no I/O.
 //!
 //! The field names match Debezium's. Debezium stores row keys as serialized Java objects, whereas
 //! Ottla uses JSON, so a table that Debezium had started is read again from its first row.
@@ -30,11 +30,11 @@ pub struct Request {
     pub filter: Option<String>,
     /// Column to order by ahead of the table's key.
     pub surrogate_key: Option<String>,
-    /// Identifier of the signal.
+    /// The signal ID.
     pub signal: Option<String>,
 }
 
-/// The key range of a table that remains to be read.
+/// The part of a table's key range that remains to be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     pub columns: Vec<String>,

@@ -211,7 +211,7 @@ impl World {
         let offset = self.offsets.swap_remove(self.offsets.len() - 1 - lost);
         let progress = SnapshotProgress::from_offset(&offset);
         self.resumed += u64::from(progress.range.is_some());
-        self.read = offset.get("read").and_then(Json::as_i64).expect("a place") as usize;
+        self.read = offset.get("read").and_then(Json::as_i64).expect("a log position") as usize;
         self.snapshots = Snapshots::new("test", progress);
         self.offsets = vec![offset];
     }

@@ -1,5 +1,5 @@
 //! The incremental snapshot state machine. Its inputs are signals, chunks and changes; its outputs
-//! are rows and progress. Pure.
+//! are rows and progress. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::signals::{Action, Execute, Pattern, Signal};
 /// Maximum size of the table list, which must fit in an offset record.
 const LIST_BYTES_MAX: usize = 512 * 1024;
 
-/// Incremental snapshots of one connector.
+/// A connector's incremental snapshots.
 pub struct Snapshots<C, E> {
     /// Connector name for log messages.
     connector: String,
@@ -125,7 +125,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         matches!(self.window, Some((_, None)))
     }
 
-    /// Takes the next row of a closed window and advances the progress past it. All rows must be
+    /// Takes the next row from a closed window and advances the progress past it. All rows must be
     /// taken before the stream continues.
     pub fn next_row(&mut self) -> Option<Row<C, E>> {
         let Some((chunk, None)) = &mut self.window else { return None };

@@ -1,4 +1,4 @@
-//! Chooses a table's ordering columns and builds the SQL that reads it in chunks. Pure.
+//! Chooses a table's ordering columns and builds the SQL that reads it in chunks. Performs no I/O.
 
 use super::progress::{Key, Range, Request};
 

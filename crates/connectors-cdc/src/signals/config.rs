@@ -1,4 +1,5 @@
-//! Settings for signals and incremental snapshots, with Debezium's names and defaults. Pure.
+//! Settings for signals and incremental snapshots, with Debezium's names and defaults. Performs no
+//! I/O.
 //!
 //! An unusable signal channel only causes a warning, because the connector captures the same
 //! changes without it.
@@ -144,8 +145,7 @@ impl SignalConfig {
     }
 }
 
-/// Builds the settings of the signal consumer. Returns `None` if no bootstrap servers are
-/// configured.
+/// Builds the signal consumer's settings. Returns `None` if no bootstrap servers are configured.
 fn consumer(settings: &Settings, properties: &Properties, prefix: &str) -> Option<Properties> {
     let mut consumer = Properties::from([
         ("bootstrap.servers".to_owned(), settings.string(SERVERS)),

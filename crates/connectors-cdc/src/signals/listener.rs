@@ -29,7 +29,7 @@ const RETRY_BACKOFF: ExponentialBackoff =
 const WINDOW_TIMEOUT: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_secs(30), Duration::from_mins(128));
 
-/// Signals and incremental snapshots of a source. `C` is the cell type, and `E` builds events.
+/// A source's signals and incremental snapshots. `C` is the cell type, and `E` builds events.
 pub struct Signals<C, E> {
     connector: String,
     config: SignalConfig,
@@ -51,7 +51,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// Resumes from the connector's stored offset.
     ///
     /// # Errors
-    /// The settings of the signal consumer are invalid.
+    /// Fails if the signal consumer's settings are invalid.
     pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
         let connector = config.name.clone();
         let config = config.signals.clone();
@@ -103,7 +103,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// past the row. The first three columns are the ID, type and data.
     ///
     /// # Errors
-    /// The tables could not be listed. The row must then be delivered again.
+    /// Fails if the tables cannot be listed. The row must then be delivered again.
     pub async fn inserted(
         &mut self,
         database: &mut dyn Database<C, E>,
@@ -177,7 +177,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// Executes a signal from the topic, or reads the next chunk.
     ///
     /// # Errors
-    /// The connection is no longer usable.
+    /// Fails if the connection is no longer usable.
     pub async fn work(&mut self, database: &mut dyn Database<C, E>) -> Result<(), ConnectError> {
         if let Some(needs_tables) = self.pending_signal.as_ref().map(Signal::needs_tables) {
             let tables = self.tables(database, needs_tables).await?;

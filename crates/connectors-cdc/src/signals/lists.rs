@@ -39,7 +39,7 @@ impl TableLists {
         offset
     }
 
-    /// Drops the lists older than the list in the offset of an acknowledged record.
+    /// Drops all lists older than the one in an acknowledged record's offset.
     pub fn acknowledged(&self, offset: &Json) {
         if let Some(number) = offset.get(TABLES).and_then(Json::as_i64) {
             self.0.lock().retain(|known, _| *known >= number);

@@ -8,7 +8,7 @@ use super::config::SignalConfig;
 use crate::attempts::now_ns;
 use crate::incremental::{Cell, Chunk, WindowEnd, Key, Layout, Range, Request, Statements};
 
-/// Types of the watermark rows in the signaling table.
+/// Watermark row types in the signaling table.
 pub const OPEN: &str = "snapshot-window-open";
 pub const CLOSE: &str = "snapshot-window-close";
 

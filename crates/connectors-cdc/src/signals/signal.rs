@@ -1,4 +1,4 @@
-//! Signals in Debezium's format. Pure.
+//! Signals in Debezium's format. Performs no I/O.
 
 use std::fmt;
 
@@ -45,7 +45,7 @@ pub struct Pattern {
 }
 
 impl Signal {
-    /// Parses a row of the signaling table.
+    /// Parses a row from the signaling table.
     pub fn from_row(id: &str, kind: &str, data: &str) -> Signal {
         let data = if data.trim().is_empty() { Ok(Json::Null) } else { parse(data.as_bytes()) };
         let action = data.and_then(|data| Action::new(kind, &data));
@@ -118,7 +118,7 @@ impl Execute {
     /// patterns.
     ///
     /// # Errors
-    /// No table matches, or a filter applies to none of the matching tables.
+    /// Fails if no table matches, or if a filter applies to none of the matching tables.
     pub fn requests(&self, signal: &str, all: &[String]) -> Result<Vec<Request>, String> {
         let pattern_index = |name: &str| self.tables.iter().position(|pattern| pattern.matches(name));
         let mut names: Vec<(usize, &String)> =
@@ -193,7 +193,7 @@ fn list<'a>(json: &'a Json, name: &str) -> Result<&'a [Json], String> {
     }
 }
 
-/// Reads the table patterns of a snapshot signal.
+/// Reads the table patterns from a snapshot signal.
 fn tables(data: &Json) -> Result<Vec<Pattern>, String> {
     if let Some(kind) = text(data, "type")?.filter(|kind| !kind.eq_ignore_ascii_case("incremental"))
     {

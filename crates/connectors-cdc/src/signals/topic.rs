@@ -26,7 +26,7 @@ impl Topic {
     /// Starts consuming after the offset `last`.
     ///
     /// # Errors
-    /// The consumer's settings are invalid.
+    /// Fails if the consumer's settings are invalid.
     pub fn start(
         settings: &Properties,
         topic: &str,
@@ -60,7 +60,7 @@ struct Reader {
     consumer: Consumer,
     topic: String,
     key: String,
-    /// Offset of the last record that was read.
+    /// Offset of the last record read.
     last: Option<i64>,
     out: mpsc::Sender<Signal>,
 }

@@ -27,7 +27,7 @@ const JITTER_MAX: f64 = 0.2;
 /// The longest that a sink call may sleep, since the task cannot be stopped during the call.
 const BLOCKING_MAX: Duration = Duration::from_secs(2);
 
-/// Failures of a task since its last success, and the time of its next attempt.
+/// Tracks a task's failures since its last success, and when to try again.
 #[derive(Debug)]
 pub struct Backoff {
     delays: ExponentialBackoff,
@@ -56,7 +56,8 @@ impl Backoff {
     /// Waits for the backoff to end if it ends soon. Meant for sinks.
     ///
     /// # Errors
-    /// Otherwise returns the last error again, which is retriable and does not count as an attempt.
+    /// If the backoff does not end soon, returns the last error again. The error is retriable and
+    /// does not count as an attempt.
     pub async fn ready(&mut self) -> Result<(), ConnectError> {
         if let Some((end, error)) = &self.paused
             && *end > Instant::now() + BLOCKING_MAX

@@ -1,4 +1,4 @@
-//! Pure. Classifies HTTP responses and errors as transient or permanent failures.
+//! Classifies HTTP responses and errors as transient or permanent failures. Performs no I/O.
 
 use std::time::{Duration, SystemTime};
 
@@ -11,7 +11,7 @@ use ottla_tls::TlsFailure;
 /// The maximum length of a response body in an error message.
 const SHOWN_CHARACTERS_MAX: usize = 500;
 
-/// The failure of one attempt. Create it from a [`ConnectError`] or an [`HttpError`], or with
+/// The error from a failed attempt. Create it from a [`ConnectError`] or an [`HttpError`], or with
 /// [`from_response`](Self::from_response).
 #[derive(Clone, Debug)]
 pub struct AttemptError {

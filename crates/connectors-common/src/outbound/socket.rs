@@ -1,4 +1,4 @@
-//! Connections over TCP, with or without TLS, for clients of protocols other than HTTP.
+//! TCP connections, with or without TLS, for non-HTTP clients.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -15,16 +15,16 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
 
-/// Host and port of a server.
+/// A server's host and port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
-    /// A name, or an IP address without brackets.
+    /// A hostname, or an IP address without brackets.
     pub host: String,
     pub port: u16,
 }
 
 impl Address {
-    /// Reads `HOST`, `HOST:PORT` or `[IPV6]:PORT`.
+    /// Parses `HOST`, `HOST:PORT` or `[IPV6]:PORT`.
     pub fn parse(text: &str, default_port: u16) -> Option<Address> {
         let (host, port) = match text.strip_prefix('[') {
             Some(bracketed) => bracketed.split_once(']')?,
@@ -45,10 +45,11 @@ impl Address {
         self.connect_to(&[], tls).await
     }
 
-    /// As [`connect`](Self::connect), to IP addresses that the caller has resolved. Without any, the system resolves the host.
+    /// Like [`connect`](Self::connect), but uses IP addresses that the caller has resolved. If
+    /// there are none, the system resolves the host.
     ///
     /// # Errors
-    /// As [`connect`](Self::connect).
+    /// See [`connect`](Self::connect).
     pub async fn connect_to(
         &self,
         resolved: &[IpAddr],
@@ -91,7 +92,7 @@ pub fn connection_failure(server: &str, error: &io::Error) -> ConnectError {
     }
 }
 
-/// Runs an I/O operation on a connection to `server`, with the timeout `io_timeout`.
+/// Runs an I/O operation on a connection to `server`, timing out after `io_timeout`.
 ///
 /// # Errors
 /// I/O errors and timeouts are converted with [`connection_failure`].

@@ -100,8 +100,8 @@ mod tests {
             let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
             keys.load(&ConfigDef::new(keys.keys()).parse(&pairs.into()).expect("valid"))
         };
-        load("secret").expect("the store's password");
-        let message = load("xyzzy").expect_err("another password").message;
+        load("secret").expect("the correct password should open the store");
+        let message = load("xyzzy").expect_err("a wrong password should be rejected").message;
         assert!(message.contains("https.ssl.") && !message.contains("xyzzy"), "{message}");
         assert_eq!(keys.keys().iter().filter(|key| key.is_secret()).count(), 4);
     }

@@ -1,4 +1,4 @@
-//! Formats values as SQL literals for a given column type. Pure.
+//! Formats values as SQL literals for a given column type. Performs no I/O.
 
 use std::ops::RangeInclusive;
 
@@ -29,15 +29,15 @@ enum Plain {
 pub fn literal(value: &Value, schema: &Schema, kind: &str) -> Result<Option<String>, ConnectError> {
     let kind = base(kind);
     Ok(plain(value, schema, kind)?.map(|plain| match plain {
-        // Compared with a number, the strings `5` and `05` would be the same key, and an ENUM would
-        // treat the number as an index.
+        // When compared with a number, the strings `5` and `05` would match the same key, and an
+        // ENUM would treat the number as an index.
         Plain::Number(number)
             if kind.ends_with("char") || kind.ends_with("text") || kind == "enum" =>
         {
             quoted_text(&number)
         }
         Plain::Number(number) => number,
-        // The server reads a TIMESTAMP in the session's zone.
+        // The server interprets a TIMESTAMP in the session's time zone.
         Plain::Text(text) if kind == "timestamp" && time::local_timestamp_us(&text).is_some() => {
             format!("CONVERT_TZ({},'+00:00',@@time_zone)", quoted_text(&text))
         }

@@ -18,7 +18,8 @@ use crate::{Dialect as _, Quotes, TableName};
 /// Error code for a table that does not exist.
 const NO_SUCH_TABLE: u16 = 1146;
 
-/// Statements that replace the session's time zone by its current offset, such as `+02:00`, and undo that.
+/// Statements that set the session's time zone to its current offset, such as `+02:00`, and restore
+/// it afterwards.
 const USE_CURRENT_OFFSET: &str = "SET @ottla_zone = @@time_zone, time_zone = \
     CONCAT(IF(NOW() < UTC_TIMESTAMP(), '', '+'), TIME_FORMAT(TIMEDIFF(NOW(), UTC_TIMESTAMP()), '%H:%i'))";
 const RESTORE_ZONE: &str = "SET time_zone = @ottla_zone";

@@ -24,7 +24,8 @@ use crate::source::{
 use crate::{Dialect as _, Quotes, TableName};
 
 const QUOTES: Quotes = Quotes(Some(MySql::QUOTE));
-/// Seconds since 1970 that `FROM_UNIXTIME` converts on every server, with a margin of one day.
+/// The range of epoch seconds that `FROM_UNIXTIME` can convert on every server, with a one-day
+/// margin.
 const CONVERTIBLE_SECONDS: Range<i64> = 86_400..i32::MAX as i64 - 86_400;
 
 impl SourceDialect for MySql {
@@ -167,7 +168,7 @@ impl MySql {
 }
 
 fn role_of(column: &Column) -> ColumnRole {
-    // `NOW()` has whole seconds even when it is written to a column with fractions.
+    // `NOW()` returns whole seconds, even for a column that stores fractional seconds.
     let time = |kind| ColumnRole::Time { kind, resolution_us: SECOND_US };
     match column.kind {
         ColumnType::Timestamp => time(TimeKind::Instant),
@@ -223,7 +224,7 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8]) -> Option<Value> {
     fn number<T: FromStr>(raw: &[u8]) -> Option<T> {
         std::str::from_utf8(raw).ok()?.parse().ok()
     }
-    // A date with a zero part becomes null, or the Unix epoch in a NOT NULL column.
+    // A date with a zero component becomes null, or the Unix epoch in a NOT NULL column.
     let date =
         |ms: Option<i64>| ms.or((!schema.optional).then_some(0)).map_or(Value::Null, Value::Date);
     let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));

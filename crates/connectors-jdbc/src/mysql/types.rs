@@ -1,4 +1,4 @@
-//! Types of the columns that the sink creates. Pure.
+//! Types of the columns that the sink creates. Performs no I/O.
 
 use ottla_connect_api::data::{Schema, SchemaType, logical};
 
@@ -26,7 +26,7 @@ const NAMED: [(&str, &str); 18] = [
     ("io.debezium.time.Timestamp", "DATETIME(3)"),
     ("io.debezium.time.MicroTimestamp", "DATETIME(6)"),
     ("io.debezium.time.NanoTimestamp", "DATETIME(6)"),
-    // The range of TIMESTAMP ends in 2038.
+    // The TIMESTAMP range ends in 2038.
     ("io.debezium.time.ZonedTimestamp", "DATETIME(6)"),
     ("io.debezium.data.VariableScaleDecimal", "DECIMAL(65,30)"),
     ("io.debezium.data.Json", "JSON"),

@@ -1,5 +1,5 @@
 //! Formats values for `hstore` and bit string columns, whose syntax differs from that of the
-//! field's type. Pure.
+//! field's type. Performs no I/O.
 
 use ottla_connect_api::convert::check_json_size;
 use ottla_connect_api::data::{Schema, Value};
@@ -11,7 +11,8 @@ const BITS_MAX: usize = 83_886_080;
 
 /// Formats a value for a column of this type. Returns `None` if it needs no special formatting.
 pub fn text(value: &Value, schema: &Schema, column: &str) -> Option<String> {
-    // The catalog quotes `bit`, and names the schema of an extension that is not on the search path.
+    // The catalog quotes `bit`, and schema-qualifies an extension's types if it is not on the
+    // search path.
     match (column.rsplit('.').next()?.trim_matches('"'), value) {
         ("bit" | "bit varying", Value::Boolean(flag)) => Some(u8::from(*flag).to_string()),
         ("bit" | "bit varying", Value::Bytes(bytes)) if schema.is("io.debezium.data.Bits") => {

@@ -1,5 +1,5 @@
 //! Formats Debezium's semantic types (times, decimals, geometries and vectors) for PostgreSQL.
-//! Pure.
+//! Performs no I/O.
 
 use ottla_connect_api::data::{Schema, Value, long_decimal};
 use ottla_connectors_common::time;
@@ -127,7 +127,7 @@ mod tests {
         let schema = Schema::new(SchemaType::String).named("io.debezium.time.MicroTimestamp");
         let text = |input: &str| text(&Value::String(input.to_owned()), &schema, "timestamp");
         assert_eq!(text("1709210096123456").as_deref(), Some("2024-02-29 12:34:56.123456"));
-        assert_eq!(text("2024-02-29"), None, "the database reads it");
+        assert_eq!(text("2024-02-29"), None, "parsing is left to the database");
     }
 
     #[test]

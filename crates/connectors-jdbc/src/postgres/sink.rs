@@ -55,7 +55,8 @@ impl SinkDialect for Postgres {
     }
 
     async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, ExistingColumn>, PgError> {
-        // A domain over a time is reported as its base type, which decides how the time is written.
+        // A domain over a temporal type is reported as its base type, which determines how values
+        // are written.
         let sql = format!(
             "SELECT attname, format_type(CASE WHEN typtype = 'd' AND typcategory = 'D' THEN typbasetype ELSE atttypid END, -1), \
              attnotnull AND NOT atthasdef AND attidentity = '' FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \

@@ -32,7 +32,7 @@ impl SourceDialect for Postgres {
     }
 
     fn local_time(us: i64) -> String {
-        // A literal without a type takes the type of the column, and a date would drop the time of day.
+        // An untyped literal takes the column's type, so a date column would drop the time of day.
         format!("TIMESTAMP '{}'", time::timestamp_text(us))
     }
 
@@ -138,7 +138,7 @@ impl SourceDialect for Postgres {
 
 fn role_of(types: &PgTypes, id: u32, modifier: i32) -> ColumnRole {
     let Some(found) = types.get(&id) else { return ColumnRole::Other };
-    // The modifier of a timestamp is its number of fractional digits.
+    // A timestamp's type modifier is its number of fractional digits.
     let resolution_us = u32::try_from(modifier).map_or(1, |digits| 10_i64.pow(6 - digits.min(6)));
     match found.name.as_str() {
         _ if found.base.0 != 0 => role_of(types, found.base.0, found.base.1),

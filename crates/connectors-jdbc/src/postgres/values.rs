@@ -1,4 +1,4 @@
-//! Chooses the types of new columns and formats values for PostgreSQL. Pure.
+//! Chooses the types of new columns and formats values for PostgreSQL. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::DAY_MS;
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn values_use_postgresql_text_format() {
         let read =
-            |value: Value, schema: Schema| text(&value, &schema, "").expect("a column's value");
+            |value: Value, schema: Schema| text(&value, &schema, "").expect("a valid column value");
         let some = |text: &str| Some(text.to_owned());
         let plain = || Schema::new(SchemaType::String);
         assert_eq!(read(Value::Float64(f64::NEG_INFINITY), plain()), some("-Infinity"));

@@ -1,4 +1,4 @@
-//! Sink settings, with the names and defaults of Confluent's connector. Pure.
+//! Sink settings, with the names and defaults of Confluent's connector. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -114,7 +114,7 @@ fn task<D: SinkDialect>(writer: Writer<D>) -> Box<dyn SinkTask> {
 
 struct JdbcTask<D: SinkDialect> {
     writer: Writer<D>,
-    /// Records of the last batch that the database rejected.
+    /// Records from the last batch that the database rejected.
     rejected: Vec<(usize, ConnectError)>,
     /// Number of failures since the last successful batch.
     failures: u64,

@@ -63,7 +63,8 @@ pub trait SinkDialect: Dialect {
         column: &str,
     ) -> impl Future<Output = Result<String, Self::Error>> + Send;
 
-    /// Returns a warning if an upsert of these columns could silently miss the row with its key.
+    /// Returns a warning if an upsert of these columns could silently miss the row with the
+    /// matching key.
     fn upsert_warning(
         &mut self,
         table: &str,
@@ -84,18 +85,18 @@ pub enum ColumnTimes {
     Instants,
     /// Timestamps, dates or times without a zone.
     Local,
-    /// The column has another type.
+    /// The column does not have a temporal type.
     Other,
 }
 
-/// Effect of a record on its row.
+/// A record's effect on its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Insert,
     Upsert,
     Update,
-    /// An upsert of only some columns of a row that usually exists. A plain upsert would also
-    /// require values for the other `NOT NULL` columns.
+    /// A partial upsert of a row that usually exists. A plain upsert would also require values for
+    /// the other `NOT NULL` columns.
     Change,
     Delete,
 }
@@ -138,17 +139,17 @@ pub struct WriteError {
 }
 
 impl WriteError {
-    /// Wraps an error that the rows may have caused.
+    /// Wraps an error that may have been caused by the rows.
     pub fn from_row_error(error: impl DatabaseError, action: &str) -> WriteError {
         WriteError { is_caused_by_record: error.is_row_error(), ..WriteError::from_database_error(error, action) }
     }
 
-    /// Wraps an error that no record caused.
+    /// Wraps an error that was not caused by a record.
     pub fn from_database_error(error: impl DatabaseError, action: &str) -> WriteError {
         WriteError::from_task_error(error.into_task_error(action))
     }
 
-    /// Wraps a task error that no record caused.
+    /// Wraps a task error that was not caused by a record.
     pub fn from_task_error(error: ConnectError) -> WriteError {
         WriteError { error, is_caused_by_record: false, lacks_unavailable_value: false }
     }

@@ -1,5 +1,5 @@
 //! Maps a record to columns: which fields form the primary key, and where each value comes from.
-//! Pure.
+//! Performs no I/O.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ impl SinkColumn {
     }
 }
 
-/// The columns for one pair of key and value schemas, key columns first.
+/// The columns for a given key schema and value schema, key columns first.
 pub type SinkColumns = Vec<SinkColumn>;
 
 /// Splits the columns into key and non-key columns.
@@ -112,7 +112,7 @@ pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectE
     Ok(())
 }
 
-/// Determines the columns of a record, key columns first.
+/// Determines a record's columns, key columns first.
 ///
 /// # Errors
 /// The record's schemas do not match the settings.
@@ -338,7 +338,7 @@ mod tests {
         let mut deletion = record();
         deletion.value = SchemaAndValue::NULL;
         assert!(check(&insert, &record()).is_ok());
-        let error = check(&insert, &deletion).expect_err("no value");
+        let error = check(&insert, &deletion).expect_err("a record without a value should be rejected");
         assert!(error.message.ends_with("with a null value and null value schema."), "{error}");
         let delete =
             config(&[("pk.mode", "record_key"), ("delete.enabled", "true")]).expect("valid");

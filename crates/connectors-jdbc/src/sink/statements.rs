@@ -1,4 +1,5 @@
-//! Statements that are the same in all dialects except for quoting, types and parameters. Pure.
+//! Statements that are the same in all dialects except for quoting, types and parameters. Performs
+//! no I/O.
 
 use ottla_connect_api::ConnectError;
 

@@ -93,7 +93,7 @@ impl TableCache {
         Ok(Some(columns))
     }
 
-    /// Makes every column of a table nullable except for the columns in `kept`.
+    /// Makes all of a table's columns nullable, except those in `kept`.
     pub async fn make_nullable<D: SinkDialect>(
         &mut self,
         connection: &mut D,
@@ -124,11 +124,11 @@ fn adopt(existing: &Columns, columns: &mut SinkColumns) {
     }
 }
 
-/// Reads and changes the definition of one table.
+/// Reads and alters a table's definition.
 struct TableEditor<'a, D> {
     connection: &'a mut D,
     config: &'a SinkConfig,
-    /// Name of the table in SQL.
+    /// The table name as written in SQL.
     name: String,
     is_frozen: bool,
 }
@@ -208,7 +208,7 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         Ok(())
     }
 
-    /// Warns if the table's indexes could make an upsert miss the row with its key.
+    /// Warns if the table's indexes could make an upsert miss the row with the matching key.
     async fn check_indexes(&mut self, all: &[SinkColumn]) -> Result<(), WriteError> {
         let warning = self.connection.upsert_warning(&self.name, all).await;
         if let Some(warning) = warning.map_err(|error| read_error(error, &self.name))? {

@@ -1,4 +1,4 @@
-//! Writes batches of records, each in one transaction.
+//! Writes batches of records, one transaction per batch.
 //!
 //! With `errors.tolerance=all`, a batch that the database rejects is retried record by record.
 //! Rejected records go to the dead-letter queue, and the rest are committed.
@@ -31,7 +31,7 @@ pub struct Writer<D: SinkDialect> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WriteStrategy {
     Together,
-    /// Writes records individually and skips the rejected records.
+    /// Writes records individually and skips any that are rejected.
     OneByOne,
     /// Like `OneByOne`, but also checks deferred constraints after each record. Used when a batch
     /// violates a constraint at commit.
@@ -141,7 +141,7 @@ impl<D: SinkDialect> Writer<D> {
         Ok(())
     }
 
-    /// Writes records individually, skipping and returning the records that the database rejects.
+    /// Writes records individually. Any that the database rejects are skipped and returned.
     async fn one_by_one(
         &mut self,
         connection: &mut D,

@@ -1,7 +1,8 @@
-//! Applies `db.timezone` to the values of records. Pure.
+//! Applies `db.timezone` to record values. Performs no I/O.
 //!
-//! Dialects write every time as if it were in UTC. An instant that goes to a column without a zone is therefore converted to local
-//! time first, and a local time that goes to a column of instants is converted to UTC.
+//! Dialects write all time values as if they were in UTC. An instant bound for a column without a
+//! time zone is therefore converted to local time first, and a local time bound for a column that
+//! stores instants is converted to UTC.
 
 use jiff::Timestamp;
 use ottla_connect_api::data::{Schema, Value, logical};
@@ -17,7 +18,8 @@ pub struct DatabaseZone {
     pub zone: Zone,
     /// `date.timezone=DB_TIMEZONE`
     pub applies_to_dates: bool,
-    /// `timestamp.fields.list`: fields whose numbers are instants, although their schema names a local time.
+    /// `timestamp.fields.list`: numeric fields that hold instants, although their schema declares a
+    /// local time.
     pub instant_fields: Vec<String>,
 }
 
@@ -87,7 +89,7 @@ fn number_of(value: &Value) -> Option<i64> {
     }
 }
 
-/// Converts one of Debezium's numeric timestamps, in its own unit.
+/// Converts a numeric Debezium timestamp, preserving its unit.
 fn convert_number(
     value: &Value,
     schema: &Schema,
@@ -123,7 +125,8 @@ mod tests {
         let connect = |name| Schema::logical(name, 0);
         let text = |text: &str| Value::String(text.to_owned());
         let plain = Schema::new(SchemaType::String);
-        // The field, its schema and value, and what is written to a column of local times and to a column of instants.
+        // Each case has a field, its schema and value, and the expected output for a local-time
+        // column and an instant column.
         for (field, schema, value, local, instant) in [
             (
                 "f",

@@ -152,7 +152,7 @@ pub enum NumericMapping {
 #[derive(Clone, Copy, Debug)]
 pub enum StartPosition {
     Offset(Position),
-    /// `timestamp.initial=-1`, with the time on the worker's clock.
+    /// `timestamp.initial=-1`. The time comes from the worker's clock.
     TaskStart {
         at_us: i64,
         incrementing: Option<i64>,

@@ -17,7 +17,7 @@ pub trait SourceDialect: Dialect {
     /// The format in which the server sends a column's values.
     type Form: Send + Sync;
 
-    /// Returns the expression for a row's time: the first of these columns that is not null.
+    /// Returns the expression for a row's time: the first non-null value among these columns.
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
 
     /// Formats a local time as SQL, for comparison with a [`RowTime`]. The time of day is kept even
@@ -27,11 +27,11 @@ pub trait SourceDialect: Dialect {
     /// Formats an instant as SQL, for comparison with a [`RowTime`].
     fn instant(us: i64) -> String;
 
-    /// Reads the value of a [`RowTime`] that is an instant.
+    /// Parses a [`RowTime`] value that represents an instant.
     fn instant_us(text: &str) -> Option<i64>;
 
-    /// Returns an indexable condition that all rows since an instant satisfy, if comparing the
-    /// row's time directly cannot use an index.
+    /// Returns an indexable condition that matches every row from the given instant onward, if
+    /// comparing the row's time directly cannot use an index.
     fn index_condition(time: &RowTime, since_us: i64) -> Option<String>;
 
     /// Queries the server's current time.
@@ -87,7 +87,7 @@ impl Origin {
     }
 }
 
-/// A column that is read.
+/// A column that the source reads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SourceColumn<Form> {
     pub name: String,
@@ -101,7 +101,7 @@ pub struct SourceColumn<Form> {
 /// How a column can be used to detect new rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnRole {
-    /// A timestamp or date, which stores multiples of `resolution_us`.
+    /// A timestamp or date, stored in multiples of `resolution_us`.
     Time {
         kind: TimeKind,
         resolution_us: i64,
@@ -113,7 +113,7 @@ pub enum ColumnRole {
 /// The meaning of a stored time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeKind {
-    /// A clock reading without a zone: MySQL's `DATETIME`, PostgreSQL's `timestamp`, and dates.
+    /// A wall-clock time without a zone: MySQL's `DATETIME`, PostgreSQL's `timestamp`, and dates.
     Local,
     /// A point in time: MySQL's `TIMESTAMP` and PostgreSQL's `timestamptz`.
     Instant,
@@ -122,7 +122,7 @@ pub enum TimeKind {
 /// The SQL expressions for a row's time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowTime {
-    /// The expression that is selected and compared.
+    /// The expression to select and compare.
     pub value: String,
     /// An expression that sorts in the same order.
     pub order: String,
@@ -130,7 +130,7 @@ pub struct RowTime {
 }
 
 impl RowTime {
-    /// Uses the first of these expressions that is not null.
+    /// Uses the first non-null expression.
     pub fn first_of(expressions: impl Iterator<Item = String>, kind: TimeKind) -> RowTime {
         let expressions: Vec<String> = expressions.collect();
         let value = match expressions.as_slice() {

@@ -1,4 +1,4 @@
-//! The columns and the query condition that detect new rows. Pure.
+//! The columns and the query condition that detect new rows. Performs no I/O.
 //!
 //! A query reads the rows after a position and before a limit. The limit is the earliest time that
 //! a row written from now on can have, so the position never passes a future row. Like the
@@ -21,13 +21,13 @@ pub struct Mode {
     pub incrementing: Option<String>,
 }
 
-/// The columns of a [`Mode`] in one table. A query selects them after the columns of the record.
+/// The [`Mode`] columns resolved for a table. A query selects them after the record's columns.
 #[derive(Debug)]
 pub struct ModeColumns {
     time: Option<TimeColumns>,
     /// Quoted name.
     incrementing: Option<String>,
-    /// Conditions that match the rows which polling would miss.
+    /// Conditions matching the rows that polling would miss.
     null_conditions: Vec<String>,
 }
 
@@ -123,8 +123,8 @@ impl ModeColumns {
         self.time.as_ref().is_some_and(|time| time.sql.kind == TimeKind::Local)
     }
 
-    /// Returns conditions that match the rows which polling would miss. Empty if the columns are
-    /// not nullable.
+    /// Returns conditions matching the rows that polling would miss. Empty if the columns are not
+    /// nullable.
     pub fn null_conditions(&self) -> &[String] {
         &self.null_conditions
     }
@@ -180,8 +180,8 @@ impl ModeColumns {
         };
         let mut since_us = position.timestamp_us.unwrap_or(0);
         if *is_date {
-            // `timestamp.initial` can fall in the middle of a day, but rows written later that day
-            // are dated at its start.
+            // `timestamp.initial` can fall in the middle of a day, but the date on rows written
+            // later that day is equivalent to the start of the day.
             since_us -= since_us.rem_euclid(DAY_US);
         }
         let since = literal(since_us);
@@ -200,10 +200,10 @@ impl ModeColumns {
         }
     }
 
-    /// Reads the position of a row from its last values.
+    /// Reads a row's position from its trailing values.
     ///
     /// # Errors
-    /// A value cannot be an offset. The row would be read again by every query.
+    /// A value cannot be used as an offset, so every query would read the row again.
     pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Position, String> {
         let mut values =
             row.iter().rev().map(|value| value.as_deref().map(String::from_utf8_lossy));

@@ -1,8 +1,8 @@
-//! Offsets in the format of Confluent's source. Pure.
+//! Offsets in the format used by Confluent's source. Performs no I/O.
 
 use ottla_connect_api::json::Json;
 
-/// Position after the rows that were read.
+/// The position after the last row read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     pub timestamp_us: Option<i64>,

@@ -22,10 +22,10 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(2);
 /// A batch of records, or the error that fails the task.
 pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
 
-/// Polls all tables of a connector.
+/// Polls all of a connector's tables.
 pub struct Reader {
     config: SourceConfig,
-    /// The committed offsets when the task started, by schema and name of the table.
+    /// The committed offsets at task startup, keyed by schema-qualified table name.
     offsets: BTreeMap<String, Position>,
     /// The position of each table that has been read since then.
     positions: BTreeMap<String, Position>,
@@ -122,7 +122,7 @@ impl Reader {
         Rows::new::<D>(&self.config, &mode, origin, columns)
     }
 
-    /// Returns the position at which the next query of a table starts.
+    /// Returns the starting position for the next query on a table.
     fn position<Form>(&self, rows: &Rows<Form>, clock: Clock) -> Position {
         let zone = &self.config.zone;
         if let Some(position) = self.positions.get(&rows.name) {
@@ -175,8 +175,8 @@ impl Reader {
         let limit_us = rows.mode.earliest_time_us(clock, &zone, delay_us);
         let suffix = &self.config.suffix;
         let sql = if rows.mode.is_split_by(suffix) {
-            // The next query begins after the last row's time, so this one must return all rows with that time.
-            // The suffix therefore only chooses the time at which this query ends.
+            // The next query begins after the last row's time, so this one must return all rows
+            // with that time. The suffix therefore determines only this query's end time.
             let positions = rows.select_positions::<D>(complete, limit_us, suffix);
             let last_us =
                 last_time_us(connection, rows, &positions, self.config.batch_rows).await?;

@@ -1,4 +1,4 @@
-//! Builds the query for one table and converts its rows to records. Pure.
+//! Builds a table's query and converts its rows to records. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::position::Position;
 use crate::Quotes;
 use crate::times::{convert_ms, shift_time_of_day};
 
-/// Name of the connector's query in offsets.
+/// The name that identifies the connector's query in offsets.
 pub const QUERY: &str = "query";
 
 /// The rows of a table, or of the connector's query.
@@ -24,7 +24,7 @@ pub struct Rows<Form> {
     pub origin: Origin,
     pub mode: ModeColumns,
     pub partition: Json,
-    /// Name in messages and offsets.
+    /// The name used in messages and offsets.
     pub name: String,
     columns: Vec<SourceColumn<Form>>,
     /// `db.timezone`, unless it is UTC.
@@ -107,10 +107,10 @@ impl<Form> Rows<Form> {
         )
     }
 
-    /// Reads the position of a row.
+    /// Reads a row's position.
     ///
     /// # Errors
-    /// A column of the mode has a value that cannot be an offset.
+    /// A timestamp or incrementing column has a value that cannot be used as an offset.
     pub fn position<D: SourceDialect>(&self, row: &Row) -> Result<Position, ConnectError> {
         self.mode.position::<D>(row).map_err(|reason| {
             ConnectError::data(format!("a row of {} has no offset: {reason}", self.name))
@@ -120,7 +120,7 @@ impl<Form> Rows<Form> {
     /// Converts a row to a record.
     ///
     /// # Errors
-    /// A value does not fit the schema of its column.
+    /// A value does not match its column's schema.
     pub fn record<D: SourceDialect<Form = Form>>(
         &self,
         row: &Row,
@@ -151,7 +151,7 @@ pub fn name_of(origin: &Origin) -> String {
     }
 }
 
-/// Converts local timestamps and times to UTC. A date stays the same day.
+/// Converts local timestamps and times to UTC. Dates are unchanged.
 fn in_utc(value: Value, schema: &Schema, zone: &Zone) -> Value {
     match (value, &schema.element) {
         (Value::Date(ms), _) if schema.is(logical::TIMESTAMP) => {

@@ -1,4 +1,4 @@
-//! Selects the tables to read according to the settings. Pure.
+//! Selects the tables to read according to the settings. Performs no I/O.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
@@ -50,7 +50,7 @@ pub struct TableFilter {
     blacklist: Vec<String>,
     include: NamePatterns,
     exclude: NamePatterns,
-    /// Patterns that the name of a schema has to match.
+    /// Patterns that a schema name must match.
     schemas: Vec<Regex>,
     /// The database in a MySQL URL, unless a pattern selects the databases. A table in another
     /// database is read only if the whitelist contains its qualified name.

@@ -20,7 +20,7 @@ impl Document {
     }
 }
 
-/// Bytes that are left to read.
+/// The remaining input bytes.
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn damaged_and_endlessly_nested_bytes_are_rejected() {
         let document = Document::parse("{a: ['x', /y/i, {b: 1.5}], c: NumberLong(1)}");
-        let bytes = document.expect("valid").encode().expect("no zero bytes");
+        let bytes = document.expect("valid").encode().expect("the document has no NUL bytes");
         for index in 0..bytes.len() {
             assert_eq!(Document::decode(&bytes[..index]), None, "{index}");
             for byte in [0, 2, 5, 0x7f, 0xff] {
@@ -227,7 +227,7 @@ mod tests {
             }
         }
         let deep = (0..DEPTH_MAX).fold(Document::default(), |inner, _| Document::from_field("a", inner));
-        assert_eq!(Document::decode(&deep.encode().expect("no zero bytes")), None);
+        assert_eq!(Document::decode(&deep.encode().expect("the document has no NUL bytes")), None);
         assert_eq!(Document::from_field("a\0", 1).encode(), None);
     }
 }

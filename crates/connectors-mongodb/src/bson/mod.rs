@@ -1,4 +1,4 @@
-//! Pure. BSON documents (bsonspec.org), and the JSON formats of MongoDB's Java driver.
+//! BSON documents (bsonspec.org), and the JSON formats of MongoDB's Java driver. Performs no I/O.
 //!
 //! # Layout
 //! - `value`: values and documents

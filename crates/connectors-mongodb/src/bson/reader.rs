@@ -8,7 +8,7 @@ use super::wrappers::{from_constructor, regex, unwrap_extended_json};
 use super::{Bson, DEPTH_MAX, Document};
 
 impl Bson {
-    /// Parses one value.
+    /// Parses a single value.
     ///
     /// # Errors
     /// Returns the position of the syntax error.
@@ -20,7 +20,7 @@ impl Bson {
 }
 
 impl Document {
-    /// Parses one object.
+    /// Parses a single object.
     ///
     /// # Errors
     /// Fails if the text is not a valid JSON object.
@@ -32,7 +32,7 @@ impl Document {
     }
 }
 
-/// Text that is left to read.
+/// The remaining input text.
 struct Reader<'a>(&'a str);
 
 impl<'a> Reader<'a> {

@@ -22,7 +22,7 @@ pub enum Bson {
     Null,
     /// Pattern and options.
     Regex(String, String),
-    /// Namespace and id of another document.
+    /// The namespace and ID of another document.
     Pointer(String, [u8; 12]),
     Code(String),
     Symbol(String),

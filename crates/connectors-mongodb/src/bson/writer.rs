@@ -24,11 +24,11 @@ static ESCAPED: LazyLock<Regex> = LazyLock::new(|| {
 /// How to write the types that JSON lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// The first version of extended JSON.
+    /// Extended JSON v1.
     Legacy,
     /// Preserves all type information.
     Canonical,
-    /// Numbers are plain, dates are readable.
+    /// Writes plain numbers and human-readable dates.
     Relaxed,
     /// Writes IDs, dates, decimals and bytes as plain strings.
     Simplified,

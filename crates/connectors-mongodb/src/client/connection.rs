@@ -23,13 +23,13 @@ const SEQUENCE: u8 = 1;
 /// The server's `maxMessageSizeBytes`.
 const MESSAGE_BYTES_MAX: usize = 48_000_000;
 
-/// A connection to one server.
+/// A connection to a server.
 pub struct Connection {
     /// The server's name in error messages.
     pub name: String,
     /// The reply timeout.
     pub io_timeout: Duration,
-    /// Fields that are added to every command.
+    /// Fields added to every command.
     common: Document,
     socket: Box<dyn Socket>,
 }
@@ -51,7 +51,7 @@ impl Connection {
     /// Runs a command.
     ///
     /// # Errors
-    /// The connection is lost, or the server refuses the command.
+    /// The connection is lost, or the server rejects the command.
     pub async fn run(&mut self, database: &str, command: Document) -> Result<Document, MongoError> {
         self.run_with(database, command, "", &[]).await
     }
@@ -59,7 +59,7 @@ impl Connection {
     /// Runs a command whose array `field` consists of these encoded documents.
     ///
     /// # Errors
-    /// As [`run`](Self::run).
+    /// See [`run`](Self::run).
     pub async fn run_with(
         &mut self,
         database: &str,
@@ -82,7 +82,7 @@ impl Connection {
         }
     }
 
-    /// Builds the error for a reply that is not valid MongoDB protocol.
+    /// Builds the error for a reply that violates the MongoDB protocol.
     pub fn malformed(&self) -> ConnectError {
         let hint = "hint: the port may belong to another program";
         ConnectError::connect(format!("{} sent an invalid reply; {hint}", self.name))

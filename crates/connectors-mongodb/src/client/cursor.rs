@@ -17,7 +17,7 @@ impl Cursor {
     /// Runs a command that opens a cursor.
     ///
     /// # Errors
-    /// The connection is lost, or the server refuses the command.
+    /// The connection is lost, or the server rejects the command.
     pub async fn open(
         connection: &mut Connection,
         database: &str,
@@ -27,7 +27,7 @@ impl Cursor {
         Ok(Cursor::from_reply(reply).ok_or_else(|| connection.malformed())?)
     }
 
-    /// True if no batch follows.
+    /// True if there are no more batches.
     pub fn is_exhausted(&self) -> bool {
         self.id == 0
     }

@@ -138,7 +138,7 @@ impl Deployment {
         })
     }
 
-    /// Connects to one server, regardless of its role, and returns its `hello` reply.
+    /// Connects to a server, regardless of its role, and returns its `hello` reply.
     ///
     /// # Errors
     /// Fails if the server does not respond or belongs to another replica set.

@@ -13,20 +13,20 @@ use tokio::time::timeout;
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 const DNS_PORT: u16 = 53;
-/// The timeout of a query and the attempts for each server, which are the defaults of `resolv.conf`.
+/// The query timeout and the number of attempts per server. Both match the `resolv.conf` defaults.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 const ATTEMPTS: usize = 2;
-/// A response to a query without EDNS has at most 512 bytes, but some servers send more.
+/// Without EDNS, responses are limited to 512 bytes, but some servers send more.
 const DATAGRAM_BYTES_MAX: usize = 4096;
 
-/// The DNS servers to ask, in order.
+/// The DNS servers to query, in order.
 #[derive(Clone, Debug)]
 pub struct Resolver {
     servers: Vec<SocketAddr>,
 }
 
 impl Resolver {
-    /// Reads a list of `IP` or `IP:PORT`, separated by commas.
+    /// Parses a comma-separated list of `IP` or `IP:PORT` entries.
     pub fn parse(list: &str) -> Option<Resolver> {
         let server = |text: &str| {
             let without_port = || Some(SocketAddr::new(text.parse().ok()?, DNS_PORT));
@@ -50,10 +50,10 @@ impl Resolver {
         })
     }
 
-    /// Looks up the records of one type. A name that does not exist has none.
+    /// Looks up records of the given type. The result is empty if the name does not exist.
     ///
     /// # Errors
-    /// No server has answered. The message does not show the name.
+    /// No server responded. The error message omits the name.
     pub async fn lookup(&self, name: &str, kind: RecordType) -> Result<Vec<RData>, ConnectError> {
         let invalid = |_| ConnectError::config("the host of MongoDB is not a valid DNS name");
         let mut name = Name::from_ascii(name).map_err(invalid)?;
@@ -68,7 +68,7 @@ impl Resolver {
             let reason = match response.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(response) => match response.metadata.response_code {
                     ResponseCode::NoError | ResponseCode::NXDomain => {
-                        // The other answers are the aliases that the server has followed.
+                        // The other answer records are aliases that the server followed.
                         let records = response
                             .answers
                             .into_iter()
@@ -84,10 +84,10 @@ impl Resolver {
         Err(ConnectError::retriable(failure))
     }
 
-    /// Looks up the IPv4 addresses of a host, or its IPv6 addresses if it has none.
+    /// Looks up a host's IPv4 addresses, or its IPv6 addresses if it has none.
     ///
     /// # Errors
-    /// No server has answered, or the host has no address.
+    /// No server responded, or the host has no address.
     pub async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>, ConnectError> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
@@ -113,7 +113,7 @@ impl Resolver {
     }
 }
 
-/// Asks over UDP, and again over TCP if the response is truncated.
+/// Sends the query over UDP, and retries over TCP if the response is truncated.
 async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
     let request = query.to_vec().map_err(io::Error::other)?;
     let response_in = |bytes: &[u8]| {
@@ -130,7 +130,7 @@ async fn exchange(server: SocketAddr, query: &Message) -> io::Result<Message> {
     socket.send(&request).await?;
     let mut datagram = vec![0; DATAGRAM_BYTES_MAX];
     let size = socket.recv(&mut datagram).await?;
-    // A datagram that is truncated within a record cannot be parsed at all.
+    // A datagram truncated mid-record cannot be parsed at all.
     if let Some(response) =
         response_in(&datagram[..size]).filter(|response| !response.metadata.truncation)
     {

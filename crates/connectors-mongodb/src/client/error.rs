@@ -1,4 +1,4 @@
-//! Pure. Parses server errors and classifies them as transient or permanent.
+//! Parses server errors and classifies them as transient or permanent. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::AttemptError;
@@ -11,7 +11,7 @@ const TRANSIENT_CODES: [&[i64]; 5] = [
     &[6, 7, 89, 133, 234, 9001],
     // The server is starting, shutting down, or no longer the primary.
     &[91, 94, 134, 189, 211, 10107, 11600, 11602, 13435, 13436],
-    // Time, locks, capacity or disk space have run out.
+    // A timeout, a lock failure, or a lack of capacity or disk space.
     &[24, 46, 50, 64, 112, 262, 462, 14031],
     // The command or its cursor was killed.
     &[43, 175, 237, 11601],
@@ -20,7 +20,7 @@ const TRANSIENT_CODES: [&[i64]; 5] = [
 ];
 const TRANSIENT_LABELS: [&str; 2] = ["ResumableChangeStreamError", "RetryableWriteError"];
 
-/// Failure of a command.
+/// The error from a failed command.
 #[derive(Clone, Debug)]
 pub struct MongoError {
     /// The server's error code; 0 if there was no reply.

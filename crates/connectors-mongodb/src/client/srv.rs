@@ -1,5 +1,5 @@
-//! Resolves the hosts and options of `mongodb+srv://`, following MongoDB's "Initial DNS Seedlist
-//! Discovery" specification.
+//! Resolves the hosts and options for a `mongodb+srv://` URI, following MongoDB's "Initial DNS
+//! Seedlist Discovery" specification.
 
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -10,10 +10,12 @@ use ottla_connectors_common::outbound::Address;
 use super::dns::Resolver;
 use super::uri::{Srv, URI, Uri};
 
-/// Returns the connection string with the hosts of its SRV records and the options of its TXT record.
+/// Returns the connection string with the hosts from its SRV records and the options from its TXT
+/// record.
 ///
 /// # Errors
-/// DNS is unavailable or has no SRV record, which is retriable, or the records violate the specification.
+/// Returns a retriable error if DNS is unavailable or has no SRV record. Also fails if the records
+/// violate the specification.
 pub async fn resolve(uri: &Uri, srv: &Srv, resolver: &Resolver) -> Result<Uri, ConnectError> {
     let service = format!("_{}._tcp.{}", srv.service_name, srv.host);
     let mut seeds = Vec::new();
@@ -71,8 +73,9 @@ fn apply(uri: &Uri, srv: &Srv, mut seeds: Vec<Address>, texts: &[String]) -> Res
     Ok(uri)
 }
 
-/// True if a target is below the domain of the host. DNS is not authenticated, and TLS verifies only the target's name, so a forged
-/// record could otherwise send the credentials to any server. A host of fewer than three labels is its own domain.
+/// True if a target is within the host's domain. DNS is not authenticated, and TLS verifies only
+/// the target's name, so a forged record could otherwise redirect the credentials to any server. A
+/// host with fewer than three labels is its own domain.
 fn is_in_domain(target: &str, host: &str) -> bool {
     let parent =
         host.split_once('.').map(|(_, parent)| parent).filter(|parent| parent.contains('.'));

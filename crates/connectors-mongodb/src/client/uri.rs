@@ -1,5 +1,5 @@
-//! Pure. Parses the connection string. Error messages never quote it, because a badly escaped
-//! password could end up in any part.
+//! Parses the connection string. Error messages never quote it, because a badly escaped password
+//! could end up in any part. Performs no I/O.
 
 use std::time::Duration;
 
@@ -152,7 +152,7 @@ impl Uri {
         Ok(uri)
     }
 
-    /// Sets an option, whose name is in lower case.
+    /// Sets an option by its lowercase name.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
         const NEEDS_SRV: &str = "srvServiceName and srvMaxHosts need mongodb+srv://";
         let flag = || value.to_ascii_lowercase().parse().or(Err("An option is not true or false"));

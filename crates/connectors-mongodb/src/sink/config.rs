@@ -1,5 +1,5 @@
-//! Pure. Per-topic settings: the connector's settings with any `topic.override.TOPIC.` overrides
-//! applied.
+//! Per-topic settings: the connector's settings with any `topic.override.TOPIC.` overrides applied.
+//! Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use super::processors::{Chain, IdStrategy, Side};
 use super::writes::WriteModel;
 use crate::keys::invalid_value;
 
-/// Settings of all topics.
+/// Settings for all topics.
 pub struct SinkConfig {
     default: TopicConfig,
     overridden: BTreeMap<String, TopicConfig>,
 }
 
-/// Settings of one topic.
+/// Settings for a single topic.
 pub struct TopicConfig {
     pub database: Name,
     pub collection: Name,
@@ -33,11 +33,11 @@ pub struct TopicConfig {
     pub has_events: bool,
     pub placeholders: Placeholders,
     pub writes_max: usize,
-    /// `mongo.errors.tolerance`, if it is given.
+    /// `mongo.errors.tolerance`, if set.
     pub tolerates_errors: Option<bool>,
 }
 
-/// Name of a database or collection.
+/// A database or collection name.
 pub struct Name {
     /// The path of the record field that holds the name.
     pub field: Option<(Side, String)>,

@@ -1,4 +1,4 @@
-//! Pure. Converts record keys and values to documents.
+//! Converts record keys and values to documents. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::hash_map_order;

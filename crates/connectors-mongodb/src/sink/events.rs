@@ -1,4 +1,4 @@
-//! Pure. Converts a change stream event to the writes that replay it.
+//! Converts a change stream event to the writes that replay it. Performs no I/O.
 
 use ottla_connect_api::ConnectError;
 

@@ -20,7 +20,7 @@ pub enum Side {
     Value,
 }
 
-/// Origin of a document's `_id`.
+/// The source of a document's `_id`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdStrategy {
     ObjectId,
@@ -28,9 +28,9 @@ pub enum IdStrategy {
     /// `TOPIC#PARTITION#OFFSET`.
     KafkaMetadata,
     FullKey,
-    /// A projection of key or value.
+    /// A projection of the key or value.
     Partial(Side),
-    /// The field `_id` of key or value.
+    /// The `_id` field of the key or value.
     Provided(Side),
     ProvidedUuid(Side),
 }
@@ -44,14 +44,14 @@ pub enum Processor {
     Rename,
 }
 
-/// Key and value of a record.
+/// A record's key and value.
 pub struct Documents {
     /// A conversion error is reported only if the key is needed.
     pub key: Result<Option<Document>, ConnectError>,
     pub value: Option<Document>,
 }
 
-/// The processors of a topic, with their settings.
+/// A topic's processors and their settings.
 pub struct Chain {
     pub strategy: IdStrategy,
     processors: Vec<Processor>,
@@ -61,7 +61,7 @@ pub struct Chain {
     projections: [Projection; 2],
     /// The projection for a partial ID, and whether it is an allowlist.
     partial: (Projection, bool),
-    /// Paths such as `value.a.b`, each with the new name of its last part.
+    /// Paths such as `value.a.b`, each with a new name for its last segment.
     renamed: Vec<(String, String)>,
 }
 
@@ -135,7 +135,7 @@ impl Chain {
     /// Runs all processors.
     ///
     /// # Errors
-    /// The record has no id.
+    /// The record has no ID.
     pub fn apply(&self, record: &ConnectRecord, documents: &mut Documents) -> Result<(), ConnectError> {
         // In the Java connector, `_id` aliases the key and changes along with it. A later delete
         // finds the document only if this behavior is matched.
@@ -253,7 +253,7 @@ fn remove_nulls(document: &mut Document) {
 }
 
 fn random() -> u64 {
-    getrandom::u64().expect("the system has random numbers")
+    getrandom::u64().expect("the system random number generator should be available")
 }
 
 /// Generates an ObjectId from the epoch seconds and a counter that is seeded randomly in each

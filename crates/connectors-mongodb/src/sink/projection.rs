@@ -1,4 +1,5 @@
-//! Pure. Keeps or drops fields by path, such as `address.city`, `*.id`, `secret*` or `address.**`.
+//! Keeps or drops fields by path, such as `address.city`, `*.id`, `secret*` or `address.**`.
+//! Performs no I/O.
 
 use crate::bson::{Bson, Document};
 

@@ -78,7 +78,7 @@ impl SinkConnector for MongoSink {
 
 /// A write that the server has not confirmed.
 struct QueuedWrite {
-    /// Index of its record in the batch.
+    /// The record's index in the batch.
     record: usize,
     namespace: Namespace,
     command: (&'static str, &'static str),
@@ -256,8 +256,8 @@ impl MongoTask {
         index + 1
     }
 
-    /// Fails on or skips rejected records if `mongo.errors.tolerance` differs from
-    /// `errors.tolerance`.
+    /// Handles rejected records, by failing or by skipping them, if `mongo.errors.tolerance`
+    /// differs from `errors.tolerance`.
     fn apply_own_tolerance(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
         self.rejected.sort_by_key(|(index, _)| *index);
         self.rejected.dedup_by_key(|(index, _)| *index);

@@ -9,8 +9,8 @@ use super::events;
 use super::processors::{Documents, IdStrategy, Side};
 use crate::bson::{Bson, Document};
 
-/// The write model. A business key is an `_id` whose fields are used as the filter and that is not
-/// stored itself.
+/// The write model. A business key is an `_id` whose fields are used as the filter; the `_id`
+/// itself is not stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteModel {
     Insert,
@@ -23,7 +23,7 @@ pub enum WriteModel {
     DeleteByBusinessKey,
 }
 
-/// One entry in an insert, update or delete command.
+/// An entry in an insert, update or delete command.
 #[derive(Debug)]
 pub struct Write {
     /// The command name, and the field that holds its entries.

@@ -1,4 +1,4 @@
-//! Pure. Parses the source's settings and builds its commands.
+//! Parses the source's settings and builds its commands. Performs no I/O.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::bson::{Bson, Document};
 use crate::client::Uri;
 use crate::keys::{object, objects, invalid_value};
 
-/// Settings for reading.
+/// The source's read settings.
 pub struct SourceConfig {
     /// Empty to watch all databases.
     pub database: String,
@@ -33,15 +33,15 @@ pub struct SourceConfig {
     start_time: Option<Bson>,
 }
 
-/// Settings of `copy_existing`.
+/// Settings for `copy_existing`.
 pub struct SnapshotConfig {
     pub namespaces: Regex,
     pipeline: Vec<Document>,
     allows_disk_use: bool,
 }
 
-/// Returns the source partition. Apart from the scheme, it includes only the hosts of the
-/// connection string.
+/// Returns the source partition. The only parts of the connection string it includes are the scheme
+/// and hosts.
 pub fn partition(uri: &Uri, settings: &Settings) -> Json {
     let names = [non_empty_text(settings, "database"), non_empty_text(settings, "collection")];
     let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
@@ -86,13 +86,15 @@ impl SourceConfig {
         self.start_time = None;
     }
 
-    /// Makes the server split events above its size limit into fragments. False if the pipeline already does that.
+    /// Makes the server split oversized events into fragments. Returns false if the pipeline
+    /// already does so.
     pub fn split_large_events(&mut self) -> bool {
         let is_new = self.pipeline.iter().all(|stage| stage.get(SPLIT_STAGE).is_none());
         is_new && !std::mem::replace(&mut self.splits_events, true)
     }
 
-    /// Undoes [`split_large_events`](Self::split_large_events), for a server that cannot do it.
+    /// Undoes [`split_large_events`](Self::split_large_events) for a server that does not support
+    /// splitting.
     pub fn stop_splitting_events(&mut self) {
         self.splits_events = false;
     }

@@ -1,7 +1,8 @@
-//! Joins the fragments into which the server splits a change event above 16 MiB. Pure.
+//! Reassembles change events over 16 MiB, which the server splits into fragments. Performs no I/O.
 //!
-//! Each fragment has some top-level fields of the event, its own resume token in `_id`, and `splitEvent: {fragment: N, of: COUNT}`.
-//! The fragments of an event are consecutive, but can be in different batches.
+//! Each fragment has some of the event's top-level fields, its own resume token in `_id`, and
+//! `splitEvent: {fragment: N, of: COUNT}`. An event's fragments are consecutive, but can span
+//! batches.
 
 use crate::bson::Document;
 
@@ -19,12 +20,13 @@ pub struct Fragments {
 }
 
 impl Fragments {
-    /// True if an event is incomplete. The stream must not be resumed within it.
+    /// True if an event is incomplete. The stream must not be resumed mid-event.
     pub fn is_pending(&self) -> bool {
         self.count > 0
     }
 
-    /// Returns the complete events of a batch, each with the token of its last fragment; `None` if a fragment is out of order.
+    /// Returns the complete events in a batch, each with its last fragment's token, or `None` if a
+    /// fragment is out of order.
     pub fn join(&mut self, batch: Vec<Document>) -> Option<Vec<Document>> {
         let mut events = Vec::with_capacity(batch.len());
         for mut document in batch {

@@ -1,4 +1,5 @@
-//! Pure. The source's settings, with the names and defaults of MongoDB's official connector.
+//! The source's settings, with the names and defaults of MongoDB's official connector. Performs no
+//! I/O.
 
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, checks};
 use ottla_connectors_common::keys::{flag, number, text};

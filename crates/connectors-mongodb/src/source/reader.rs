@@ -18,7 +18,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// Extra time allowed for a snapshot batch, whose pipeline may first scan an entire collection.
 const SNAPSHOT_EXTRA_TIMEOUT: Duration = Duration::from_secs(600);
 const HISTORY_LOST: i64 = 286;
-/// Code for a resume token that the oplog does not have, and for a pipeline that changes the tokens.
+/// Error code for a resume token missing from the oplog, or a pipeline that modifies the tokens.
 const STREAM_FATAL: i64 = 280;
 const EVENT_TOO_LARGE: i64 = 10334;
 const UNKNOWN_STAGE: i64 = 40324;
@@ -153,7 +153,7 @@ impl Reader {
     /// Prepares the next attempt after a failure, and returns the error for the worker.
     fn recover(&mut self, failure: MongoError) -> ConnectError {
         let MongoError { code, error } = failure;
-        // The offset of an event that was split can only be resumed by a stream that splits it again.
+        // A stream can resume from a split event's offset only if it also splits events.
         let needs_split =
             code == EVENT_TOO_LARGE || code == STREAM_FATAL && error.message.contains(SPLIT_STAGE);
         if needs_split && self.copy.is_none() && self.config.split_large_events() {

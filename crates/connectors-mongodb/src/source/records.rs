@@ -1,4 +1,4 @@
-//! Pure. Converts change events to records.
+//! Converts change events to records. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl RecordBuilder {
     /// Reads the settings.
     ///
     /// # Errors
-    /// A schema or the map of topics is invalid.
+    /// A schema or the topic map is invalid.
     pub fn new(properties: &Properties, settings: &Settings) -> Result<RecordBuilder, ConnectError> {
         let worker_topic = properties.get("errors.deadletterqueue.topic.name").map(String::as_str);
         let topic = settings.text("mongo.errors.deadletterqueue.topic.name").or(worker_topic);

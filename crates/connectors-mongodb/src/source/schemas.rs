@@ -1,5 +1,5 @@
-//! Pure. Record schemas, either parsed from Avro notation or inferred from a document as in the
-//! Java connector.
+//! Record schemas, either parsed from Avro notation or inferred from a document as in the Java
+//! connector. Performs no I/O.
 
 use std::sync::{Arc, LazyLock};
 

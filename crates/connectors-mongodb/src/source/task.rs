@@ -83,7 +83,7 @@ struct MongoTask {
     records: RecordBuilder,
     partition: Json,
     heartbeat_topic: String,
-    /// Zero for no heartbeats.
+    /// Zero disables heartbeats.
     heartbeat_interval: Duration,
     last_heartbeat: Option<Instant>,
     /// The latest offset given to the worker, and the offset to report after this poll's records.

@@ -1,4 +1,4 @@
-//! Pure. Maps a database and collection to a topic name.
+//! Maps a database and collection to a topic name. Performs no I/O.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
@@ -10,12 +10,12 @@ use crate::keys::{object, invalid_value};
 
 const MAP: &str = "topic.namespace.map";
 
-/// Rules for the names of topics.
+/// Topic naming rules.
 pub struct TopicMapper {
     prefix: String,
     suffix: String,
     separator: String,
-    /// Topics by `DATABASE.COLLECTION`, `DATABASE` and `*`.
+    /// Topic names, keyed by `DATABASE.COLLECTION`, `DATABASE` or `*`.
     map: Document,
     /// Regular expressions that match an entire namespace, each with its topic template.
     templates: Vec<(Regex, String)>,

@@ -1,5 +1,5 @@
-//! Pure. Converts documents to values of a given schema. Any value can be converted to a string, as
-//! JSON.
+//! Converts documents to values of a given schema. Any value can be converted to a string, as JSON.
+//! Performs no I/O.
 
 use std::sync::Arc;
 

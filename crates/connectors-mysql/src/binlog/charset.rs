@@ -9,7 +9,7 @@ use self::legacy::LegacyCharset;
 use self::tables::LEGACY_CHARSETS;
 use crate::client::MySqlError;
 
-/// A character set of the server.
+/// A server character set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Charset {
     /// `utf8mb3` and `utf8mb4`.

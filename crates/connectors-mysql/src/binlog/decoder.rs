@@ -64,18 +64,18 @@ const STRUCTURAL: [u8; 12] = [
     PREVIOUS_GTIDS,
     MARIADB_GTID_LIST,
 ];
-/// First version of MySQL whose table maps have a sign bit for `YEAR` columns.
+/// The first MySQL version whose table maps have a sign bit for `YEAR` columns.
 const YEAR_SIGN_VERSION: [u32; 3] = [8, 0, 22];
 
 /// Decodes a binlog's events in order, keeping track of the file's format and the table maps.
 pub struct Decoder {
     flavor: Flavor,
     has_checksums: bool,
-    /// The server that wrote the current file logs a sign bit for `YEAR` columns.
+    /// Whether the server that wrote the current file logs a sign bit for `YEAR` columns.
     year_has_sign: bool,
     /// Table maps and their raw bytes, by table ID.
     tables: HashMap<u64, (Vec<u8>, Arc<TableMap>)>,
-    /// The compressed transaction that is being read, with its header.
+    /// The compressed transaction being read, with its header.
     payload: Option<(Header, Payload)>,
 }
 

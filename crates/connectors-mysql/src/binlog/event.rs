@@ -1,4 +1,4 @@
-//! Events of the binary log.
+//! Binary log events.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl Header {
     }
 }
 
-/// Content of an event.
+/// An event's content.
 #[derive(Clone, Debug)]
 pub enum Body {
     /// Subsequent events come from this file and position. Every stream starts with this event.
@@ -57,10 +57,10 @@ pub enum Body {
     /// The statement that produced the following rows: MySQL's rows query event or MariaDB's
     /// annotate rows event.
     Statement(Bytes),
-    /// Columns of a table whose rows follow.
+    /// Describes the columns of the table whose rows follow.
     TableMap(Arc<TableMap>),
     Rows(Rows),
-    /// Commit of a transaction.
+    /// A transaction commit.
     Xid(u64),
     /// The end of an XA transaction's rows. Unless it is a one-phase commit, `XA COMMIT` or
     /// `XA ROLLBACK` follows as a separate transaction.
@@ -76,13 +76,14 @@ pub enum Body {
         file: String,
         position: u64,
     },
-    /// An intact event whose content cannot be decoded, with the reason. The events after it can be read.
+    /// An intact event whose content cannot be decoded, with the reason. Later events can still be
+    /// read.
     Unreadable(String),
-    /// The type of an event that is irrelevant to change capture.
+    /// An event irrelevant to change capture, with its type code.
     Other(u8),
 }
 
-/// Beginning of a transaction.
+/// The start of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     /// `None` on MySQL without `gtid_mode`.

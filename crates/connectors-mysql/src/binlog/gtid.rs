@@ -100,8 +100,8 @@ impl GtidSet {
         self.ranges.is_empty() && self.domains.is_empty()
     }
 
-    /// Adds a transaction. A MariaDB GTID becomes the last of its domain regardless of its sequence
-    /// number.
+    /// Adds a transaction. A MariaDB GTID becomes the latest in its domain regardless of its
+    /// sequence number.
     pub fn add(&mut self, gtid: &Gtid) {
         match gtid {
             Gtid::MySql { source, tag, number } => {
@@ -113,7 +113,7 @@ impl GtidSet {
         }
     }
 
-    /// Adds all transactions of another set, keeping the higher sequence number in each domain.
+    /// Adds all transactions from another set, keeping the higher sequence number in each domain.
     pub fn add_all(&mut self, other: &GtidSet) {
         for (key, ranges) in &other.ranges {
             for range in ranges {
@@ -165,12 +165,12 @@ impl GtidSet {
         self.domains.get(&domain).is_some_and(|last| last.1 >= sequence)
     }
 
-    /// Returns true if the set has a transaction of the MariaDB domain with this number.
+    /// Returns true if the set contains a transaction from the MariaDB domain with this ID.
     pub fn has_domain(&self, domain: &str) -> bool {
         domain.parse().is_ok_and(|domain| self.domains.contains_key(&domain))
     }
 
-    /// Keeps the transactions whose source, a server UUID or a domain ID, satisfies the predicate.
+    /// Keeps the transactions whose source (a server UUID or domain ID) satisfies the predicate.
     pub fn retain(&mut self, mut is_included: impl FnMut(&str) -> bool) {
         self.ranges.retain(|(source, _), _| is_included(&Uuid(source).to_string()));
         self.domains.retain(|domain, _| is_included(&domain.to_string()));

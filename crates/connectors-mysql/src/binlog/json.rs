@@ -24,7 +24,7 @@ const DEPTH_MAX: usize = 128;
 /// overlapping offsets would exceed it.
 const GROWTH_MAX: usize = 128;
 
-/// Number of bytes that the server prints in one line of Base64.
+/// Number of bytes that the server prints per line of Base64.
 const BASE64_LINE_BYTES: usize = 57;
 
 /// Value type codes.
@@ -65,7 +65,8 @@ struct Binary<'a> {
 
 /// Visits the members of an object with their keys, or the elements of an array.
 ///
-/// A container has a count, a size, entries for the keys, entries for the values, and the data to which their offsets point.
+/// A container consists of a count, a size, key entries, value entries, and the data that the
+/// entries' offsets point to.
 fn for_each_entry<'a>(
     container: Binary<'a>,
     mut visit: impl FnMut(Option<&'a [u8]>, Binary<'a>) -> Result<(), Malformed>,

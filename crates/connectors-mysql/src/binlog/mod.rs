@@ -1,4 +1,4 @@
-//! Reads the binary log of MySQL and MariaDB as a replica does. Everything except `stream` is pure.
+//! Reads the MySQL or MariaDB binary log as a replica does. Only `stream` performs I/O.
 //!
 //! # Layout
 //! - `stream`: requests the binlog from a server

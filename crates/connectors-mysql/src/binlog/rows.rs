@@ -10,7 +10,7 @@ use super::{TableMap, Value};
 use crate::client::cursor::{Cursor, Malformed};
 use crate::client::{ColumnType, MySqlError};
 
-/// Option of an after image whose JSON values may be partial updates.
+/// After-image option indicating that JSON values may be partial updates.
 const PARTIAL_JSON: u64 = 1;
 
 /// The kind of row change.
@@ -21,7 +21,7 @@ pub enum Change {
     Delete,
 }
 
-/// Rows of one table that a statement has changed.
+/// The rows that a statement changed in a single table.
 #[derive(Clone, Debug)]
 pub struct Rows {
     /// The same `Arc` is reused as long as the server sends an identical table map.
@@ -54,7 +54,7 @@ impl Rows {
         self.images_from(0)
     }
 
-    /// Continues at an [`offset`](Images::offset) that was taken between two rows.
+    /// Resumes from an [`offset`](Images::offset) taken at a row boundary.
     pub fn images_from(&self, offset: usize) -> Images<'_> {
         let count = self.table.columns.len();
         let (first, second) = match self.change {
@@ -141,7 +141,8 @@ impl<'a> Images<'a> {
         self.rows.images.len() - self.cursor.0.len()
     }
 
-    /// Reads an after image that starts with options and a bitmap, which has a bit for each JSON column of the table.
+    /// Reads an after image that starts with options and a bitmap with one bit per JSON column in
+    /// the table.
     fn read_partial_image(&mut self, values: &mut Vec<Value<'a>>) -> Result<(), Malformed> {
         if self.cursor.packed()? & PARTIAL_JSON == 0 {
             return self.read_image(values);

@@ -17,10 +17,10 @@ const DUMP_BY_GTIDS: u8 = 0x1e;
 const WITH_STATEMENTS: u16 = 2;
 /// MySQL flag for a GTID-based request.
 const THROUGH_GTIDS: u16 = 4;
-/// Position of the first event of a file.
+/// Position of the first event in a file.
 const FIRST_POSITION: u32 = 4;
 
-/// Bounds of the heartbeat interval.
+/// Bounds on the heartbeat interval.
 const HEARTBEAT_MIN: Duration = Duration::from_millis(1);
 const HEARTBEAT_MAX: Duration = Duration::from_secs(3600);
 /// Minimum read timeout.

@@ -16,7 +16,7 @@ const LABELS_MAX: usize = 65_535;
 pub(super) const COMPRESSED_BLOB: u8 = 140;
 pub(super) const COMPRESSED_VARCHAR: u8 = 141;
 
-/// Fields of the optional metadata.
+/// Optional metadata fields.
 const SIGNS: u8 = 1;
 const DEFAULT_COLLATION: u8 = 2;
 const COLLATIONS: u8 = 3;
@@ -31,7 +31,7 @@ const LABEL_COLLATIONS: u8 = 11;
 const VISIBILITY: u8 = 12;
 const DIMENSIONS: u8 = 13;
 
-/// Describes the table of the rows events that follow.
+/// Describes the table for the rows events that follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableMap {
     /// The ID by which rows events refer to the table. Valid until the server closes the table.
@@ -51,7 +51,7 @@ pub struct TableColumn {
     /// Maximum length: in bytes for `Char`, `VarChar` and `Blob`, in bits for `Bit`, and in digits
     /// for `Decimal`.
     pub length: u32,
-    /// Number of fractional digits of a decimal or time.
+    /// Number of fractional digits in a decimal or time.
     pub scale: u8,
     pub name: Option<String>,
     pub is_unsigned: Option<bool>,
@@ -69,7 +69,7 @@ pub struct TableColumn {
     /// Size in bytes of a value's length prefix, or of the value itself for `Bit`, `Enum` and
     /// `Set`.
     pub(super) size: u8,
-    /// True for a temporal column in the format from before MySQL 5.6.
+    /// True for a temporal column in the format used before MySQL 5.6.
     pub(super) is_old: bool,
 }
 

@@ -7,7 +7,8 @@ use super::*;
 use crate::client::cursor::Cursor;
 use crate::client::{Flavor, MySqlError};
 
-/// Table map and rows of `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a', '{"a":1}', 'x', 1.5, 't')`.
+/// The table map and rows for `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a',
+/// '{"a":1}', 'x', 1.5, 't')`.
 const MAP: &str = "6e000000000001000169000174000b0d100303fffefef50ff6fc0d010104fe03f701040400050202db070101d00305083ffc\
     ff0007010104160179016201750173016701630165016a0176016401780a0108060502016101e90904020005020c02ffe0";
 const ROWS: &str = "6e0000000000010002000bffff0000640003010000000100000019000000000000000101000000000000000000f03f0000\
@@ -95,7 +96,7 @@ fn old_times_and_vectors_are_read() {
 fn corruption_and_unsupported_formats_are_reported() {
     let mut damaged = event(2, &bytes(BEGIN)).to_vec();
     damaged[30] ^= 1;
-    let error = Decoder::new(Flavor::MySql).decode(damaged.into()).expect_err("damaged");
+    let error = Decoder::new(Flavor::MySql).decode(damaged.into()).expect_err("damaged input should be rejected");
     assert!(error.to_string().contains("checksum"), "{error}");
     let partial = bytes(&ROWS.replacen("0bffff", "0bffffffff", 1));
     for (events, words) in [
@@ -111,7 +112,7 @@ fn corruption_and_unsupported_formats_are_reported() {
         decode(&[(26, b"\x01\0\x04lost".to_vec())]).expect("valid"),
         [r#"Incident("lost")"#]
     );
-    assert!(Charset::from_collation(999).expect_err("unknown").to_string().contains("999"));
+    assert!(Charset::from_collation(999).expect_err("an unknown value should be rejected").to_string().contains("999"));
 }
 
 #[test]
@@ -127,7 +128,7 @@ fn decoding_continues_after_unreadable_rows_but_not_after_a_malformed_commit() {
 
 #[test]
 fn year_has_no_sign_bit_before_mysql_8_0_22() {
-    // `(y YEAR, n SMALLINT UNSIGNED)`, followed by the bitmap of signs.
+    // `(y YEAR, n SMALLINT UNSIGNED)`, followed by the signedness bitmap.
     for (version, signs) in [("8.0.21-log", "80"), ("8.0.22", "40")] {
         let mut decoder = Decoder::new(Flavor::MySql);
         let format = [&[4, 0], version.as_bytes(), &[0, 1]].concat();

@@ -78,7 +78,7 @@ impl DateTime {
         Ok(DateTime::from_bits(bits, read_fraction(cursor, scale)?))
     }
 
-    /// Reads the format from before MySQL 5.6: the decimal number `YYYYMMDDhhmmss`.
+    /// Reads the format used before MySQL 5.6: the decimal number `YYYYMMDDhhmmss`.
     pub(super) fn read_old(cursor: &mut Cursor<'_>) -> Result<DateTime, Malformed> {
         let number = cursor.u64()?;
         let days = number / 1_000_000;
@@ -111,7 +111,8 @@ pub(super) fn read_time(cursor: &mut Cursor<'_>, scale: u8) -> Result<i64, Malfo
     Ok(number.signum() * (binary_clock_us(whole as u64) + fraction * unit_us))
 }
 
-/// Reads a `TIME` from before MySQL 5.6, the signed decimal number `hhmmss`, in microseconds.
+/// Reads a `TIME` in the format used before MySQL 5.6 (the signed decimal number `hhmmss`), and
+/// returns microseconds.
 pub(super) fn read_old_time(cursor: &mut Cursor<'_>) -> Result<i64, Malformed> {
     let number = ((cursor.number(3)? << 40) as i64) >> 40;
     Ok(number.signum() * decimal_clock_us(number.unsigned_abs()))

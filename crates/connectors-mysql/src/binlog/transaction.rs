@@ -47,8 +47,7 @@ pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
                 let length = varint(cursor)?;
                 tag = text(cursor.take(length as usize)?);
             }
-            // The commit time on this server, then on the originating server if that is a different
-            // one.
+            // The commit time on this server, then on the originating server if different.
             6 | 7 => commit_time_us = Some(varint(cursor)?),
             _ => break,
         }

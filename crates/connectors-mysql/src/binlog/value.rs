@@ -1,4 +1,4 @@
-//! Values of columns in the binary log.
+//! Column values in the binary log.
 
 use super::time::{SECOND_US, read_old_time, read_time, read_timestamp};
 use super::{Date, DateTime, Decimal, TableColumn};
@@ -52,7 +52,7 @@ pub enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    /// Reads a value that is not null.
+    /// Reads a non-null value.
     #[inline]
     pub(super) fn read(cursor: &mut Cursor<'a>, column: &TableColumn) -> Result<Self, Malformed> {
         let size = usize::from(column.size);

@@ -135,13 +135,13 @@ impl Connection {
         self.statement_bytes_max
     }
 
-    /// Runs one statement and returns the number of matched rows.
+    /// Runs a statement and returns the number of matched rows.
     pub async fn execute(&mut self, statement: &str) -> Result<u64, MySqlError> {
         self.send(statement).await?;
         self.finish().await
     }
 
-    /// Runs one statement, and returns all its rows.
+    /// Runs a statement and returns all its rows.
     pub async fn query(&mut self, statement: &str) -> Result<Vec<Row>, MySqlError> {
         self.select(statement).await?;
         let mut rows = Vec::new();
@@ -152,7 +152,7 @@ impl Connection {
         Ok(rows)
     }
 
-    /// Runs one statement and returns its columns. Read the rows with [`next_row`](Self::next_row).
+    /// Runs a statement and returns its columns. Read the rows with [`next_row`](Self::next_row).
     pub async fn select(&mut self, statement: &str) -> Result<Vec<Column>, MySqlError> {
         self.send(statement).await?;
         self.part().await?;

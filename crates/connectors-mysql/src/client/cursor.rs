@@ -1,4 +1,4 @@
-//! Reads numbers and strings from a packet or event. Pure.
+//! Reads numbers and strings from a packet or event. Performs no I/O.
 
 use super::MySqlError;
 

@@ -76,14 +76,14 @@ impl SslMode {
     }
 }
 
-/// TLS settings of a connection.
+/// A connection's TLS settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Encryption {
     mode: Option<SslMode>,
     switches: BTreeMap<&'static str, bool>,
     /// Whether `switches` follow the semantics of MariaDB's driver.
     pub(super) is_mariadb: bool,
-    /// Values by Kafka's setting names.
+    /// Values keyed by Kafka setting name.
     stores: BTreeMap<&'static str, Secret>,
 }
 

@@ -6,7 +6,7 @@ use std::io;
 use ottla_connect_api::ConnectError;
 use ottla_tls::TlsFailure;
 
-/// Codes of transient server errors.
+/// Transient server error codes.
 const TRANSIENT: &[&[u16]] = &[
     // The server is out of disk space, memory, threads or connections.
     &[1021, 1037, 1040, 1041, 1114, 1135, 1203, 1226],
@@ -21,7 +21,7 @@ const TRANSIENT: &[&[u16]] = &[
     &[1054, 1146, 1412],
 ];
 
-/// Codes of row errors that their SQLSTATE does not identify as such: an oversized statement; a
+/// Codes for row errors that cannot be recognized by their SQLSTATE: an oversized statement; a
 /// value that is truncated, missing, invalid in its character set, assigned to a generated column
 /// or outside all partitions; a failed check constraint; and a trigger's `SIGNAL`.
 const ROW_ERROR_CODES: [u16; 12] =
@@ -30,7 +30,7 @@ const ROW_ERROR_CODES: [u16; 12] =
 /// Error code for any failure to send the binary log.
 const CANNOT_SEND_LOG: u16 = 1236;
 
-/// A failure of a connection or statement.
+/// A connection or statement error.
 #[derive(Debug)]
 pub enum MySqlError {
     /// The connection is no longer usable.

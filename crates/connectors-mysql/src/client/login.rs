@@ -25,7 +25,7 @@ const UTF8MB4: u8 = 45;
 const NATIVE: &str = "mysql_native_password";
 const CACHING_SHA2: &str = "caching_sha2_password";
 
-/// Packets of `caching_sha2_password`.
+/// Packets used by `caching_sha2_password`.
 const FAST_AUTH_SUCCESS: &[u8] = &[1, 3];
 const PERFORM_FULL_AUTH: &[u8] = &[1, 4];
 const REQUEST_PUBLIC_KEY: &[u8] = &[2];

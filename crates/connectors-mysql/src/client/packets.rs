@@ -30,7 +30,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Socket for T {}
 pub struct Packets {
     socket: Box<dyn Socket>,
     input: BytesMut,
-    /// The frames of a multi-frame packet received so far.
+    /// The frames received so far for a multi-frame packet.
     joined: BytesMut,
     output: BytesMut,
     needs_flush: bool,

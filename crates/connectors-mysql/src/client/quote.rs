@@ -1,4 +1,5 @@
-//! Quotes identifiers and literals so that they mean the same under every `sql_mode`. Pure.
+//! Quotes identifiers and literals so that they mean the same under every `sql_mode`. Performs no
+//! I/O.
 //!
 //! The session's character set must be UTF-8, which every connection sets.
 

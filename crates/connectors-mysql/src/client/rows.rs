@@ -1,11 +1,11 @@
-//! Columns and values of a result set. Pure.
+//! Columns and values of a result set. Performs no I/O.
 
 use super::cursor::{Cursor, Malformed, text};
 
 /// Marker for a null value.
 const NULL: u8 = 0xfb;
 
-/// Flags of a column.
+/// Column flags.
 const NOT_NULL: u16 = 1;
 const PRIMARY_KEY: u16 = 2;
 const UNSIGNED: u16 = 32;
@@ -79,12 +79,12 @@ impl ColumnType {
     }
 }
 
-/// A column of a result set.
+/// A result set column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Name in the result.
+    /// The column's name in the result set.
     pub name: String,
-    /// Name in its table; empty for an expression, as are `table` and `database`.
+    /// The column's name in its table. Empty for an expression, as are `table` and `database`.
     pub original_name: String,
     pub table: String,
     pub database: String,

@@ -1,4 +1,4 @@
-//! Connection parameters, from individual settings or a JDBC URL. Pure.
+//! Connection parameters, from individual settings or a JDBC URL. Performs no I/O.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use percent_encoding::percent_decode_str;
 
 use super::Encryption;
 
-/// Default port of MySQL and MariaDB.
+/// The default port for MySQL and MariaDB.
 pub const PORT: u16 = 3306;
 
 /// Default timeout for connecting and authenticating.

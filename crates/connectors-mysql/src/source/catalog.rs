@@ -1,4 +1,4 @@
-//! The definitions of all tables as of one binlog position. Pure.
+//! All table definitions as of a given binlog position. Performs no I/O.
 //!
 //! If a DDL statement cannot be applied, the table is removed from the catalog. Its next row then
 //! finds no definition rather than a wrong one.
@@ -19,7 +19,7 @@ pub struct Catalog {
     /// `lower_case_table_names`
     pub folds_case: bool,
     pub server_charset: Option<String>,
-    /// Character sets of the databases.
+    /// Each database's character set.
     databases: BTreeMap<String, Option<String>>,
     tables: BTreeMap<TableName, Arc<Definition>>,
 }

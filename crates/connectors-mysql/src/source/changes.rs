@@ -34,7 +34,7 @@ struct Origin<'a> {
 }
 
 impl Reader {
-    /// Adds the events for items of a committed transaction.
+    /// Adds the events for a committed transaction's items.
     pub(super) async fn add_items(
         &mut self,
         log: &mut StreamState,
@@ -70,7 +70,7 @@ impl Reader {
         origin: Origin<'_>,
         rows: &Rows,
     ) -> Result<(), ConnectError> {
-        // Execute all signals in an event before any offset advances past one of its rows.
+        // Execute all signals in an event before the offset advances past any of its rows.
         if origin.index > self.position.event || self.position.row == 0 {
             self.handle_signal_rows(log, rows).await?;
         }
@@ -206,7 +206,8 @@ impl Reader {
                 return match Table::new(&self.config, &self.sources, &name, &definition, Some(map))
                 {
                     Ok(table) => Ok(Some(table)),
-                    // An invalid setting, such as a mask that does not fit, is never skipped.
+                    // A configuration error, such as a mask that cannot be applied, is never
+                    // skipped.
                     Err(error) if error.class == UNSUPPORTED_COLUMN => {
                         self.skip_unreadable(error).map(|()| None)
                     }
@@ -253,8 +254,8 @@ impl Reader {
         Ok(checked)
     }
 
-    /// Fails, warns or silently skips unreadable rows, according to
-    /// `event.processing.failure.handling.mode`.
+    /// Handles unreadable rows according to `event.processing.failure.handling.mode`: fails, warns
+    /// or silently skips them.
     pub(super) fn skip_unreadable(&self, mut error: ConnectError) -> Result<(), ConnectError> {
         if self.config.unreadable == FailureHandling::Fail {
             error.message = format!("{}; {}=warn skips such rows", error.message, keys::UNREADABLE);
@@ -310,7 +311,7 @@ impl Reader {
         let recorded_position =
             Position { pos, is_snapshotting: false, ..self.position.transaction_start() };
         self.record(&changes, &recorded_position).await?;
-        // `CREATE TABLE … SELECT` has its rows in the same transaction.
+        // `CREATE TABLE … SELECT` logs its rows in the same transaction.
         let index = origin.transaction.is_open.then_some(origin.index);
         if index.is_none_or(|index| index >= self.position.event) {
             let source = origin.transaction.source(origin.header, log.annotation.as_deref());
@@ -322,7 +323,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Forgets what was looked up for changed tables, and warns if a table that was not captured gets the name of a captured table.
+    /// Clears cached lookups for changed tables, and warns if an uncaptured table is renamed to a
+    /// captured table's name.
     fn handle_renames(&mut self, changes: &[SchemaChange]) {
         for table in changes.iter().filter_map(|change| change.table.as_ref()) {
             self.label_lookups.forget(&table.name);

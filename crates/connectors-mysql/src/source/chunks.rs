@@ -34,7 +34,7 @@ const SESSION: [&str; 2] = [
 const NO_COLUMN: u16 = 1054;
 const NO_TABLE: u16 = 1146;
 
-/// `None` is a value that cannot be represented in an event.
+/// `None` stands for a value that cannot be represented in an event.
 type Cell = Option<Value>;
 
 pub type Signals = signals::Signals<Cell, Table>;
@@ -140,8 +140,7 @@ impl Reader {
         });
     }
 
-    /// Discards the buffered chunk of a table that was truncated or altered, so that it is read
-    /// again.
+    /// Discards a truncated or altered table's buffered chunk, so that the chunk is read again.
     pub(super) fn invalidate_chunk(&mut self, name: &TableName) {
         if self.signals.is_buffering(&name.database, &name.table) {
             self.signals.interrupt();
@@ -201,7 +200,7 @@ impl Queries<'_> {
         );
         match self.connection.query(&probe).await {
             Ok(_) => {}
-            // The statement that changed the column is still to come in the binlog.
+            // The statement that changed the column comes later in the binlog.
             Err(error) if error.code() == NO_COLUMN => {
                 return Err(ChunkError::Transient(error.to_string()));
             }
@@ -299,8 +298,8 @@ fn names(table: &Table) -> Vec<String> {
     table.columns.iter().map(|column| column.name.clone()).collect()
 }
 
-/// Decodes rows of the signaling table as strings. The table may be excluded by the filters and
-/// missing from the schema history.
+/// Decodes signaling table rows as strings. The table may be excluded by the filters and missing
+/// from the schema history.
 fn signal_rows(rows: &Rows, definition: Option<&Definition>) -> Result<Vec<Vec<Cell>>, MySqlError> {
     let text = |(index, cell): (usize, &binlog::Value<'_>)| {
         let charset = definition

@@ -1,4 +1,4 @@
-//! Source settings, with Debezium's names and defaults. Pure.
+//! Source settings, with Debezium's names and defaults. Performs no I/O.
 
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ impl FailureHandling {
     }
 }
 
-/// The topic of the schema history, and the settings of its clients.
+/// The schema history topic and its client settings.
 #[derive(Clone)]
 pub struct HistoryConfig {
     pub topic: String,
@@ -88,7 +88,7 @@ pub struct SourceConfig {
     pub snapshot_mode: SnapshotMode,
     pub locking: Locking,
     pub modes: Modes,
-    /// Patterns for the included and the excluded GTID sources.
+    /// Patterns for included and excluded GTID sources.
     sources: (NamePatterns, NamePatterns),
     pub filters_rows_by_source: bool,
     pub inconsistent: FailureHandling,
@@ -157,7 +157,7 @@ impl SourceConfig {
         !self.ignores(&name.database) && self.cdc.filter.has_table(&name.database, &name.table)
     }
 
-    /// Returns true for the table of `signal.data.collection`.
+    /// Returns true for the table named by `signal.data.collection`.
     pub fn is_signal_table(&self, name: &TableName, catalog: &Catalog) -> bool {
         let matches =
             |own: &str, other: &str| own == other || (catalog.folds_case && is_same(own, other));

@@ -1,8 +1,9 @@
-//! Table definitions, with the type names used in DDL and in Debezium's schema history. Pure.
+//! Table definitions, with the type names used in DDL and in Debezium's schema history. Performs no
+//! I/O.
 
 use std::fmt;
 
-/// Database and name of a table.
+/// A table's database and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableName {
     pub database: String,
@@ -21,7 +22,7 @@ impl fmt::Display for TableName {
     }
 }
 
-/// Columns and keys of a table.
+/// A table's columns and keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Definition {
     /// Default character set for new columns.
@@ -31,7 +32,7 @@ pub struct Definition {
     pub keys: Vec<Key>,
 }
 
-/// Index name of the primary key.
+/// The name of the primary key index.
 pub const PRIMARY: &str = "PRIMARY";
 
 /// A unique index.
@@ -48,7 +49,7 @@ pub struct Key {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
     pub name: String,
-    /// Such as `INT UNSIGNED`.
+    /// For example, `INT UNSIGNED`.
     pub type_name: String,
     pub data_type: DataType,
     /// The type's code in `java.sql.Types`.
@@ -62,7 +63,7 @@ pub struct Column {
     pub is_auto_increment: bool,
     /// The default as an unquoted literal, or as binary digits for a `BIT` column.
     pub default: Option<String>,
-    /// Values of `ENUM` and `SET`.
+    /// The allowed values of an `ENUM` or `SET`.
     pub labels: Vec<String>,
 }
 
@@ -225,8 +226,8 @@ impl Definition {
         self.columns.iter().find(|column| column.is(name))
     }
 
-    /// Returns the columns of the record key: the primary key, or else a unique key, preferably
-    /// without nullable columns.
+    /// Returns the record key columns: the primary key, or else a unique key, preferably without
+    /// nullable columns.
     pub fn key(&self) -> &[String] {
         let is_optional = |name: &String| self.column(name).is_none_or(|found| found.is_optional);
         let keys = self.keys.iter().filter(|key| !key.columns.is_empty());

@@ -1,4 +1,4 @@
-//! Converts rows to Debezium events and builds their `source` field. Pure.
+//! Converts rows to Debezium events and builds their `source` field. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::types::ColumnConverter;
 use crate::binlog::{TableMap, Value as Cell};
 use crate::client::quoted_name;
 
-/// Class of the error for a column whose character set is not supported.
+/// Error class for a column with an unsupported character set.
 pub const UNSUPPORTED_COLUMN: &str = "java.io.UnsupportedEncodingException";
 
 /// The position of an event in a snapshot or in the binlog.
@@ -57,7 +57,7 @@ impl SourceBuilder {
         SourceBuilder { connector: config.connector, server: config.cdc.name.clone(), schema }
     }
 
-    /// Builds the `source` field for an event of `table`.
+    /// Builds the `source` field for an event from `table`.
     pub fn for_table(&self, source: &Source<'_>, table: &Table) -> Value {
         self.value(source, &table.events.schema, Some(&table.events.name))
     }
@@ -90,7 +90,7 @@ impl SourceBuilder {
 /// A column that appears in events.
 pub struct ReadColumn {
     pub name: String,
-    /// Index among all columns of the table.
+    /// The column's index among all the table's columns.
     pub index: usize,
     pub kind: ColumnConverter,
 }
@@ -100,7 +100,8 @@ pub struct Table {
     pub events: TableEvents,
     /// The columns, in the order of a row's values.
     pub columns: Vec<ReadColumn>,
-    /// Labels that may have lost characters, by column index and label index. Empty if the log has the labels.
+    /// Labels that may have lost characters, as (column index, label index) pairs. Empty if the
+    /// binlog includes the labels.
     pub uncertain_labels: Vec<(usize, usize)>,
 }
 
@@ -165,7 +166,7 @@ impl Table {
             .collect()
     }
 
-    /// Converts a row of a query result. Extra trailing values are not consumed.
+    /// Converts a query result row. Extra trailing values are not consumed.
     ///
     /// # Errors
     /// A value cannot be represented in an event.
@@ -235,10 +236,10 @@ mod tests {
         catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
         let definition = catalog.table(&name).expect("a table");
         let table =
-            Table::new(&config, &SourceBuilder::new(&config), &name, definition, None).expect("served");
+            Table::new(&config, &SourceBuilder::new(&config), &name, definition, None).expect("the table should be supported");
         let row = table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
         let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
-        let Value::Struct(value) = &event.value.value else { panic!("no envelope") };
+        let Value::Struct(value) = &event.value.value else { panic!("expected an envelope") };
         format!("{} {}", event.key.value, value.values[1])
     }
 

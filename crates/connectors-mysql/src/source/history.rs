@@ -98,7 +98,7 @@ impl History {
         Ok(())
     }
 
-    /// Creates the topic explicitly, because the records of an auto-created topic would expire.
+    /// Creates the topic explicitly, because records in an auto-created topic would expire.
     async fn create(&mut self) -> Result<(), ConnectError> {
         if self.is_created {
             return Ok(());

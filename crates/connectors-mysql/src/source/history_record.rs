@@ -1,4 +1,4 @@
-//! Schema history records in Debezium's format. Pure.
+//! Schema history records in Debezium's format. Performs no I/O.
 //!
 //! A record holds a statement and the resulting table definitions. Replay uses the definitions
 //! rather than the statement, so recording a change twice is harmless.

@@ -1,7 +1,8 @@
 //! Recovers the labels of `ENUM` and `SET` columns that the server prints incorrectly.
 //!
-//! `SHOW CREATE TABLE` and `information_schema` replace characters above U+FFFF, such as emoji, with `?`. The binary log has only
-//! the number of a label. A label with a question mark is therefore uncertain until the server has converted its number to a value.
+//! `SHOW CREATE TABLE` and `information_schema` replace characters above U+FFFF, such as emoji,
+//! with `?`. The binary log stores only a label's number. A label containing a question mark is
+//! therefore uncertain until the server has converted its number to a value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,14 +17,14 @@ use super::reader::Reader;
 use crate::binlog::{Rows, Value};
 use crate::client::{Connection, Flavor, MySqlError, Row, failed, quoted_name};
 
-/// Time limit for a search in a table's rows, and for the lock that it needs.
+/// Timeout for searching a table's rows, and for acquiring the necessary lock.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause before a label that was not found is looked up again.
+/// Delay before retrying the lookup for a label that was not found.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of distinct `SET` values that a search returns.
 const SET_VALUES_MAX: usize = 10_000;
 
-/// A label, by the index of its column and its index in that column.
+/// Identifies a label by its column index and its index within that column.
 type LabelId = (usize, usize);
 
 /// The results of earlier lookups.
@@ -36,7 +37,7 @@ enum Lookup {
 }
 
 impl LabelLookups {
-    /// Forgets a table whose definition has changed.
+    /// Discards the cached lookups for a table whose definition has changed.
     pub fn forget(&mut self, table: &TableName) {
         self.0.remove(table);
     }
@@ -60,7 +61,7 @@ pub fn prints_as(label: &str, printed: &str) -> bool {
     label == printed || label.chars().map(replace).eq(printed.chars())
 }
 
-/// Returns the labels of a table that may have lost characters.
+/// Returns any labels in a table that may have lost characters.
 pub fn uncertain(definition: &Definition) -> Vec<LabelId> {
     let mut labels = Vec::new();
     for (column_index, column) in definition.columns.iter().enumerate() {
@@ -112,7 +113,8 @@ impl Reader {
         else {
             return Ok(false);
         };
-        // The rows may have been matched with the log's own description of the table instead of this definition.
+        // The rows may have been matched against the binlog's own table description rather than
+        // this definition.
         used.retain(|(column, index)| {
             definition.columns.get(*column).is_some_and(|column| *index < column.labels.len())
         });
@@ -163,7 +165,7 @@ impl Reader {
             let indexes: Vec<usize> = same_column.iter().map(|(_, index)| *index).collect();
             let found = look_up(queries, name, column, &indexes).await;
             for (index, label) in found.map_err(failed("cannot look up labels"))? {
-                // The table may have been altered since.
+                // The table may have been altered in the meantime.
                 let Some(known) =
                     column.labels.get_mut(index).filter(|known| prints_as(&label, known))
                 else {
@@ -200,7 +202,7 @@ fn set_bit(index: usize) -> u64 {
     1_u64.checked_shl(index as u32).unwrap_or(0)
 }
 
-/// Returns labels by their indexes. Labels that the server does not reveal are missing.
+/// Returns labels keyed by index, omitting any that the server does not reveal.
 async fn look_up(
     queries: &mut Connection,
     table: &TableName,
@@ -236,7 +238,7 @@ async fn look_up(
     Ok(labels)
 }
 
-/// Converts numbers to values in a variable of the column's type, which needs no privilege.
+/// Converts numbers to values using a variable of the column's type. Requires no privileges.
 async fn convert_in_variable(
     queries: &mut Connection,
     table: &TableName,
@@ -254,7 +256,8 @@ async fn convert_in_variable(
     Ok(rows)
 }
 
-/// Converts numbers to values in a temporary table with a copy of the column, which needs `CREATE TEMPORARY TABLES`.
+/// Converts numbers to values using a temporary table with a copy of the column. Requires
+/// `CREATE TEMPORARY TABLES`.
 async fn convert_in_temporary_table(
     queries: &mut Connection,
     table: &TableName,

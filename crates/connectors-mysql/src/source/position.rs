@@ -1,4 +1,4 @@
-//! Binlog positions, stored in Debezium's offset format. Pure.
+//! Binlog positions, stored in Debezium's offset format. Performs no I/O.
 
 use std::fmt::Write as _;
 
@@ -20,7 +20,8 @@ pub struct Position {
     pub gtids: Option<GtidSet>,
     /// The transaction that `event` and `row` refer to. Debezium's offsets lack it.
     pub gtid: Option<Gtid>,
-    /// `event` includes MariaDB's annotations, which the server sends only with `include.query=true`.
+    /// Whether `event` counts MariaDB's annotations, which the server sends only with
+    /// `include.query=true`.
     pub has_annotations: bool,
     /// Number of events to skip, counted from `BEGIN`.
     pub event: u64,
@@ -34,7 +35,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// Parses an offset. Returns `None` if it is not a valid offset of this source.
+    /// Parses an offset. Returns `None` if it is not a valid offset for this source.
     pub fn from_json(offset: &Json) -> Option<Position> {
         let number = |name: &str| match offset.get(name) {
             None | Some(Json::Null) => Some(0),
@@ -71,7 +72,7 @@ impl Position {
         compact(&self.head(), self.event, self.row)
     }
 
-    /// Serializes the fields shared by all offsets of a transaction.
+    /// Serializes the fields shared by all offsets in a transaction.
     pub fn head(&self) -> String {
         let seconds = self.seconds;
         let file = Json::from(self.file.as_str());
@@ -106,7 +107,8 @@ impl Position {
         self.event > 0 || self.row > 0
     }
 
-    /// Returns true if `event` and `row` were counted in this transaction, at this position of this server's log.
+    /// Returns true if `event` and `row` were counted in this transaction, at this position in this
+    /// server's log.
     pub fn is_within(&self, transaction: &Transaction, has_annotations: bool) -> bool {
         let starts = [transaction.first.position(), transaction.begin_pos];
         let gtid = transaction.gtid.as_ref().map(|(gtid, _)| gtid);
@@ -122,7 +124,7 @@ impl Position {
         Position { gtid: None, has_annotations: false, event: 0, row: 0, ..self.clone() }
     }
 
-    /// Moves past the current transaction, which ends at `end_pos` if that is known.
+    /// Moves past the current transaction. `end_pos` is its end position, if known.
     pub fn leave_transaction(&mut self, end_pos: Option<u32>) {
         match (self.gtid.take(), &mut self.gtids) {
             (Some(gtid), Some(gtids)) => gtids.add(&gtid),

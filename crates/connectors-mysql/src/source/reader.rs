@@ -38,13 +38,13 @@ pub struct Batch {
     pub pending_offset: Option<Json>,
 }
 
-/// Reads one server and tracks its progress.
+/// Reads from a server and tracks progress.
 pub struct Reader {
     pub(super) config: SourceConfig,
     out: mpsc::Sender<Result<Batch, ConnectError>>,
     pub(super) history: History,
     pub(super) server_info: ServerInfo,
-    /// Definitions at `position`.
+    /// Table definitions as of `position`.
     pub(super) catalog: Catalog,
     pub(super) sources: SourceBuilder,
     schema_events: SchemaEvents,
@@ -57,14 +57,15 @@ pub struct Reader {
     pub(super) batch_bytes: usize,
     has_snapshot: bool,
     pub(super) snapshot_failures: SnapshotFailures,
-    /// Time since which the server has lacked transactions that were read.
+    /// When the server was first found to be missing transactions that the connector has already
+    /// read.
     pub(super) server_behind_since: Option<Instant>,
     pub(super) label_lookups: LabelLookups,
     pub(super) signals: Signals,
 }
 
 impl Reader {
-    /// A reader that continues after `position`.
+    /// Creates a reader that resumes after `position`.
     pub fn new(
         config: SourceConfig,
         position: Option<Position>,

@@ -1,7 +1,8 @@
 //! Reads earlier parts of the binary log on a second connection, while the main connection waits.
 //!
-//! That is needed for a transaction that was too large to hold, and for an XA transaction that was prepared before the main
-//! connection's starting point: before a restart, a failover or the initial snapshot. The offset therefore needs no state for XA.
+//! This is needed for a transaction that was too large to buffer, and for an XA transaction
+//! prepared before the main connection's starting point (that is, before a restart, a failover or
+//! the initial snapshot). The offset therefore needs no XA state.
 
 use ottla_connect_api::ConnectError;
 
@@ -12,11 +13,12 @@ use super::transaction::{Assembler, BUFFERED_BYTES_MAX, TransactionOutcome, Prep
 use crate::binlog::{Dump, Start, Stream};
 use crate::client::{Connection, failed};
 
-/// The server disconnects a replica when another connects with the same ID, except for this ID.
+/// The server normally disconnects a replica when another connects with the same ID. This ID is
+/// exempt.
 const ANONYMOUS_SERVER_ID: u32 = 0;
 
 impl Reader {
-    /// Adds the events of a transaction whose items were released.
+    /// Adds the events for a transaction whose items were dropped from memory.
     pub(super) async fn reread(
         &mut self,
         log: &mut StreamState,
@@ -44,9 +46,11 @@ impl Reader {
         }
     }
 
-    /// Searches the log backwards, file by file, for the transaction that prepared what `commit` commits.
+    /// Searches the log backward, file by file, for the prepared transaction that `commit` refers
+    /// to.
     ///
-    /// Other prepared transactions are remembered on the way, so that one search serves all of them.
+    /// Other prepared transactions found along the way are cached, so a single search covers them
+    /// all.
     pub(super) async fn find_prepared(
         &mut self,
         log: &mut StreamState,
@@ -71,7 +75,8 @@ impl Reader {
         Ok(None)
     }
 
-    /// Returns the transactions that a file prepares and does not complete before its end, or before `limit`.
+    /// Returns the transactions that were prepared in a file and are still incomplete at the end of
+    /// the file, or at `limit`.
     async fn prepared_in(
         &mut self,
         file: &str,
@@ -109,7 +114,8 @@ impl Reader {
         Stream::open(connection, &dump).await.map_err(|error| self.interrupted(error))
     }
 
-    /// Opens a connection to the server that is being read. File names and positions mean nothing on another server.
+    /// Opens another connection to the server being read. File names and positions are meaningless
+    /// on any other server.
     pub(super) async fn connect_to_same_server(&self) -> Result<Connection, ConnectError> {
         let mut queries = self.connect().await?;
         if server::server_info(&mut queries).await?.identity != self.server_info.identity {

@@ -1,8 +1,9 @@
-//! Continues from an offset, possibly on another server after a failover.
+//! Resumes from an offset, possibly on another server after a failover.
 //!
-//! GTIDs identify transactions on every server. The counts of events and rows inside a transaction are only valid in the file in
-//! which they were counted, because a replica may split the same rows into different events. They are applied only to the same
-//! transaction at the same position; anywhere else the whole transaction is read again.
+//! GTIDs identify transactions across servers. Event and row counts within a transaction are valid
+//! only for the file they came from, because a replica may split the same rows into different
+//! events. They are applied only to the same transaction at the same position; otherwise the whole
+//! transaction is read again.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use super::transaction::Transaction;
 use crate::binlog::{Gtid, GtidSet, Start};
 use crate::client::{Connection, MySqlError, failed};
 
-/// Time that a replica gets to apply the transactions that the connector has already read.
+/// How long to wait for a replica to apply the transactions that the connector has already read.
 const REPLICA_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 /// The catch-up timeout for a server that does not appear to be a replica.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,14 +47,15 @@ impl Reader {
         Ok(Start::Gtids(gtids))
     }
 
-    /// Checks that MySQL has all transactions that were read, and returns its purged GTIDs.
+    /// Checks that MySQL has every transaction read so far, and returns its purged GTIDs.
     async fn check_mysql(
         &mut self,
         queries: &mut Connection,
         read: &GtidSet,
     ) -> Result<GtidSet, ConnectError> {
         let action = "cannot read the server's GTIDs";
-        // A transaction moves from the first set to the second, so this order misses none.
+        // Transactions move from the first set to the second, so querying in this order cannot miss
+        // any.
         let mut logged = server::committing(queries).await.map_err(failed(action))?;
         let (executed, purged) =
             server::executed_and_purged(queries).await.map_err(failed(action))?;
@@ -106,7 +108,8 @@ impl Reader {
         )))
     }
 
-    /// Moves the position to the start of a transaction. Its counts of events and rows stay only if they refer to this transaction.
+    /// Moves the position to the start of a transaction. The event and row counts are kept only if
+    /// they refer to this transaction.
     pub(super) fn enter(&mut self, transaction: &Transaction) -> Result<(), ConnectError> {
         let has_annotations = self.server_info.is_mariadb && self.config.has_queries;
         let gtid = transaction.gtid.as_ref().map(|(gtid, _)| gtid);
@@ -139,7 +142,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Converts an error of the binary log connection.
+    /// Converts a binary log connection error.
     pub(super) fn interrupted(&mut self, error: MySqlError) -> ConnectError {
         if error.is_position_lost() {
             self.position_lost(&error.to_string())
@@ -159,7 +162,7 @@ impl Reader {
     }
 }
 
-/// Returns true if MariaDB logged `next` where `expected` should be. The transactions of a domain
+/// Returns true if MariaDB logged `next` where `expected` should be. Transactions within a domain
 /// are totally ordered.
 fn replaces(next: &Gtid, expected: &Gtid) -> bool {
     match (next, expected) {

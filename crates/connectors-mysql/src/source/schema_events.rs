@@ -1,4 +1,4 @@
-//! Debezium's schema change events, which go to the topic `PREFIX`. Pure.
+//! Debezium's schema change events, which go to the topic `PREFIX`. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::config::SourceConfig;
 use super::events::{Source, SourceBuilder};
 use super::history_record::table_change;
 
-/// Schemas of the events.
+/// The event schemas.
 pub struct SchemaEvents {
     topic: String,
     key: Arc<Schema>,

@@ -150,12 +150,12 @@ pub async fn oldest(queries: &mut Connection) -> Result<Position, MySqlError> {
     Ok(Position { file, pos: FIRST_POS, ..Position::default() })
 }
 
-/// Returns the names of the binary log's files, oldest first.
+/// Returns the binary log file names, oldest first.
 pub async fn log_files(queries: &mut Connection) -> Result<Vec<String>, MySqlError> {
     Ok(queries.query("SHOW BINARY LOGS").await?.iter().map(|row| text(row, 0)).collect())
 }
 
-/// Returns the transactions to which MySQL has assigned a GTID and that it has not committed yet.
+/// Returns the transactions that have a GTID assigned but that MySQL has not yet committed.
 pub async fn committing(queries: &mut Connection) -> Result<GtidSet, MySqlError> {
     let owned = text(&first_row(queries, "SELECT @@global.gtid_owned").await?, 0);
     // Each number is followed by `#` and the thread that owns it.
@@ -166,7 +166,7 @@ pub async fn committing(queries: &mut Connection) -> Result<GtidSet, MySqlError>
     GtidSet::parse(&parts.collect::<String>())
 }
 
-/// Returns true if the server may still apply transactions of another server.
+/// Returns true if the server may still apply transactions from another server.
 pub async fn is_replica(queries: &mut Connection) -> Result<bool, MySqlError> {
     if queries.flavor() == Flavor::MariaDb {
         // `SHOW REPLICA STATUS` needs a privilege that the connector's user usually lacks.

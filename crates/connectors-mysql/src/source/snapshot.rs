@@ -25,7 +25,7 @@ const DENIED: [u16; 4] = [1044, 1045, 1142, 1227];
 struct PendingRow {
     table: Arc<Table>,
     row: Vec<Value>,
-    /// Whether the row is the first of its table, and of the whole snapshot.
+    /// Whether the row is the first in its table, and in the whole snapshot.
     is_first: Boundary,
 }
 
@@ -92,7 +92,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Writes definitions to the schema history that apply from the current position onward.
+    /// Records definitions in the schema history, effective from the current position.
     pub(super) async fn record_recovered(
         &mut self,
         changes: &[SchemaChange],
@@ -129,10 +129,12 @@ impl Reader {
         Ok(Some(locks))
     }
 
-    /// Takes a metadata lock on each table to copy, which lasts until the snapshot's transaction ends.
+    /// Takes a metadata lock on each table to be copied. The locks are held until the snapshot's
+    /// transaction ends.
     ///
-    /// Without it, an online schema change could rename its shadow table to the name of a table that is still to be copied. The
-    /// snapshot would then read the shadow table as it was at the start, only partly filled.
+    /// Without the lock, an online schema change could swap in its shadow table for a table that
+    /// has not been copied yet. The snapshot would then read the shadow table as it was at the
+    /// start, only partly filled.
     async fn hold_definitions(
         &self,
         queries: &mut Connection,
@@ -141,7 +143,8 @@ impl Reader {
         if self.config.snapshot_mode == SnapshotMode::NoData {
             return Ok(());
         }
-        // These locks queue up after a schema change, which may itself wait for the connector's table locks.
+        // These locks queue behind a schema change, which may itself be waiting for the connector's
+        // table locks.
         let timeout = self.config.cdc.lock_timeout.as_secs().max(1);
         let set_timeout = format!("SET SESSION lock_wait_timeout = {timeout}");
         queries.execute(&set_timeout).await.map_err(failed("cannot lock the tables"))?;
@@ -206,7 +209,7 @@ impl Reader {
         Ok((tables, statements))
     }
 
-    /// Applies statements that the reader generated itself to the catalog.
+    /// Updates the catalog with statements that the reader generated itself.
     pub(super) fn apply_statements(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
         let dialect = self.dialect();
         let changes =

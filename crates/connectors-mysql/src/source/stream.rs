@@ -17,12 +17,12 @@ use crate::client::{Connection, failed};
 /// Interval at which an idle server sends heartbeats.
 pub const SERVER_HEARTBEAT: Duration = Duration::from_secs(10);
 
-/// State that belongs to one connection to the binary log.
+/// Per-connection state for the binary log.
 pub struct StreamState {
     pub assembler: Assembler,
     pub prepared: PreparedTransactions,
     pub tables: Tables,
-    /// Text of the statement that caused the rows that are being converted.
+    /// The text of the statement that produced the rows being converted.
     pub annotation: Option<String>,
     /// Connection for handling signals, opened on first use.
     pub queries: Option<Connection>,

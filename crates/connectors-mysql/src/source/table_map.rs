@@ -1,4 +1,5 @@
-//! Checks a table's definition against the table map that precedes its rows in the binlog. Pure.
+//! Checks a table's definition against the table map that precedes its rows in the binlog. Performs
+//! no I/O.
 //!
 //! A table map always has the column types. With `binlog_row_metadata=FULL`, it also has the column
 //! names and the primary key.
@@ -10,7 +11,7 @@ use crate::client::ColumnType;
 
 /// ID of the `binary` collation.
 const BINARY: u16 = 63;
-/// Geometry type code of `POINT`.
+/// Geometry type code for `POINT`.
 const POINT: u8 = 1;
 /// Maximum number of bytes per character.
 const CHARACTER_BYTES_MAX: u64 = 4;

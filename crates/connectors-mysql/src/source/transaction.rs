@@ -1,5 +1,5 @@
 //! Groups binlog events into transactions and buffers their contents until the outcome is known.
-//! Pure.
+//! Performs no I/O.
 //!
 //! The binlog contains rows that never took effect. A transaction that used a temporary or
 //! non-transactional table is logged even if it ends with `ROLLBACK` or undoes some rows with
@@ -26,7 +26,7 @@ use crate::binlog::{self, Body, Event, Gtid, Header, Query, Rows, TableMap};
 /// Maximum number of bytes buffered for one transaction, and for all prepared XA transactions
 /// combined.
 pub const BUFFERED_BYTES_MAX: usize = 16 << 20;
-/// Maximum number of tables for which the result of the filters is cached.
+/// Maximum number of tables whose filter result is cached.
 const CACHED_TABLES_MAX: usize = 1024;
 
 /// A transaction or a standalone statement.
@@ -41,7 +41,7 @@ pub struct Transaction {
     pub gtid: Option<(Gtid, String)>,
     /// Whether the transaction has a `BEGIN` and a commit, unlike a standalone statement.
     pub is_open: bool,
-    /// `gtid.source.*` excludes its rows.
+    /// Whether `gtid.source.*` excludes the transaction's rows.
     pub is_excluded: bool,
     commit_us: Option<i64>,
     thread: Option<u32>,
@@ -49,9 +49,9 @@ pub struct Transaction {
     index: u64,
     items: Vec<Item>,
     buffered_bytes: usize,
-    /// The items did not fit in memory.
+    /// Whether the items were dropped because they did not fit in memory.
     is_released: bool,
-    /// Event indexes of the savepoints, by their lowercase names.
+    /// Each savepoint's event index, keyed by lowercase name.
     savepoints: HashMap<String, u64>,
     /// Sorted, disjoint ranges of the event indexes that were rolled back.
     rolled_back: Vec<Range<u64>>,
@@ -68,7 +68,7 @@ pub enum Content {
     Rows(Rows),
     /// A statement and its text.
     Statement(Box<Statement>, String),
-    /// Text of the statement that caused the following rows.
+    /// The text of the statement that produced the following rows.
     Annotation(String),
     /// The reason why an event cannot be decoded.
     Unreadable(String),
@@ -105,7 +105,7 @@ impl Transaction {
         self.rolled_back[..following].last().is_some_and(|range| range.contains(&index))
     }
 
-    /// Returns the origin of an event of this transaction.
+    /// Returns the source metadata for an event in this transaction.
     pub fn source<'a>(&'a self, header: &Header, query: Option<&'a str>) -> Source<'a> {
         Source {
             time_us: self.commit_us.unwrap_or(i64::from(header.timestamp) * 1_000_000),
@@ -137,7 +137,7 @@ impl Transaction {
     }
 }
 
-/// Builds transactions from the events of one connection.
+/// Assembles a connection's events into transactions.
 pub struct Assembler {
     file: String,
     current: Option<Transaction>,
@@ -158,22 +158,22 @@ impl Assembler {
         }
     }
 
-    /// Returns the name of the file that is being read.
+    /// Returns the name of the file being read.
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// Returns true between two transactions.
+    /// Returns true between transactions.
     pub fn is_idle(&self) -> bool {
         self.current.is_none()
     }
 
-    /// Returns the transaction that is being read.
+    /// Returns the transaction being read.
     pub fn current(&mut self) -> Option<&mut Transaction> {
         self.current.as_mut()
     }
 
-    /// Adds the next event, and returns the transaction that it ends.
+    /// Adds the next event. If it ends a transaction, returns that transaction.
     pub fn push(
         &mut self,
         event: &Event,
@@ -285,7 +285,7 @@ impl Assembler {
         if is_open { None } else { self.end(header, TransactionOutcome::Final) }
     }
 
-    /// Returns true for the rows of a captured table or of the signaling table.
+    /// Returns true for rows from a captured table or the signaling table.
     fn is_needed(&mut self, map: &Arc<TableMap>, config: &SourceConfig, catalog: &Catalog) -> bool {
         if self.current.as_ref().is_none_or(|transaction| transaction.is_excluded) {
             return false;
@@ -330,7 +330,7 @@ impl Assembler {
     }
 }
 
-/// Prepared XA transactions that are waiting for their outcome.
+/// Prepared XA transactions awaiting their outcome.
 #[derive(Default)]
 pub struct PreparedTransactions {
     by_xid: HashMap<String, Transaction>,

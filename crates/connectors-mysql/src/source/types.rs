@@ -1,4 +1,4 @@
-//! Maps columns to Debezium's schemas and values. Pure.
+//! Maps columns to Debezium's schemas and values. Performs no I/O.
 //!
 //! The binlog has values in binary formats, whereas queries return them as text. Both must produce
 //! the same value.

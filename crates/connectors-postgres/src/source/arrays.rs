@@ -1,4 +1,4 @@
-//! Parses PostgreSQL's array literals and the quoted strings inside other values. Pure.
+//! Parses PostgreSQL's array literals and the quoted strings inside other values. Performs no I/O.
 
 /// Splits an array such as `{1,NULL,"b c"}` into its elements. Nested arrays are returned unparsed.
 /// The separator is a comma for all but a few types.

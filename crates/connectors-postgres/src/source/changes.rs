@@ -43,7 +43,7 @@ struct Change {
     is_in_snapshot: bool,
 }
 
-/// Transaction that is being read.
+/// The transaction being read.
 #[derive(Clone, Copy, Debug)]
 struct Transaction {
     id: i64,
@@ -181,7 +181,8 @@ impl Reader {
         }
         let start =
             |position: &Option<Position>| position.as_ref().map_or(Lsn::default(), Position::start);
-        // After a failover and a new snapshot, the committed offset may be from the former primary and beyond this server's WAL.
+        // After a failover and a new snapshot, the committed offset may come from the former
+        // primary and lie past the end of this server's WAL.
         start(&self.committed.borrow()).min(start(&self.position))
     }
 
@@ -492,7 +493,7 @@ fn is_same_row(table: Option<&StreamedTable>, old: &[Cell], new: &[Cell]) -> boo
     table.is_none_or(|table| key_cells(table, old) == key_cells(table, new))
 }
 
-/// Returns true if no current row has the key of `old`.
+/// Returns true if no current row has the same key as `old`.
 async fn is_deleted(
     queries: &mut Connection,
     table: Option<&StreamedTable>,
@@ -547,7 +548,7 @@ async fn fetch_toast_values(
     };
     let read_error = || failed("cannot read the unchanged values of a row");
     commits.wait_until_visible(queries).await.map_err(read_error())?;
-    // Query each column separately, because some may have been dropped since.
+    // Query each column separately, because some may have since been dropped.
     for index in missing {
         let sql = format!(
             "SELECT {} FROM {}.{} WHERE {}",

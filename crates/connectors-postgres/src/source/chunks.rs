@@ -41,7 +41,7 @@ impl incremental::Cell for Cell {
 #[derive(Default)]
 pub struct Chunks {
     pub commits: Commits,
-    /// Table of the last chunk.
+    /// The table that the last chunk came from.
     table: Option<(TableDefinition, Arc<Table>)>,
 }
 
@@ -102,7 +102,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Adds the events of the rows whose window has closed.
+    /// Adds events for the rows whose window has closed.
     pub(super) fn add_chunk(&mut self, received: Lsn) {
         let position = self.position.clone().unwrap_or_default();
         let source = Source {

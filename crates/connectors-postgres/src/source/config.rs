@@ -1,4 +1,4 @@
-//! Source settings, with Debezium's names and defaults. Pure.
+//! Source settings, with Debezium's names and defaults. Performs no I/O.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ pub struct SourceConfig {
     pub publication_mode: PublicationMode,
     pub snapshot_mode: SnapshotMode,
     pub fetch_rows: i64,
-    /// Filter for the prefixes of logical decoding messages.
+    /// Filters logical decoding messages by prefix.
     pub messages: NameFilter,
     pub modes: Modes,
     pub placeholder: String,
@@ -63,7 +63,7 @@ pub struct SourceConfig {
     pub stream_options: Vec<(String, String)>,
     /// Table name patterns and the replica identity to set, in SQL.
     pub identities: Vec<(NamePatterns, String)>,
-    /// Time after which another client of the slot is no longer assumed to be a stale connection.
+    /// How long another client using the slot is assumed to be a stale connection.
     pub slot_busy_timeout: Duration,
     pub status_interval: Duration,
 }

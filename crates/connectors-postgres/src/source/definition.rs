@@ -1,5 +1,6 @@
 //! Reconstructs a table's definition at the time its changes were written. The stream provides
-//! column names, types and the replica identity; the rest comes from the current catalogs. Pure.
+//! column names, types and the replica identity; the rest comes from the current catalogs. Performs
+//! no I/O.
 
 use super::events::{Column, TableDefinition};
 use super::pgoutput::{Identity, Relation, RelationColumn};
@@ -38,7 +39,7 @@ fn key_at_change(relation: &Relation, now: &TableDefinition) -> Vec<String> {
     let is_same =
         flagged.len() == now.key.len() && flagged.iter().all(|name| now.key.contains(name));
     match relation.identity {
-        // The primary key, in the order of the table's columns.
+        // The primary key, in table column order.
         Identity::Key if !flagged.is_empty() && !is_same => flagged,
         _ if !now.key.is_empty() && now.key.iter().all(exists) => now.key.clone(),
         // With REPLICA IDENTITY FULL all columns are flagged, but this table has no key.

@@ -1,4 +1,4 @@
-//! Converts row changes to Debezium events. Pure.
+//! Converts row changes to Debezium events. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::config::SourceConfig;
 use super::pgoutput::{Cell, Lsn};
 use super::types::{ColumnConverter, PgTypes};
 
-/// A column of a table's definition.
+/// A column in a table definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
     pub name: String,
@@ -28,7 +28,7 @@ pub struct Column {
     pub default: Option<String>,
 }
 
-/// Definition of a table.
+/// A table definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableDefinition {
     pub schema: String,
@@ -38,7 +38,7 @@ pub struct TableDefinition {
     pub key: Vec<String>,
 }
 
-/// Origin of an event.
+/// An event's origin.
 #[derive(Clone, Debug)]
 pub struct Source {
     /// `topic.prefix`.

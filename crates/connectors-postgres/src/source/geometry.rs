@@ -1,5 +1,5 @@
 //! Maps PostgreSQL and PostGIS geometric types to Debezium's structs, which hold well-known binary
-//! (WKB). Pure.
+//! (WKB). Performs no I/O.
 
 use std::sync::Arc;
 
@@ -98,7 +98,7 @@ fn from_postgis(schema: &Arc<Schema>, text: &str) -> Option<Value> {
     Some(Value::Struct(Struct { schema: Arc::clone(schema), values }))
 }
 
-/// Reads a value of the type with this name.
+/// Parses a value of the named type.
 pub fn value(name: &str, schema: &Arc<Schema>, text: &str) -> Option<Value> {
     if POSTGIS.contains(&name) {
         return from_postgis(schema, text);
@@ -217,7 +217,7 @@ mod tests {
             ("geometry", "0101000000000000000000F03F0000000000000040", Value::Null),
             ("geometry", EMPTY_COLLECTION, Value::Null),
         ] {
-            let schema = Arc::new(schema(name).expect("known"));
+            let schema = Arc::new(schema(name).expect("a known type"));
             let Some(Value::Struct(shape)) = value(name, &schema, text) else { panic!("{text}") };
             assert_eq!(
                 shape.get("wkb"),
@@ -226,7 +226,7 @@ mod tests {
             assert_eq!(shape.get("srid"), Some(&srid), "{text}");
             assert_eq!(shape.values.len(), schema.fields.len());
         }
-        let schema = Arc::new(schema("geometry").expect("known"));
+        let schema = Arc::new(schema("geometry").expect("a known type"));
         for broken in ["", "01", "0101000020E610", "POINT(1 2)"] {
             assert_eq!(value("geometry", &schema, broken), None, "{broken}");
         }
@@ -244,7 +244,7 @@ mod tests {
             ("polygon", "((1,2),(3,4),(5,7))"),
             ("geometry", "0101000000000000000000f03f0000000000000040"),
         ] {
-            let schema = Arc::new(schema(name).expect("known"));
+            let schema = Arc::new(schema(name).expect("a known type"));
             let Some(Value::Struct(shape)) = value(name, &schema, written) else {
                 panic!("{name}")
             };

@@ -1,4 +1,5 @@
-//! Definitions and validators of the source's settings, with Debezium's names and defaults. Pure.
+//! Definitions and validators for the source's settings, with Debezium's names and defaults.
+//! Performs no I/O.
 
 use ottla_connect_api::config::{ConfigDef, ConfigType, ConfigValue, Importance, checks, invalid};
 use ottla_connectors_cdc::keys::{common, key, list, low, no_classes, text};

@@ -1,4 +1,4 @@
-//! Logical replication messages of the `pgoutput` plugin, protocol version 1. Pure.
+//! Logical replication messages from the `pgoutput` plugin, protocol version 1. Performs no I/O.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ impl fmt::Display for Lsn {
     }
 }
 
-/// A message of the streaming replication protocol.
+/// A streaming replication protocol message.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ReplicationMessage<'a> {
     /// A `pgoutput` message and its WAL position.
@@ -46,7 +46,8 @@ pub enum Cell {
 
 pub type Tuple = Vec<Cell>;
 
-/// A table as the stream announces it before its first change, and after each change of its definition.
+/// A table description, which the stream sends before the table's first change and after each
+/// change to its definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relation {
     pub id: u32,
@@ -67,7 +68,7 @@ pub enum Identity {
     Nothing,
 }
 
-/// A column of a relation.
+/// A column in a relation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RelationColumn {
     pub name: String,

@@ -1,4 +1,4 @@
-//! Positions in the replication stream, stored in Debezium's offset format. Pure.
+//! Positions in the replication stream, stored in Debezium's offset format. Performs no I/O.
 
 use ottla_connect_api::json::Json;
 use ottla_connectors_cdc::envelope::Operation;
@@ -34,7 +34,8 @@ pub struct Position {
     /// LSN of a snapshot that was taken ahead of the stream's position. The snapshot covers all
     /// earlier changes except deletes.
     pub snapshot_lsn: Option<Lsn>,
-    /// Timeline that the LSNs belong to. Offsets of Debezium and offsets that were read from a standby lack it.
+    /// The timeline that the LSNs belong to. Absent from Debezium's offsets and from offsets read
+    /// from a standby.
     pub timeline: Option<u32>,
 }
 
@@ -144,8 +145,7 @@ impl Position {
     }
 }
 
-/// Detects the duplicate events of a partly read transaction, which the server resends from its
-/// start.
+/// Detects duplicate events in a partly read transaction, which the server resends from the start.
 #[derive(Clone, Debug)]
 pub struct DuplicateFilter {
     transaction: i64,
@@ -192,7 +192,7 @@ mod tests {
             r#"{"last_snapshot_record":true,"lsn":5,"txId":7,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"slot":"debezium","copied":9,"timeline":2}"#,
         ] {
             let json = Json::parse(text.as_bytes()).expect("JSON");
-            let position = Position::from_json(&json).expect("a place");
+            let position = Position::from_json(&json).expect("a valid position");
             assert_eq!(position.to_json().to_string(), text);
         }
         assert_eq!(Position::from_json(&Json::Null), None);
@@ -204,7 +204,7 @@ mod tests {
         let first = start.after(Lsn(10), Operation::Create);
         let third = first.after(Lsn(20), Operation::Create).after(Lsn(20), Operation::Create);
         assert_eq!(third.same_lsn, 2);
-        let mut duplicates = DuplicateFilter::new(&third).expect("within a transaction");
+        let mut duplicates = DuplicateFilter::new(&third).expect("the position is within a transaction");
         let known = [(7, 10), (7, 20), (7, 20), (7, 20), (7, 30), (8, 5)]
             .map(|(transaction, lsn)| duplicates.is_duplicate(transaction, Lsn(lsn)));
         assert_eq!(known, [true, true, true, false, false, false]);

@@ -18,7 +18,7 @@ pub(super) const TABLES: [char; 2] = ['r', 'p'];
 /// Maximum number of tables listed in a warning.
 const SHOWN_MAX: usize = 10;
 
-/// The time since which another client has been using the replication slot.
+/// When another client was first seen using the replication slot.
 pub struct SlotInUse {
     since: Instant,
     /// The same moment on the server's clock.
@@ -36,8 +36,8 @@ impl Reader {
     /// Checks the server, and creates the publication.
     pub(super) async fn prepare(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let read_error = || failed("cannot read the server's settings");
-        // During a failover the address may lead to the standby before it is promoted. Before PostgreSQL 16 a standby
-        // rejects logical decoding with an error that would fail the task.
+        // During a failover, the address may point to the standby before it is promoted. Before
+        // PostgreSQL 16, a standby rejects logical decoding with an error that would fail the task.
         let is_standby =
             "SELECT pg_is_in_recovery() AND current_setting('server_version_num')::int < 160000";
         if catalog::value(queries, is_standby).await.map_err(read_error())? == "t" {
@@ -142,8 +142,8 @@ impl Reader {
         |table| self.config.cdc.filter.has_table(&table.schema, &table.name)
     }
 
-    /// Returns the tables that match the filters, under the names that their changes are published
-    /// with.
+    /// Returns the tables that match the filters, using the names under which their changes are
+    /// published.
     fn captured(&self, all: &[ListedTable]) -> Result<Vec<ListedTable>, ConnectError> {
         let name = &self.config.publication;
         let via_partition_root = self.via_partition_root;

@@ -1,4 +1,5 @@
-//! Determines the captured tables and the names under which their changes are published. Pure.
+//! Determines the captured tables and the names under which their changes are published. Performs
+//! no I/O.
 //!
 //! The rows of a partitioned table are stored in its partitions. A publication reports their
 //! changes under the partition's name or, with `publish_via_partition_root`, under the root table's
@@ -10,8 +11,8 @@ pub struct ListedTable {
     pub schema: String,
     pub name: String,
     pub is_partitioned: bool,
-    /// Schema and name of the root of this table's partition hierarchy, which may be the table
-    /// itself.
+    /// The schema and name of the root table in this table's partition hierarchy, which may be the
+    /// table itself.
     pub root: Option<(String, String)>,
 }
 

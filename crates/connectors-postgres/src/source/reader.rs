@@ -32,7 +32,7 @@ pub struct Batch {
 /// The channel for batches, and for the error that fails the task.
 pub type Batches = mpsc::Sender<Result<Batch, ConnectError>>;
 
-/// Reads one database and tracks its progress.
+/// Reads from a database and tracks progress.
 pub struct Reader {
     pub(super) config: SourceConfig,
     pub(super) out: Batches,
@@ -58,7 +58,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// A reader that continues after `position`.
+    /// Creates a reader that resumes after `position`.
     pub fn new(
         config: SourceConfig,
         position: Option<Position>,

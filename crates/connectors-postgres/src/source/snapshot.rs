@@ -19,14 +19,15 @@ use super::timeline;
 use crate::connection::{Connection, Purpose, Row};
 use crate::error::{PgError, failed};
 
-/// Timeout for one attempt to lock the tables. It is less than `deadlock_timeout`, after which the
-/// server may abort a transaction.
+/// Timeout for each attempt to lock the tables. It is shorter than `deadlock_timeout`, after which
+/// the server may abort a transaction.
 const LOCK_ATTEMPT_MS: u64 = 400;
-/// Pause between two attempts.
+/// Delay between attempts.
 const LOCK_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// SQLSTATE for a lock held by another transaction.
 const LOCKED: &str = "55P03";
-/// Lifts the server's time limits for the snapshot's transaction. They would end every attempt at the same table.
+/// Disables the server's timeouts for the snapshot's transaction. Otherwise every attempt would
+/// time out on the same table.
 const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
     WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')";
 
@@ -166,8 +167,9 @@ impl Reader {
         Ok(())
     }
 
-    /// Lists the names that now belong to another table than in the snapshot, as after the cutover of an online schema change.
-    /// Reading them would return the rows that the other table had at the time of the snapshot.
+    /// Lists the names that now refer to a different table than they did in the snapshot, such as
+    /// after the cutover of an online schema change. Reading them would return the other table's
+    /// rows as of the snapshot.
     async fn replaced_tables(&self, queries: &mut Connection) -> Result<String, PgError> {
         let names = self
             .tables

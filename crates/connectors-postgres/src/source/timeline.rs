@@ -1,10 +1,13 @@
 //! Detects changes that were lost in a failover.
 //!
-//! A promoted standby starts a new timeline at the end of the WAL that it had received. If the connector has read beyond that point,
-//! the offset's LSN refers to other data on the new primary. The server would accept it and skip every transaction before it.
+//! A promoted standby starts a new timeline at the end of the WAL it has received. If the connector
+//! has read beyond that point, the offset's LSN refers to different data on the new primary. The
+//! server would accept the LSN and skip every transaction before it.
 //!
-//! A restored copy of the disk keeps its timeline and its slot, and is detected only while its WAL ends before the offset. A slot that
-//! is behind the offset proves nothing, because an ordinary crash leaves it there too. `docs/connectors.md` has the steps for a restore.
+//! A server restored from a disk copy keeps its timeline and slot, so the restore can be detected
+//! only while the WAL ends before the offset. A slot lagging behind the offset proves nothing,
+//! because an ordinary crash has the same effect. See `docs/connectors.md` for the restore
+//! procedure.
 
 use ottla_connect_api::ConnectError;
 
@@ -16,7 +19,8 @@ use crate::error::failed;
 
 const ACTION: &str = "cannot read the server's timeline";
 
-/// Returns the timeline of a primary. A standby has none that is stable: it can change while the connector reads.
+/// Returns a primary's timeline. A standby has no stable timeline: it can change while the
+/// connector is reading.
 pub async fn current(queries: &mut Connection) -> Result<Option<u32>, ConnectError> {
     let sql = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) WHERE NOT pg_is_in_recovery()";
     let digits = catalog::value(queries, sql).await.map_err(failed(ACTION))?;
@@ -24,7 +28,8 @@ pub async fn current(queries: &mut Connection) -> Result<Option<u32>, ConnectErr
 }
 
 impl Reader {
-    /// Returns the reason why the server's WAL does not contain the offset, or else moves the offset to the server's timeline.
+    /// Moves the offset to the server's timeline, or returns the reason why the server's WAL does
+    /// not contain the offset.
     pub(super) async fn follow_timeline(
         &mut self,
         queries: &mut Connection,
@@ -58,7 +63,7 @@ impl Reader {
         Ok(None)
     }
 
-    /// Returns the LSN at which the history of `timeline` leaves the timeline `earlier`.
+    /// Returns the LSN at which the history of `timeline` branches off from the `earlier` timeline.
     async fn end_of_timeline(
         &self,
         earlier: u32,
@@ -74,7 +79,7 @@ impl Reader {
         replication.close().await;
         let rows = rows.map_err(failed(ACTION))?;
         let history = rows.first().and_then(|row| row.get(1)?.as_deref()).unwrap_or_default();
-        // Each line has a timeline, the LSN of its end, and a reason.
+        // Each line has a timeline, its end LSN, and a reason.
         Ok(history.lines().find_map(|line| {
             let mut fields = line.split_whitespace();
             fields.next().filter(|number| number.parse() == Ok(earlier))?;

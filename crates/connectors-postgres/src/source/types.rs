@@ -1,4 +1,4 @@
-//! Maps columns to Debezium's schemas and values. Pure.
+//! Maps columns to Debezium's schemas and values. Performs no I/O.
 //!
 //! PostgreSQL sends every value as text. A [`ColumnConverter`] holds a type's event schema and parses that
 //! text.
@@ -45,7 +45,7 @@ pub struct PgType {
     pub element: u32,
     /// Base type and modifier of a domain; the base type is 0 for other types.
     pub base: (u32, i32),
-    /// Labels of an enumeration.
+    /// An enum type's labels.
     pub labels: Vec<String>,
 }
 

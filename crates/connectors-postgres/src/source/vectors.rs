@@ -1,4 +1,4 @@
-//! Maps the types of the pgvector extension to Debezium's arrays and structs. Pure.
+//! Maps the pgvector extension's types to Debezium's arrays and structs. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ mod tests {
             ("sparsevec", "{1:10,111:0.5}/1000", "{1:10.0,111:0.5}/1000"),
             ("sparsevec", "{}/5", "{}/5"),
         ] {
-            let schema = Arc::new(schema(name).expect("known"));
+            let schema = Arc::new(schema(name).expect("a known type"));
             let read = value(&schema, written).unwrap_or_else(|| panic!("{written}"));
             assert_eq!(text(&read).as_deref(), Some(expected), "{name}");
             assert_eq!(value(&schema, expected), Some(read), "{name}");

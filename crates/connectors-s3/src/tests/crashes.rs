@@ -105,7 +105,7 @@ async fn zombie_task_does_not_overwrite_a_larger_object() {
     old.put(plain(0..1)).await;
     Sink::on(&old.store, "", 0).put(plain(0..3)).await;
     old.now_ms.store(1000, Ordering::Relaxed);
-    let error = old.task.tick().await.expect_err("it is too late");
+    let error = old.task.tick().await.expect_err("the stale task should fail");
     assert!(!error.is_retriable() && error.message.contains("another task"), "{error}");
     assert_eq!(old.objects().await, ["partition=0/0: 0 1 2"]);
 }

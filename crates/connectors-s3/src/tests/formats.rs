@@ -1,4 +1,4 @@
-//! Tests of the output formats.
+//! Tests for the output formats.
 
 use super::*;
 

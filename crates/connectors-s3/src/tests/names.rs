@@ -1,4 +1,4 @@
-//! Tests of directory names and file rotation.
+//! Tests for directory names and file rotation.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Tests of rejected settings and object storage settings.
+//! Tests for rejected settings and object storage settings.
 
 use super::*;
 

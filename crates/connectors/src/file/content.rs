@@ -10,11 +10,11 @@ use ottla_connect_api::json::Json;
 
 use super::lines::{Line, Lines};
 
-/// Bytes at the start of a file that identify its content.
+/// The number of leading bytes used to identify a file's content.
 const HEAD_BYTES: usize = 256;
-/// The maximum length of a line that is used as a fingerprint, including its terminator.
+/// The maximum length of a line used as a fingerprint, including its terminator.
 const LAST_BYTES_MAX: u64 = 4096;
-/// Words that are commonly added to the name of a rotated file.
+/// Words commonly added to a rotated file's name.
 const ROTATION_WORDS: [&str; 6] = ["old", "bak", "prev", "orig", "copy", "save"];
 
 /// A fingerprint of the first bytes read from a file, up to [`HEAD_BYTES`].
@@ -24,7 +24,7 @@ struct Head {
     hash: u64,
 }
 
-/// The last line that was read.
+/// The last line read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LastLine {
     /// The length in bytes, including the line terminator.
@@ -32,7 +32,7 @@ struct LastLine {
     hash: u64,
 }
 
-/// The part of a file that was read.
+/// The part of a file read so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fingerprint {
     head: Head,

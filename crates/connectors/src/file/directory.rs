@@ -30,9 +30,9 @@ const MOVED_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// the original has not been truncated.
 const COPY_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A file that is being tailed.
+/// A file being tailed.
 struct TailedFile {
-    /// Path at the time when the file was found.
+    /// The file's path when it was found.
     path: PathBuf,
     inode: u64,
     file: File,
@@ -41,21 +41,21 @@ struct TailedFile {
     lines: Lines,
     /// A copy never grows, so its last line does not need a terminator.
     is_copy: bool,
-    /// The time since which the file has been idle and absent from the directory.
+    /// When the file became both idle and absent from the directory.
     missing_since: Option<Instant>,
 }
 
-/// Position in a file that an earlier task committed.
+/// A file position committed by an earlier task.
 struct CommittedFile {
     partition: Json,
     path: PathBuf,
     inode: u64,
     content: Fingerprint,
-    /// Time of the commit.
+    /// The commit time.
     read_at: Option<SystemTime>,
 }
 
-/// Reader of a directory.
+/// A directory reader.
 pub struct Directory {
     directory: PathBuf,
     pattern: String,
@@ -107,7 +107,7 @@ impl Directory {
         }
     }
 
-    /// Finds new files, and known ones under their new names.
+    /// Discovers new and renamed files.
     fn scan(&mut self) -> Result<(), ConnectError> {
         let entries = match std::fs::read_dir(&self.directory) {
             Ok(entries) => entries,
@@ -156,7 +156,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Returns whether a file was written and rotated between the last scan and this scan.
+    /// Returns whether a file was written and rotated since the last scan.
     fn was_missed(&self, name: &str, metadata: &Metadata) -> bool {
         let is_new =
             |at: SystemTime| metadata.modified().is_ok_and(|modified| modified + CLOCK_SLACK >= at);
@@ -458,7 +458,7 @@ mod tests {
 
     use super::*;
 
-    /// Reads everything that is there, and remembers the offsets.
+    /// Reads all available lines and records their offsets.
     fn read_all(
         directory: &mut Directory,
         offsets: &mut BTreeMap<String, (Json, Json)>,
@@ -490,7 +490,7 @@ mod tests {
         let mut directory = Directory::new(&name, Vec::new());
         assert_eq!(read_all(&mut directory, &mut offsets), ["a1", "a2"]);
         drop(directory);
-        // Renamed and written to while no task runs.
+        // The file is renamed and written to while no task is running.
         fs::rename(path("access.log"), path("access.log.1")).expect("renamed");
         fs::write(path("access.log.1"), "a1\na2\na3\n").expect("written");
         fs::write(path("access.log"), "b1\n").expect("written");
@@ -515,7 +515,8 @@ mod tests {
         let mut directory = Directory::new(&name, Vec::new());
         assert_eq!(read_all(&mut directory, &mut offsets), ["a1"]);
         drop(directory);
-        // Two rotations while no task runs; the file that was read is deleted by the second one.
+        // Two rotations happen while no task is running. The second deletes the file that was being
+        // read.
         fs::remove_file(path("access.log.1")).expect("removed");
         fs::rename(path("access.log"), path("access.log.2")).expect("renamed");
         fs::write(path("access.log.1"), "b1\n").expect("written");
@@ -526,7 +527,8 @@ mod tests {
         assert_eq!(read_all(&mut directory, &mut offsets), ["b1", "c1"]);
         let ended_partitions: Vec<String> = directory.ended_partitions().iter().map(Json::to_string).collect();
         assert_eq!(ended_partitions, [first]);
-        // Deleted while it is followed: its lines are read before it is forgotten.
+        // If a file is deleted while being tailed, its remaining lines are read before it is
+        // dropped.
         fs::write(path("access.log.1"), "b1\nb2\nb3").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b2"]);
         fs::remove_file(path("access.log.1")).expect("removed");
@@ -554,7 +556,7 @@ mod tests {
         fs::write(path("a.log"), "").expect("written");
         fs::write(path("b.log"), "started\nthird\n").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["third"]);
-        // A new file may have the inode of a deleted one.
+        // A new file may reuse a deleted file's inode.
         drop(directory);
         fs::rename(path("b.log"), path("c.log")).expect("renamed");
         fs::write(path("c.log"), "new\n").expect("written");
@@ -577,14 +579,14 @@ mod tests {
         // The copy is seen before the original is truncated.
         fs::copy(path("access.log"), path("access-1.log")).expect("copied");
         assert_eq!(read_all(&mut directory, &mut offsets), [""; 0]);
-        fs::write(path("access.log"), "").expect("cut");
+        fs::write(path("access.log"), "").expect("the file should be truncated");
         assert_eq!(read_all(&mut directory, &mut offsets), [""; 0]);
         fs::write(path("access.log"), "b1\n").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b1"]);
         let mut restarted = Directory::new(&name, offsets.values().cloned().collect());
         assert_eq!(read_all(&mut restarted, &mut offsets), [""; 0]);
-        // While no task runs, the file is copied, truncated, and grows past the old position with
-        // the same first line.
+        // While no task is running, the file is copied and truncated, then grows past the old
+        // position with the same first line.
         fs::write(path("access.log"), "b1\nb2\n").expect("written");
         assert_eq!(read_all(&mut restarted, &mut offsets), ["b2"]);
         fs::write(path("access.log"), "b1\nb2\nb3").expect("written");

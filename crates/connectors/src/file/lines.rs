@@ -40,7 +40,7 @@ impl Lines {
         self.position + self.buffered_bytes() as u64
     }
 
-    /// Reads once and returns the number of bytes.
+    /// Reads once and returns the number of bytes read.
     pub fn fill(&mut self, file: &mut impl Read) -> std::io::Result<usize> {
         self.buffer.drain(..self.start);
         self.start = 0;

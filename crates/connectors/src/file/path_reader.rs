@@ -75,7 +75,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let logs = directory.path().join("logs");
         let mut reader = PathReader::new(&logs.display().to_string(), 0, Vec::new());
-        assert_eq!(reader.read(10).expect("nothing there").len(), 0);
+        assert_eq!(reader.read(10).expect("a missing path is not an error").len(), 0);
         assert_eq!(reader.missing(), Some(logs.display().to_string()));
         fs::create_dir(&logs).expect("created");
         assert_eq!(reader.read(10).expect("an empty directory").len(), 0);

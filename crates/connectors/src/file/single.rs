@@ -98,7 +98,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("test.txt");
         fs::write(&path, "hello\n").expect("written");
-        // An offset left by the previous release that is past the end, then offsets at and before
+        // First an offset past the end, as left by the previous release, then offsets at and before
         // the end.
         for (position, expected) in [(13, Some("hello")), (6, None), (2, Some("llo"))] {
             let mut file = SingleFile::new(&path.display().to_string(), position);

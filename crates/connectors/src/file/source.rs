@@ -22,7 +22,7 @@ const BATCH_SIZE: &str = "batch.size";
 const POSITION: &str = "position";
 const FILENAME: &str = "filename";
 
-/// Pause after a read that found nothing.
+/// Delay after an empty read.
 const IDLE_DELAY: Duration = Duration::from_millis(200);
 /// The maximum number of batches to read ahead.
 const BATCHES_MAX: usize = 2;
@@ -52,7 +52,7 @@ pub trait LineReader: Send {
         Vec::new()
     }
 
-    /// Returns offsets that no line carries. They are committed after the lines of the last read.
+    /// Returns offsets that no line carries. They are committed after the lines from the last read.
     fn pending_offsets(&mut self) -> Vec<(Json, Json)> {
         Vec::new()
     }
@@ -172,7 +172,7 @@ impl Batch {
 /// threads.
 struct FileSourceTask {
     topic: String,
-    /// The source partition of lines whose partition is null.
+    /// The source partition to use for lines whose partition is null.
     partition: Json,
     batches: mpsc::Receiver<Result<Batch, ConnectError>>,
     ended_partitions: Vec<Json>,

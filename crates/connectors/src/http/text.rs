@@ -1,5 +1,5 @@
-//! Pure. Parses the URLs, headers and status codes in settings. Error messages never include a URL
-//! or header value.
+//! Parses the URLs, headers and status codes in settings. Error messages never include a URL or
+//! header value. Performs no I/O.
 
 use std::ops::RangeInclusive;
 
@@ -115,7 +115,7 @@ pub fn headers(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Heade
 pub struct StatusCodes(Vec<RangeInclusive<u16>>);
 
 impl StatusCodes {
-    /// Reads `404,500-504`, `400-` or `200..299`.
+    /// Parses `404,500-504`, `400-` or `200..299`.
     ///
     /// # Errors
     /// An item is neither a code nor a range.
@@ -135,7 +135,7 @@ impl StatusCodes {
         items.map(range).collect::<Result<_, String>>().map(StatusCodes)
     }
 
-    /// True if the set has this status.
+    /// True if the set contains this status.
     pub fn contains(&self, status: StatusCode) -> bool {
         self.0.iter().any(|range| range.contains(&status.as_u16()))
     }

@@ -328,7 +328,7 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Starts a task for each new group, and stops the tasks of groups that no longer exist.
+    /// Starts a task for each new group, and stops the tasks for groups that no longer exist.
     fn update_groups(&mut self, listing: Listing) {
         if listing.is_complete {
             self.groups.retain(|group, task| {
@@ -351,14 +351,15 @@ impl Checkpoints {
     }
 }
 
-/// The consumer groups of the source cluster.
+/// The source cluster's consumer groups.
 struct Listing {
     groups: BTreeSet<String>,
     /// False if a broker did not respond, in which case its groups are missing.
     is_complete: bool,
 }
 
-/// Lists the groups now and after each `refresh`. An incomplete listing is repeated sooner.
+/// Lists the groups immediately and then every `refresh` interval. An incomplete listing is retried
+/// sooner.
 async fn list_groups(source: Admin, refresh: Option<Duration>, found: mpsc::Sender<Listing>) {
     let filter = GroupsFilter {
         protocol_types: vec!["consumer".to_owned(), String::new()],

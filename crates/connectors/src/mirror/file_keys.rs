@@ -83,7 +83,7 @@ const REMOVED_KEYS: [(&str, &str); 3] = [
     ("config.properties.blacklist", "config.properties.exclude"),
 ];
 
-/// Settings of Kafka's connectors that configure JMX metrics.
+/// JMX metrics settings for Kafka's connectors.
 const METRICS_KEYS: [&str; 2] = ["metric.reporters", "metric.names.formats"];
 
 /// The names of the settings that connectors and workers read.
@@ -250,7 +250,7 @@ fn has_prefix(key: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Splits `ALIAS.KEY`. An alias may contain dots, so the longest matching alias is taken.
+/// Splits `ALIAS.KEY`. An alias may contain dots, so the longest matching alias wins.
 fn split_alias<'a, 'k>(
     key: &'k str,
     aliases: impl Iterator<Item = &'a str>,

@@ -20,11 +20,11 @@ use super::file_keys::{
 use super::settings::is_for_all_clients;
 use super::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
 
-/// Everything that a file asks one process to run.
+/// Everything that a single process must run for a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     pub flows: Vec<Flow>,
-    /// Properties of the server for requests between processes.
+    /// Properties for the server that handles inter-process requests.
     pub server: Properties,
     /// Warnings about the file, such as settings that have no effect.
     pub warnings: Vec<String>,
@@ -35,18 +35,19 @@ pub struct Plan {
 pub struct Flow {
     pub source: String,
     pub target: String,
-    /// Properties of a distributed worker on the target cluster.
+    /// Properties for a distributed worker on the target cluster.
     pub worker: Properties,
-    /// Configurations of the three connectors, with their names.
+    /// The three connectors' configurations, including their names.
     pub connectors: Vec<Properties>,
 }
 
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
 
-/// Reads the flows of a file whose target is one of `targets`. An empty list means all clusters.
+/// Reads a file's flows, keeping those whose target is in `targets`. An empty list means all
+/// clusters.
 ///
 /// # Errors
-/// A cluster is missing, a flag is invalid, or nothing is to be replicated.
+/// A cluster is missing, a flag is invalid, or there is nothing to replicate.
 pub fn plan(file: &Properties, targets: &[String], keys: &FileKeys) -> Result<Plan, ConnectError> {
     let names = file.get("clusters").ok_or_else(|| ConnectError::missing("clusters"))?;
     let clusters: BTreeSet<&str> =
@@ -110,7 +111,7 @@ fn is_exactly_once(flow: &Flow) -> bool {
     support.is_some_and(|support| support.trim().eq_ignore_ascii_case("enabled"))
 }
 
-/// Returns the properties of the server for requests between processes.
+/// Returns the properties for the server that handles inter-process requests.
 fn server(file: &Properties, has_internal_rest: bool) -> Properties {
     if !has_internal_rest {
         // Processes on the same machine can still reach each other.
@@ -310,7 +311,7 @@ mod tests {
         assert!(flows(&file(&[]), &["c".to_owned()]).is_err());
         assert!(flows(&properties(&[]), &[]).is_err());
         let idle = file(&[("emit.heartbeats.enabled", "false"), ("a->b.enabled", "false")]);
-        let error = flows(&idle, &[]).expect_err("nothing to do");
+        let error = flows(&idle, &[]).expect_err("there is nothing to replicate");
         assert_eq!(error.message, "No source->target replication flows.");
     }
 

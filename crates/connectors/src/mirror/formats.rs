@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 /// The format version at the start of heartbeat and checkpoint values.
 const VERSION: i16 = 0;
 
-/// One record's offsets on both clusters. `partition` uses the source topic name.
+/// A record's offsets on both clusters. `partition` uses the source topic name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetSync {
     pub partition: TopicPartition,

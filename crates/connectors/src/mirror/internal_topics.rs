@@ -22,13 +22,13 @@ pub async fn ensure(admin: &Admin, name: &str, replication_factor: i64) -> Resul
     topics::create(admin, vec![topic]).await
 }
 
-/// Reads the only partition of a topic.
+/// Reads a single-partition topic.
 pub struct TopicReader {
     consumer: Consumer,
     partition: TopicPartition,
     /// Offset of the next record.
     position: i64,
-    /// Records that were consumed by a read that then failed. The next read returns them.
+    /// Records consumed by a read that later failed. The next read returns them.
     records: Vec<ConsumerRecord>,
 }
 

@@ -27,7 +27,7 @@ struct Queue {
     states: BTreeMap<TopicPartition, SyncState>,
     /// Syncs to write immediately, in order.
     due: BTreeMap<TopicPartition, Vec<(i64, i64)>>,
-    /// The latest sync of each partition, to be written at the next offset commit.
+    /// The latest sync for each partition, to be written at the next offset commit.
     deferred: BTreeMap<TopicPartition, (i64, i64)>,
 }
 

@@ -3,14 +3,14 @@
 /// The name of the heartbeats topic on every cluster.
 pub const HEARTBEATS: &str = "heartbeats";
 
-/// The topic naming rules of one replication flow.
+/// A replication flow's topic naming rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicationPolicy {
     /// `IdentityReplicationPolicy`: topics keep their names.
     pub keeps_names: bool,
     /// The separator between the source alias and the topic name.
     pub separator: String,
-    /// The separator in the names of internal topics.
+    /// The separator in internal topic names.
     pub internal_separator: String,
     /// Alias of the source cluster.
     pub source: String,
@@ -75,7 +75,7 @@ impl ReplicationPolicy {
         self.original_topic(topic) == HEARTBEATS
     }
 
-    /// True for the internal topics of Kafka and MirrorMaker, which are never replicated (KIP-1074).
+    /// True for Kafka's and MirrorMaker's internal topics, which are never replicated (KIP-1074).
     pub fn is_internal(&self, topic: &str) -> bool {
         let separator = &self.internal_separator;
         topic.starts_with("__")

@@ -27,7 +27,7 @@ const POLICIES: [&str; 2] = [
     "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
 ];
 
-/// One of the two clusters of a flow.
+/// One of the two clusters in a flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Source,
@@ -181,7 +181,7 @@ impl NameFilter {
     }
 }
 
-/// Settings of one connector or task.
+/// Settings for a connector or task.
 pub struct MirrorConfig {
     pub settings: Settings,
     pub policy: ReplicationPolicy,
@@ -251,8 +251,8 @@ impl MirrorConfig {
         client.retain(|key, _| is_for_all_clients(key));
         client.extend(with_prefix(&format!("{kind}.")));
         client.extend(with_prefix(&format!("{side}.{kind}.")));
-        // `consumer.poll.timeout.ms` and `admin.timeout.ms` configure the connector, and overrides configure the
-        // clients of the worker.
+        // `consumer.poll.timeout.ms` and `admin.timeout.ms` configure the connector, and overrides
+        // configure the worker's clients.
         client.retain(|key, _| {
             !matches!(key.as_str(), "poll.timeout.ms" | "timeout.ms")
                 && !key.starts_with("override.")

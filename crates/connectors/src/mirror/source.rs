@@ -36,8 +36,9 @@ const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 const CONFIG_FILTER: &str = "org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter";
 
-/// Default of `config.properties.exclude`. Kafka lists the two timestamp limits by their broker-level names (KAFKA-20163),
-/// which match no topic setting. A target topic with these limits would reject records that have aged on the source.
+/// The default for `config.properties.exclude`. Kafka lists the two timestamp limits by their
+/// broker-level names (KAFKA-20163), which match no topic setting. A target topic with these limits
+/// would reject records that have aged on the source.
 const EXCLUDED_CONFIGS: &str = "follower\\.replication\\.throttled\\.replicas, \
     leader\\.replication\\.throttled\\.replicas, message\\.timestamp\\.difference\\.max\\.ms, \
     message\\.timestamp\\.before\\.max\\.ms, message\\.timestamp\\.after\\.max\\.ms, \
@@ -167,7 +168,7 @@ struct MirrorSourceTask {
     /// This task's source partitions that also exist on the target cluster.
     desired: watch::Receiver<BTreeSet<TopicPartition>>,
     assigned: BTreeSet<TopicPartition>,
-    /// Offset of the next record of each partition, as far as known.
+    /// The next offset for each partition, where known.
     positions: BTreeMap<TopicPartition, i64>,
     syncs: Option<OffsetSyncs>,
     /// Aborted when the task is dropped.
@@ -374,7 +375,8 @@ enum Aspect {
     Acls,
 }
 
-/// Replicates an aspect of all topics now and after each interval. A failed attempt is retried sooner.
+/// Replicates an aspect of all topics immediately and then at every interval. A failed attempt is
+/// retried sooner.
 async fn sync_periodically(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
     let interval = interval.max(RETRY_BACKOFF_MIN);
     let mut backoff = ExponentialBackoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);

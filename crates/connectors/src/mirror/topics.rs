@@ -26,7 +26,7 @@ const PARTITIONS_PER_REQUEST: i32 = 500;
 /// Partition counts by topic.
 type PartitionCounts = BTreeMap<String, i32>;
 
-/// Replicates everything about topics but their records.
+/// Replicates everything about topics except their records.
 pub struct TopicReplicator {
     pub source: Admin,
     pub target: Admin,
@@ -70,7 +70,7 @@ impl TopicReplicator {
         let mut target = Self::sizes(&self.target).await?;
         let missing = missing(&source, &target, &self.policy);
         if !missing.is_empty() {
-            // The partitions that the target already has are replicated in any case.
+            // Partitions that already exist on the target are replicated regardless.
             if let Err(error) = self.create(&missing, &target).await {
                 tracing::warn!(%error, "cannot create topics on the target cluster, will retry");
             }
@@ -118,7 +118,7 @@ impl TopicReplicator {
             for (topic, outcome) in self.target.create_partitions(&additions, false).await? {
                 match outcome {
                     Ok(()) => tracing::info!(topic, "partitions added"),
-                    // Another task was faster.
+                    // Another task got there first.
                     Err(error) if error.code == ErrorCode::InvalidPartitions => {}
                     Err(error) => tracing::warn!(topic, %error, "cannot add partitions"),
                 }
@@ -194,7 +194,7 @@ impl TopicReplicator {
         Ok(())
     }
 
-    /// Copies the ACLs of the replicated topics to the target cluster.
+    /// Copies the replicated topics' ACLs to the target cluster.
     pub async fn sync_acls(&self) -> Result<(), Error> {
         let filter = AclFilter { resource: Some(ResourceType::Topic), ..AclFilter::ANY };
         let acls = match self.source.describe_acls(&filter).await {
@@ -256,8 +256,9 @@ fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
     batches
 }
 
-/// Returns the ACL that the copy of a topic gets, if any. Only MirrorMaker writes to a copy, so permission to write is
-/// dropped and permission for all operations becomes permission to read. As in Kafka, prefixed ACLs are not copied.
+/// Returns the ACL for the remote topic, if any. Only MirrorMaker writes to remote topics, so write
+/// permission is dropped and permission for all operations is downgraded to read. As in Kafka,
+/// prefixed ACLs are not copied.
 fn target_acl(acl: Acl, policy: &ReplicationPolicy) -> Option<Acl> {
     if acl.pattern != PatternType::Literal {
         return None;

@@ -1,11 +1,11 @@
 //! Offset translation: decides when to emit offset syncs, and uses them to translate group offsets.
 //! Performs no I/O.
 //!
-//! A sync is a pair that holds one record's source and target offsets. An offset is translated with
-//! the latest pair at or before it: to that pair's target offset if they are equal, and otherwise
-//! to the next target offset. Translation never extrapolates further, because compaction and
-//! transaction markers make the distances differ between clusters. A group may therefore reread
-//! records after a failover, but it never skips any.
+//! A sync pairs a record's source and target offsets. An offset is translated using the latest pair
+//! at or before it: an exact match maps to the pair's target offset, and anything later maps to the
+//! next target offset. Translation never extrapolates further, because compaction and transaction
+//! markers make the distances differ between clusters. A group may therefore reread records after a
+//! failover, but it never skips any.
 //!
 //! Only 64 pairs are kept per partition. They are spaced exponentially, so translation is most
 //! precise for groups near the end of the log.

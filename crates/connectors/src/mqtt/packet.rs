@@ -1,4 +1,4 @@
-//! Pure. Encodes and decodes the MQTT 3.1.1 packets that a client sends and receives.
+//! Encodes and decodes the MQTT 3.1.1 packets that a client sends and receives. Performs no I/O.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
@@ -94,7 +94,7 @@ pub fn connect(
     packet(out, CONNECT, &body, &[]);
 }
 
-/// Appends a SUBSCRIBE, with the packet id 1.
+/// Appends a SUBSCRIBE with packet ID 1.
 pub fn subscribe(out: &mut Vec<u8>, filters: &[String], qos: u8) {
     let mut body = vec![0, 1];
     for filter in filters {
@@ -104,7 +104,7 @@ pub fn subscribe(out: &mut Vec<u8>, filters: &[String], qos: u8) {
     packet(out, SUBSCRIBE, &body, &[]);
 }
 
-/// Appends an UNSUBSCRIBE, with the packet id 2.
+/// Appends an UNSUBSCRIBE with packet ID 2.
 pub fn unsubscribe(out: &mut Vec<u8>, filters: &[String]) {
     let mut body = vec![0, 2];
     filters.iter().for_each(|filter| text(&mut body, filter));
@@ -147,7 +147,7 @@ fn packet(out: &mut Vec<u8>, first: u8, body: &[u8], payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// Received bytes that are not decoded yet.
+/// Received bytes that have not been decoded yet.
 #[derive(Debug, Default)]
 pub struct Decoder {
     pub buffer: BytesMut,

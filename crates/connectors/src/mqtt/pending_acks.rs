@@ -1,5 +1,5 @@
-//! Pure. Tracks messages whose records Kafka has not acknowledged yet. Their MQTT acknowledgments
-//! are held back, so the server retains them.
+//! Tracks messages whose records Kafka has not acknowledged yet. Their MQTT acknowledgments are
+//! held back, so the server retains them. Performs no I/O.
 
 use std::collections::VecDeque;
 

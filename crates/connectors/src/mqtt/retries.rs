@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::Backoff;
 use tokio::time::Instant;
 
-/// Pause after the first failure.
+/// Backoff after the first failure.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Failures since the last success.

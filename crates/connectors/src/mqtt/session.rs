@@ -25,7 +25,7 @@ pub enum Event {
 
 /// A client that subscribes, and reconnects after transient failures.
 pub struct Session {
-    /// Name of the connector, for the log.
+    /// The connector name, for logging.
     pub connector: String,
     pub config: ClientConfig,
     pub filters: Vec<String>,

@@ -79,7 +79,7 @@ fn partition() -> Json {
 struct MqttTask {
     topic: String,
     batch_max: usize,
-    /// The offset that is committed. Records carry their sequence number instead.
+    /// The offset to commit. Records carry their sequence number instead.
     subscriptions: Json,
     has_just_subscribed: bool,
     schemas: Schemas,

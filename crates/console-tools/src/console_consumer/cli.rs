@@ -1,4 +1,4 @@
-//! The options of `kafka-console-consumer.sh` and the properties derived from them.
+//! The `kafka-console-consumer.sh` options and the properties derived from them.
 
 use std::time::Duration;
 
@@ -35,12 +35,12 @@ pub(super) enum StartOffset {
     At(i64),
 }
 
-/// Topics or partition to read.
+/// The topics or partition to consume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Subscription {
     Topic(String),
     Partition(String, i32, StartOffset),
-    /// Topics whose whole name matches.
+    /// Topics whose entire name matches the pattern.
     Matching(String),
 }
 

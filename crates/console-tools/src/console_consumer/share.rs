@@ -18,7 +18,7 @@ use crate::interrupt::{Interrupt, exit_with};
 use crate::key_values;
 
 const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
-/// The default of both `group.id` and `client.id`.
+/// The default for both `group.id` and `client.id`.
 const NAME: &str = "console-share-consumer";
 /// The former name of `--command-config`.
 const DEPRECATED_CONFIG_OPTION: &str = "consumer-config";

@@ -1,4 +1,4 @@
-//! The options of `kafka-console-producer.sh` and the properties derived from them.
+//! The `kafka-console-producer.sh` options and the properties derived from them.
 
 use ottla_serializers::SchemaType;
 use ottla_tool_options::connect::Properties;
@@ -23,7 +23,7 @@ pub(super) struct Args {
     pub(super) is_sync: bool,
     pub(super) producer: Properties,
     pub(super) reader: Properties,
-    /// The schema format of keys and values, if any.
+    /// The schema format for keys and values, if any.
     pub(super) schema_format: Option<SchemaType>,
 }
 
@@ -364,7 +364,7 @@ mod tests {
         for (line, key, expected) in cases {
             let all = words(&format!("--topic t --bootstrap-server a:1 {line}"));
             let options = parser.parse(&all).expect("parsed");
-            let args = Args::read(&options).expect("makes sense");
+            let args = Args::read(&options).expect("valid options");
             assert_eq!(args.producer.get(key).map(String::as_str), Some(expected), "{line}");
         }
     }

@@ -16,7 +16,7 @@ pub(super) struct Lines {
     block: Bytes,
     /// The beginning of a line whose end is in a later block.
     partial_line: BytesMut,
-    /// The last line ended with `\r`, so a `\n` that follows belongs to it.
+    /// Whether the last line ended with `\r`, in which case a following `\n` belongs to it.
     after_carriage_return: bool,
 }
 
@@ -67,7 +67,7 @@ mod tests {
         let mut lines = Lines::default();
         let mut found = Vec::new();
         for block in blocks {
-            lines.feed(Bytes::copy_from_slice(block.as_bytes())).expect("short");
+            lines.feed(Bytes::copy_from_slice(block.as_bytes())).expect("the line is within the length limit");
             while let Some(line) = lines.next() {
                 found.push(line);
             }

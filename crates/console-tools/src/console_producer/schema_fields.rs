@@ -16,7 +16,7 @@ use crate::schema_formats;
 
 const SERIALIZERS: &str = "org.apache.kafka.common.serialization.";
 
-/// Serializers for the fields of a record.
+/// Serializers for a record's fields.
 #[derive(Debug)]
 pub(super) struct SchemaFields {
     key: KeyField,
@@ -32,7 +32,7 @@ enum KeyField {
 }
 
 impl SchemaFields {
-    /// Reads the schemas of keys and values.
+    /// Loads the key and value schemas.
     pub(super) async fn new(format: SchemaType, properties: &Properties) -> Result<Self, ToolError> {
         let invalid = |error: &dyn std::fmt::Display| {
             ToolError::new("org.apache.kafka.common.config.ConfigException", error.to_string())

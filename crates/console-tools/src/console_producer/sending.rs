@@ -149,7 +149,7 @@ async fn report_failures(mut pending_sends: mpsc::Receiver<SentRecord>) -> bool 
     all_written
 }
 
-/// Warns about input that was saved with a byte-order mark. The output of Apache's tool has no such warning.
+/// Warns about input that was saved with a byte-order mark. The Apache tool prints no such warning.
 fn warn_about_byte_order_mark(first_line: &[u8]) {
     let (encoding, consequence) = match first_line {
         [0xef, 0xbb, 0xbf, ..] => ("UTF-8", "the mark becomes part of the first record"),

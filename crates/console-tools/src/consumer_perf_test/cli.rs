@@ -1,4 +1,4 @@
-//! The options of `kafka-consumer-perf-test.sh` and the settings derived from them.
+//! The `kafka-consumer-perf-test.sh` options and the settings derived from them.
 
 use std::time::Duration;
 
@@ -213,7 +213,7 @@ impl ReportOptions {
         })
     }
 
-    /// Warns if fewer records were read than were asked for.
+    /// Warns if fewer records were read than requested.
     pub(super) fn warn_if_short(&self, record_count: u64) -> Result<(), EarlyExit> {
         if record_count >= self.record_count {
             return Ok(());

@@ -108,7 +108,7 @@ impl Measurement<'_> {
                         .map_err(|error| EarlyExit::error(format!("cannot start a thread: {error}")))
                 })
                 .collect::<Result<_, _>>()?;
-            let ended = threads.into_iter().map(|thread| thread.join().expect("no thread panics"));
+            let ended = threads.into_iter().map(|thread| thread.join().expect("the thread should not panic"));
             ended.collect::<Result<_, EarlyExit>>()
         })?;
         let started = self.started.0;

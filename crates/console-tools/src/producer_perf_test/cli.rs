@@ -1,4 +1,4 @@
-//! The options of `kafka-producer-perf-test.sh` and the settings derived from them.
+//! The `kafka-producer-perf-test.sh` options and the settings derived from them.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use ottla_tool_options::output;
 
 const ONE_OF: &str = "Note that you must provide exactly one of --record-size, --payload-file or --payload-monotonic.";
 
-/// Source of the payloads.
+/// The payload source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Payload {
     /// The given number of random letters.
@@ -21,7 +21,7 @@ pub(super) enum Payload {
     Monotonic,
 }
 
-/// Keys of the records.
+/// How record keys are generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keys {
     /// No record has a key.
@@ -40,7 +40,7 @@ pub(super) struct Args {
     pub(super) warmup_records: u64,
     pub(super) payload: Payload,
     pub(super) keys: Keys,
-    /// Seed of random payloads and keys.
+    /// The seed for random payloads and keys.
     pub(super) seed: i64,
     /// The target rate in records per second. Zero or less means unlimited.
     pub(super) throughput: f64,
@@ -50,7 +50,7 @@ pub(super) struct Args {
     pub(super) producer: Properties,
 }
 
-/// The default of `--transaction-duration-ms`.
+/// The default for `--transaction-duration-ms`.
 const TRANSACTION_DURATION_MS: i64 = 3000;
 
 fn command() -> Command {
@@ -247,7 +247,7 @@ impl Args {
     pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let command = command();
         if arguments.is_empty() {
-            let help = command.parse(&["--help".to_owned()]).expect_err("help ends the tool");
+            let help = command.parse(&["--help".to_owned()]).expect_err("--help should exit the tool");
             return Err(EarlyExit { code: 0, ..help });
         }
         let parsed = command.parse(arguments)?;
@@ -451,7 +451,7 @@ mod tests {
                     let text: Vec<&str> = exit.err.split_whitespace().collect();
                     assert!(text.join(" ").contains(words), "{line}: {}", exit.err);
                 }
-                (found, expected) => panic!("{line}: {found:?} is not {expected:?}"),
+                (found, expected) => panic!("{line}: expected {expected:?}, found {found:?}"),
             }
         }
     }

@@ -114,7 +114,8 @@ pub(super) async fn measure(
     Ok(())
 }
 
-/// Sleeps if more was sent than `--throughput` allows. Without a limit, only yields to other tasks.
+/// Sleeps if the producer is ahead of the `--throughput` rate. Without a limit, just yields to
+/// other tasks.
 async fn throttle(args: &Args, sent: u64, started: Instant) {
     if args.throughput <= 0.0 {
         tokio::task::coop::consume_budget().await;

@@ -131,7 +131,7 @@ mod tests {
         let mut statistics = Statistics::new(1000, Duration::from_hours(1), true);
         for number in 0..1000u64 {
             let line = statistics.record(Duration::from_millis(number), 1024);
-            assert_eq!(line, None, "no progress is due");
+            assert_eq!(line, None, "no progress line should be due");
         }
         assert_eq!(
             statistics.total_after(Duration::from_secs(2)),
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn progress_is_reported_when_it_is_due() {
         let mut statistics = Statistics::new(10, Duration::ZERO, false);
-        let line = statistics.record(Duration::from_millis(3), 100).expect("due at once");
+        let line = statistics.record(Duration::from_millis(3), 100).expect("a progress line should be due immediately");
         assert!(line.starts_with("1 records sent, "), "{line}");
         assert!(line.ends_with(" MB/sec), 3.0 ms avg latency, 3.0 ms max latency."), "{line}");
         statistics.is_silent = true;

@@ -7,7 +7,7 @@ use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::EarlyExit;
 use tokio::time::Instant;
 
-/// Transactions of a run; without a duration all calls do nothing.
+/// Manages a run's transactions. Without a duration, every call is a no-op.
 pub(super) struct Transactions<'a> {
     producer: &'a Producer,
     duration: Option<Duration>,
@@ -15,7 +15,7 @@ pub(super) struct Transactions<'a> {
 }
 
 impl<'a> Transactions<'a> {
-    /// Gets a producer id, if the run is transactional.
+    /// Obtains a producer ID if the run is transactional.
     pub(super) async fn init(
         producer: &'a Producer,
         duration: Option<Duration>,

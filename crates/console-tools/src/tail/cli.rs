@@ -1,4 +1,4 @@
-//! The options of `ottla tail`.
+//! The `ottla tail` options.
 
 use std::num::NonZeroU64;
 

@@ -1,4 +1,4 @@
-//! The options of `kafka-verifiable-consumer.sh` and the settings derived from them.
+//! The `kafka-verifiable-consumer.sh` options and the settings derived from them.
 
 use std::time::Duration;
 
@@ -152,7 +152,7 @@ impl Args {
     }
 }
 
-/// Adds the properties derived from the options to the properties from the file.
+/// Adds the properties derived from the options to those from the file.
 fn properties(parsed: &Arguments, mut properties: Properties) -> Properties {
     let auto_commit = parsed.has("enable-autocommit").to_string();
     let is_classic = parsed

@@ -92,7 +92,7 @@ pub(super) async fn shut_down(
     Ok(code)
 }
 
-/// Reports one record.
+/// Reports a record.
 pub(super) fn report_record(record: &ConsumerRecord) -> Result<(), EarlyExit> {
     let key = text(record.key.as_deref());
     let value = text(record.value.as_deref());

@@ -1,4 +1,4 @@
-//! The options of `kafka-verifiable-producer.sh` and the settings derived from them.
+//! The `kafka-verifiable-producer.sh` options and the settings derived from them.
 
 use std::time::Duration;
 

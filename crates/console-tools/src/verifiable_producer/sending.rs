@@ -36,7 +36,7 @@ pub(super) async fn send_numbers(config: ProducerConfig, args: Args) -> Result<u
         if result.is_ok() {
             written.fetch_add(1, Ordering::Relaxed);
         }
-        // A reader that closed the output needs no events.
+        // If the output is closed, nobody is reading the events.
         let _ = report_send(&topic, key.as_ref(), &value, result);
     };
     let mut in_flight = InFlight::new(report);

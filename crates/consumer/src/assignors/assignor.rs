@@ -11,8 +11,8 @@ use super::topics::{AssignedTopics, Racks, Topics};
 use super::{ownership, range, round_robin, sticky};
 
 /// A client-side assignor (`partition.assignment.strategy`). With `client.rack`, all but
-/// [`RoundRobin`](Self::RoundRobin) prefer partitions that have a replica in the member's rack, as far as the balance
-/// allows (KIP-881).
+/// [`RoundRobin`](Self::RoundRobin) prefer partitions that have a replica in the member's rack, as
+/// long as the assignment stays balanced (KIP-881).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
     /// Assigns each member a contiguous range of each topic's partitions.
@@ -27,10 +27,10 @@ pub enum Assignor {
     CooperativeSticky,
 }
 
-/// A member, as the group's leader sees it.
+/// A member, as seen by the group leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Member id.
+    /// The member ID.
     pub id: String,
     /// `group.instance.id`, for static members.
     pub instance_id: Option<String>,
@@ -64,7 +64,7 @@ impl Member {
     }
 }
 
-/// Assigned partitions by member id.
+/// Assigned partitions by member ID.
 pub type Assignment = BTreeMap<String, Vec<TopicPartition>>;
 
 impl Assignor {

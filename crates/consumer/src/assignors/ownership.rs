@@ -10,7 +10,7 @@ use ottla_wire::Reader;
 
 use super::{Member, Topics};
 
-/// Owned partitions of a member, and the generation in which they were assigned.
+/// A member's owned partitions, and the generation in which they were assigned.
 type OwnedPartitions = (Vec<TopicPartition>, i32);
 
 /// The member ID of each partition's owner.
@@ -75,7 +75,7 @@ fn read_previous(data: &Bytes) -> Option<OwnedPartitions> {
         let named = indexes.into_iter().map(|index| TopicPartition::new(Arc::clone(&topic), index));
         partitions.extend(named);
     }
-    // The first format has no generation.
+    // The original format has no generation.
     Some((partitions, reader.i32().unwrap_or(-1)))
 }
 

@@ -70,7 +70,7 @@ fn assign_co_partitioned(topics: &mut [&mut TopicAssignment<'_>]) {
     }
 }
 
-/// Partitions of one topic, and how many of them each subscriber gets.
+/// A topic's partitions, and how many each subscriber gets.
 struct TopicAssignment<'a> {
     name: Arc<str>,
     racks: &'a [Racks],
@@ -78,7 +78,7 @@ struct TopicAssignment<'a> {
     needs_rack_matching: bool,
     unassigned: BTreeSet<i32>,
     assigned: Vec<(i32, &'a Member)>,
-    /// Number of assigned partitions by member id.
+    /// Number of assigned partitions by member ID.
     counts: HashMap<&'a str, usize>,
     quota: usize,
     /// Number of members that may still get one partition more than `quota`.

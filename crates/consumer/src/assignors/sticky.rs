@@ -37,13 +37,13 @@ struct Builder<'a> {
     members: &'a [&'a Member],
     topics: &'a Topics,
     owners: HashMap<&'a TopicPartition, usize>,
-    /// Subscribers of each topic.
+    /// Each topic's subscribers.
     subscribers: HashMap<&'a str, Vec<usize>>,
     /// Whether all members subscribe to the same topics.
     is_uniform: bool,
     matches_racks: bool,
     assigned: Vec<Vec<Partition<'a>>>,
-    /// Fair share of each member.
+    /// Each member's fair share.
     quota: usize,
     /// Number of members that may still get one partition more than the share.
     extra_partitions: usize,
@@ -75,7 +75,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Assigns partitions to their owners; returns the others.
+    /// Assigns partitions to their current owners, and returns the rest.
     fn keep_owned(&mut self) -> Vec<Partition<'a>> {
         let mut unassigned = Vec::new();
         for (topic, partitions) in self.topics {
@@ -95,7 +95,8 @@ impl<'a> Builder<'a> {
         unassigned
     }
 
-    /// Assigns partitions to members in the racks of their replicas, up to the fair shares; returns the others.
+    /// Assigns partitions to members in the same rack as a replica, up to each member's fair share.
+    /// Returns the rest.
     fn assign_by_rack(&mut self, unassigned: Vec<Partition<'a>>) -> Vec<Partition<'a>> {
         let mut near: Vec<(Vec<usize>, Partition<'a>)> = unassigned
             .into_iter()
@@ -122,7 +123,7 @@ impl<'a> Builder<'a> {
     /// Assigns each partition to the subscriber with the fewest partitions. Ties go to a member in
     /// a replica's rack, then to the previous owner.
     fn assign_rest(&mut self, mut unassigned: Vec<Partition<'a>>) {
-        // Partitions with few subscribers go first: the others have more choice.
+        // Partitions with few subscribers go first, because the others are easier to place.
         unassigned.sort_by_key(|(key, _)| self.subscribers_of(key).len());
         for partition in unassigned {
             let owner = self.owners.get(&partition.0).copied();
@@ -146,8 +147,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// Returns the move that addresses the largest imbalance, with ties broken by rack locality, as
-    /// the source member, the partition's index and the destination member.
+    /// Returns the move that addresses the largest imbalance, as (source member, partition index,
+    /// destination member). Ties are broken by rack locality.
     fn best_move(&self) -> Option<(usize, usize, usize)> {
         let mut best = None;
         for (from, partitions) in self.assigned.iter().enumerate() {

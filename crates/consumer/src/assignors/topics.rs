@@ -1,4 +1,4 @@
-//! Topics that the group's leader assigns, with the racks of their replicas (KIP-881).
+//! The topics that the group leader assigns, with their replica racks (KIP-881).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,10 @@ use ottla_client_core::cluster::{MetadataImage, PartitionMetadata};
 
 use super::Member;
 
-/// Racks of a partition's replicas.
+/// The racks that host a partition's replicas.
 pub(super) type Racks = BTreeSet<String>;
 
-/// Topics to assign: the racks of each partition, by partition index.
+/// The topics to assign, with each partition's racks by partition index.
 pub(super) type Topics = BTreeMap<String, Vec<Racks>>;
 
 /// Returns whether rack matching can improve locality. It can if some member's rack has replicas
@@ -61,10 +61,10 @@ impl AssignedTopics {
     }
 }
 
-/// Brokers of one partition's replicas.
+/// The brokers that host a partition's replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Replicas {
-    /// Rack of each available broker, `None` without `broker.rack`.
+    /// Each available broker's rack, or `None` if it has no `broker.rack`.
     available: BTreeMap<i32, Option<String>>,
     /// Brokers that are not in the metadata, so their racks are unknown.
     unavailable: BTreeSet<i32>,
@@ -91,7 +91,7 @@ impl Replicas {
     }
 
     /// Returns whether both replica sets are on the same racks. A broker that is unavailable in one
-    /// set is assumed to have its rack from the other set, because a restart does not move
+    /// set is assumed to have the same rack as in the other, because a restart does not move
     /// replicas.
     fn matches(&self, other: &Replicas) -> bool {
         self.racks_with_fallback(other) == other.racks_with_fallback(self)
@@ -139,8 +139,8 @@ mod tests {
 
     #[test]
     fn moved_replicas_need_a_rebalance_and_unavailable_brokers_do_not() {
-        // brokers and partitions before, the same after, changed when comparing racks, changed when
-        // ignoring racks
+        // old brokers and partitions, new brokers and partitions, changed when comparing racks,
+        // changed when ignoring racks
         let cases = [
             ("1:a 2:b", "1,2", "1:a 2:b", "1,2", false, false),
             ("1:a 2:b", "1,2", "1:a 2:b", "1,2 2,1", true, true),

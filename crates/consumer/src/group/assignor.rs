@@ -1,4 +1,4 @@
-//! Custom client-side assignors, as an alternative to the built-in assignors of
+//! Custom client-side assignors, as an alternative to the built-in ones selected by
 //! `partition.assignment.strategy`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,10 +38,10 @@ pub trait PartitionAssignor: Send + Sync {
     fn on_assignment(&self, assignment: &AssignedPartitions, group: &GroupMetadata);
 }
 
-/// A member of the group, as an assignor sees it.
+/// A group member, as seen by an assignor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AssignorMember {
-    /// Member id.
+    /// The member ID.
     pub member_id: String,
     /// `group.instance.id`, for static members.
     pub instance_id: Option<String>,
@@ -60,7 +60,7 @@ pub struct AssignorMember {
 /// Partitions that an assignor gives to a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AssignedPartitions {
-    /// The partitions, which reach the member sorted by topic and index.
+    /// The partitions. The member receives them sorted by topic and index.
     pub partitions: Vec<TopicPartition>,
     /// Data for the member's assignor.
     pub user_data: Option<Bytes>,

@@ -104,7 +104,7 @@ fn fill_topic_ids(topics: &mut [OffsetCommitRequestTopic], image: &MetadataImage
     topics.iter().all(|topic| topic.topic_id != Uuid::ZERO)
 }
 
-/// Requests metadata for unknown topic ids. If that fails, so does the next commit attempt.
+/// Requests metadata for unknown topic IDs. If that fails, so does the next commit attempt.
 async fn refresh_topic_ids(cluster: &Cluster, topics: &[OffsetCommitRequestTopic]) {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     if let Err(error) = cluster.refresh_once(Topics::Named { names: &names, create: false }).await {

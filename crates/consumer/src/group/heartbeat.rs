@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{GroupMetadata, GroupTiming, Membership, RejoinReason, leave};
 
-/// Heartbeats of one generation.
+/// Sends heartbeats for a single generation.
 pub(crate) struct Heartbeats {
     pub(crate) cluster: Cluster,
     pub(crate) membership: Arc<Membership>,

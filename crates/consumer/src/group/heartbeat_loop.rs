@@ -14,12 +14,13 @@ use tokio::time::Instant;
 use super::{GroupMetadata, Membership};
 use crate::config::ConsumerConfig;
 
-/// Member epoch with which a member leaves.
+/// The member epoch sent to leave the group.
 const LEAVE_GROUP_EPOCH: i32 = -1;
-/// Member epoch with which a static member leaves and keeps its assignment until it is back.
+/// The member epoch that a static member sends to leave temporarily, keeping its assignment until
+/// it returns.
 const STATIC_LEAVE_GROUP_EPOCH: i32 = -2;
 
-/// Reason why a membership ended.
+/// Why a membership ended.
 #[derive(Clone, Debug)]
 pub(crate) enum MembershipEnd {
     /// The coordinator fenced the member, which may join again.
@@ -30,12 +31,12 @@ pub(crate) enum MembershipEnd {
     Rejected(Error),
 }
 
-/// The part of the heartbeats that depends on the type of the group.
+/// The heartbeat behavior specific to a group type.
 pub(crate) trait HeartbeatProtocol {
     /// Returns whether to send a heartbeat before the next one is due.
     fn has_unreported_changes(&self) -> bool;
 
-    /// Sends one heartbeat; returns the time until the next one.
+    /// Sends a heartbeat and returns the time until the next one.
     async fn send_heartbeat(&self) -> Result<Duration, Error>;
 
     /// Sends the leave heartbeat.
@@ -45,7 +46,7 @@ pub(crate) trait HeartbeatProtocol {
     fn unsupported(error: &Error) -> &'static str;
 }
 
-/// The heartbeats of one membership.
+/// The heartbeat loop for a single membership.
 pub(crate) struct HeartbeatLoop<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) config: &'a ConsumerConfig,

@@ -1,4 +1,5 @@
-//! Joining a classic group of any protocol type: JoinGroup, assignment by the group's leader, SyncGroup.
+//! Joins a classic group of any protocol type: JoinGroup, assignment by the group leader, then
+//! SyncGroup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use ottla_wire::{ErrorCode, Message};
 
 use super::{GroupMetadata, GroupPeer, GroupProtocolHandler, Heartbeats, Membership, RejoinReason};
 
-/// Time that a JoinGroup or SyncGroup response may take beyond the rebalance timeout.
+/// Extra time allowed for a JoinGroup or SyncGroup response beyond the rebalance timeout.
 const JOIN_RESPONSE_GRACE: Duration = Duration::from_secs(5);
 
 /// A member's timeouts and heartbeat interval.

@@ -15,7 +15,7 @@ use super::{
 use crate::client::AbortOnDrop;
 use crate::config::GroupProtocol;
 
-/// Configuration of a [`GroupMember`].
+/// Configuration for a [`GroupMember`].
 #[derive(Clone, Debug)]
 pub struct GroupMemberConfig {
     /// Connection and retry settings.
@@ -66,7 +66,7 @@ pub enum GroupEvent {
     Assigned {
         /// Protocol that the group uses.
         protocol: String,
-        /// Member id of the group's leader.
+        /// The group leader's member ID.
         leader_id: String,
         /// The member's own identity.
         metadata: GroupMetadata,
@@ -137,7 +137,7 @@ pub struct GroupMember {
     /// Locked while a join is in progress.
     handler: Arc<Mutex<Box<dyn GroupProtocolHandler>>>,
     membership: Arc<Membership>,
-    /// Notified when the membership needs a rejoin.
+    /// Notified when the member needs to rejoin.
     changed: Arc<Notify>,
     joining: Option<PendingJoin>,
     heartbeats: Option<AbortOnDrop>,
@@ -213,8 +213,8 @@ impl GroupMember {
         }
     }
 
-    /// Makes the group rebalance, for example because the member's metadata has changed: the next poll returns
-    /// [`GroupEvent::Rebalancing`]. The coordinator logs the reason.
+    /// Triggers a rebalance, for example because the member's metadata has changed. The next poll
+    /// returns [`GroupEvent::Rebalancing`]. The coordinator logs the reason.
     pub fn request_rejoin(&mut self, reason: &str) {
         self.requested = Some(reason.to_owned());
     }
@@ -256,7 +256,7 @@ impl GroupMember {
     }
 
     fn begin_join(&mut self) {
-        // The coordinator expects no heartbeats from a member that waits in JoinGroup.
+        // The coordinator expects no heartbeats from a member waiting for a JoinGroup response.
         self.heartbeats = None;
         let joining = GroupJoin {
             cluster: self.cluster.clone(),

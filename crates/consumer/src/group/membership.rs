@@ -10,12 +10,12 @@ use tokio::time::Instant;
 
 use crate::config::GroupProtocol;
 
-/// Reason why a member of a classic group has to join again.
+/// Why a classic group member must rejoin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RejoinReason {
     /// The group is rebalancing. The member keeps its ID.
     Rebalance,
-    /// The coordinator does not know the member or its generation: its partitions are lost.
+    /// The coordinator does not recognize the member or its generation, so its partitions are lost.
     UnknownMember,
     /// Another member with the same `group.instance.id` replaced this member. This is fatal.
     Fenced,
@@ -23,7 +23,7 @@ pub(crate) enum RejoinReason {
     PollTimeout,
 }
 
-/// Membership state that polls, heartbeats and commits share.
+/// Membership state shared by polls, heartbeats and commits.
 pub(crate) struct Membership {
     pub(crate) protocol: GroupProtocol,
     state: Mutex<State>,
@@ -38,7 +38,7 @@ struct State {
 }
 
 impl Membership {
-    /// Creates the state of a consumer that has not joined yet. With the classic protocol,
+    /// Creates the state for a consumer that has not joined yet. With the classic protocol,
     /// `member_id` is empty.
     pub(crate) fn new(protocol: GroupProtocol, metadata: GroupMetadata) -> Self {
         let polled_at = Instant::now();

@@ -1,4 +1,4 @@
-//! The part of a membership that depends on the group's protocol type.
+//! The membership behavior specific to a group's protocol type.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,8 @@ pub trait GroupProtocolHandler: Send {
     /// join attempt.
     fn protocols(&mut self) -> Vec<(String, Bytes)>;
 
-    /// Computes the assignment of each member, by member id. Called only if this member, `leader_id`, is the group's
-    /// leader.
+    /// Computes each member's assignment, keyed by member ID. Called only if this member
+    /// (`leader_id`) is the group leader.
     fn assign(
         &mut self,
         protocol: &str,
@@ -23,13 +23,13 @@ pub trait GroupProtocolHandler: Send {
     ) -> BoxFuture<'_, Result<BTreeMap<String, Bytes>, Error>>;
 }
 
-/// A member of the group, as its leader sees it.
+/// A group member, as seen by the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupPeer {
-    /// Member id.
+    /// The member ID.
     pub member_id: String,
     /// `group.instance.id`, for static members.
     pub instance_id: Option<String>,
-    /// Metadata that the member joined with, for the protocol that the group uses.
+    /// The member's join metadata for the group's selected protocol.
     pub metadata: Bytes,
 }

@@ -20,10 +20,10 @@ use crate::client::AbortOnDrop;
 use crate::commits::Commit;
 use crate::config::ConsumerConfig;
 
-/// Protocol type of consumer groups.
+/// The protocol type for consumer groups.
 const PROTOCOL_TYPE: &str = "consumer";
 
-/// State with which a consumer joins.
+/// The state that a consumer needs to join.
 pub(crate) struct SubscribedJoin {
     pub(crate) cluster: Cluster,
     pub(crate) config: ConsumerConfig,
@@ -39,8 +39,8 @@ pub(crate) struct SubscribedJoin {
     pub(crate) generation: i32,
     /// Offset commit to wait for before the join request.
     pub(crate) commit: Option<Commit>,
-    /// The heartbeat task of the previous generation. It stops when JoinGroup is sent, because the
-    /// coordinator expects no heartbeats from a member that is waiting for that response.
+    /// The previous generation's heartbeat task. It stops when JoinGroup is sent, because the
+    /// coordinator expects no heartbeats from a member waiting for that response.
     pub(crate) heartbeats: Option<AbortOnDrop>,
 }
 
@@ -49,13 +49,13 @@ pub(crate) struct SubscribedJoin {
 pub(crate) struct JoinResult {
     pub(crate) metadata: GroupMetadata,
     pub(crate) assigned: AssignedPartitions,
-    /// Only for the group's leader: the topics that it assigned.
+    /// The topics that this member assigned. Set only on the group leader.
     pub(crate) assigned_topics: Option<AssignedTopics>,
 }
 
 impl SubscribedJoin {
-    /// Joins the group, with retries; fails only with errors that a retry can't resolve, and if the coordinator has
-    /// [removed](is_removal) a member that has partitions.
+    /// Joins the group, with retries. Fails only on a non-retriable error, or if the coordinator
+    /// has [removed](is_removal) a member that owns partitions.
     pub(crate) async fn join(mut self) -> Result<JoinResult, Error> {
         if let Some(commit) = self.commit.take()
             && let Err(error) = commit.await
@@ -110,7 +110,7 @@ impl SubscribedJoin {
 /// The consumer's implementation of the group protocol.
 struct SubscriptionHandler {
     join: SubscribedJoin,
-    /// Topics that this member assigned as the group's leader.
+    /// The topics that this member assigned as group leader.
     assigned_topics: Option<AssignedTopics>,
 }
 

@@ -28,7 +28,8 @@ pub(crate) struct Reconciler {
     is_assigned: bool,
     /// Assigned topics whose names are not in the metadata yet.
     unresolved: Vec<Uuid>,
-    /// Number and result of a reconciliation that waits for the offset commit of its revoked partitions.
+    /// The number and result of the reconciliation that is waiting for its revoked partitions'
+    /// offsets to be committed.
     reconciling: Option<(u64, Reconciliation, AbortOnDrop)>,
 }
 
@@ -53,7 +54,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Passes the subscription to the heartbeat task; starts that task the first time.
+    /// Passes the subscription to the heartbeat task, starting the task on the first call.
     fn update_subscription(&mut self) {
         let (Some(subscribed), Some(membership)) = (&mut self.subscribed, &self.membership) else {
             return;
@@ -138,7 +139,7 @@ impl Consumer {
         }
     }
 
-    /// Starts to read the added partitions, and acknowledges the assignment.
+    /// Starts reading the added partitions and acknowledges the assignment.
     fn finish_reconciling(&mut self, change: Reconciliation) {
         let Some(subscribed) = &mut self.subscribed else { return };
         let Some(reconciler) = &mut subscribed.reconciler else { return };

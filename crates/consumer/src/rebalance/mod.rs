@@ -1,8 +1,8 @@
 //! Subscriptions and rebalances.
 //!
 //! # Layout
-//! - `subscription`: subscribed topics, rebalance listener
-//! - `classic`: rebalances by JoinGroup; the group's leader assigns
+//! - `subscription`: subscribed topics and the rebalance listener
+//! - `classic`: JoinGroup-based rebalances, in which the group leader assigns partitions
 //! - `consumer_protocol`: reconciliation of the coordinator's assignments (KIP-848)
 
 use ottla_client_core::Error;

@@ -60,11 +60,11 @@ pub(crate) struct ActiveSubscription {
     /// Generation of the current assignment.
     pub(super) generation: i32,
     pub(super) previous: Vec<TopicPartition>,
-    /// Only for the group's leader: the topics that it assigned.
+    /// The topics that this member assigned. Set only on the group leader.
     pub(super) assigned_topics: Option<AssignedTopics>,
     /// Offsets of revoked partitions, to be committed before the next join.
     pub(super) pending_offsets: Offsets,
-    /// Reconciliation state, only with the consumer protocol.
+    /// Reconciliation state (consumer protocol only).
     pub(crate) reconciler: Option<Reconciler>,
 }
 
@@ -151,7 +151,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Subscribes to these topics, with a listener for changes of the assignment.
+    /// Subscribes to these topics, with a listener for assignment changes.
     ///
     /// ```no_run
     /// # mod ottla_client {
@@ -197,8 +197,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Subscribes to all topics whose whole name matches a regular expression (RE2), which the coordinator evaluates
-    /// (KIP-848). Needs `group.protocol=consumer`.
+    /// Subscribes to all topics whose entire name matches a regular expression (RE2), which the
+    /// coordinator evaluates (KIP-848). Requires `group.protocol=consumer`.
     pub fn subscribe_regex(&mut self, regex: impl Into<String>) -> Result<(), Error> {
         if self.config.group_protocol == GroupProtocol::Classic {
             return Err(misuse(
@@ -220,7 +220,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Sets the rebalance listener of the current subscription.
+    /// Sets the rebalance listener for the current subscription.
     pub fn set_rebalance_listener(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> {
         let subscribed = self.subscribed.as_mut();
         let none = || misuse("a rebalance listener needs a subscription".to_owned());
@@ -285,7 +285,8 @@ pub fn listen(&mut self, listener: impl RebalanceListener + 'static) -> Result<(
         offsets
     }
 
-    /// Updates the topics of a pattern, and rejoins if the assigned topics have changed.
+    /// Updates the topics that match a pattern subscription, and rejoins if the assigned topics
+    /// have changed.
     pub(crate) fn topics_changed(&mut self, image: &MetadataImage) {
         let exclude_internal = self.config.exclude_internal_topics;
         let Some(subscribed) = &mut self.subscribed else { return };

@@ -1,4 +1,4 @@
-//! Acknowledgements that are waiting to be sent to a broker. Performs no I/O.
+//! Acknowledgements waiting to be sent to a broker. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ impl AckRange {
 pub(super) enum AckTrigger {
     /// Gaps and corrupt batches. Sent with the next request.
     Unreadable,
-    /// Undelivered records of a partition that is no longer fetched. Sent immediately.
+    /// Undelivered records from a partition that is no longer being fetched. Sent immediately.
     Unassigned,
     /// A poll. Piggybacked on the poll's fetch, if there is one.
     Poll,
@@ -100,8 +100,8 @@ impl Acknowledgements {
     }
 }
 
-/// The acknowledgements of one request, keyed by partition and first offset. Brokers require them
-/// to be sorted and non-overlapping.
+/// A request's acknowledgements, keyed by partition and first offset. Brokers require them to be
+/// sorted and non-overlapping.
 #[derive(Debug, Default)]
 pub(super) struct MergedAcks(pub(super) BTreeMap<TopicIdPartition, BTreeMap<i64, AckRange>>);
 

@@ -1,4 +1,4 @@
-//! Decodes the acquired records of one partition from its fetched batches. Performs no I/O.
+//! Decodes a partition's acquired records from its fetched batches. Performs no I/O.
 //!
 //! Brokers send whole batches without inspecting their records, so this module classifies each
 //! acquired offset:
@@ -25,7 +25,7 @@ use super::record::{AcknowledgeType, ShareRecord};
 use crate::fetched::{PollBudget, consumer_record};
 use crate::record::ConsumerRecord;
 
-/// The acquired offsets of one partition that one poll has decoded.
+/// The acquired offsets that a single poll decoded from a partition.
 #[derive(Debug, Default)]
 pub(super) struct DecodedRecords {
     pub(super) records: Vec<ShareRecord>,
@@ -45,7 +45,7 @@ enum Contents {
     Unsupported(Error),
 }
 
-/// The batches of one partition in a response, and their acquired offsets.
+/// A partition's batches in a response, and their acquired offsets.
 pub(super) struct Decoder {
     partition: TopicPartition,
     check_crcs: bool,
@@ -93,12 +93,13 @@ impl Decoder {
         }
     }
 
-    /// Returns true if no acquired offset is left.
+    /// Returns true if no acquired offsets remain.
     pub(super) fn is_finished(&self) -> bool {
         self.left.is_empty()
     }
 
-    /// Decodes acquired offsets until the budget is spent. It spends the budget only if it returns a record.
+    /// Decodes acquired offsets until the budget is spent. The budget is charged only if a record
+    /// is returned.
     pub(super) fn take(&mut self, budget: &mut PollBudget) -> DecodedRecords {
         while !self.is_finished() && !budget.is_exhausted() {
             match self.current.take() {
@@ -174,7 +175,7 @@ impl Decoder {
         Ok(Contents::Records(reader.starting_at(next.first_offset)))
     }
 
-    /// Reads the records of a batch. The batch becomes the current one if the budget is spent first.
+    /// Reads a batch's records. If the budget runs out first, the batch becomes the current batch.
     fn read(&mut self, batch: Batch, mut reader: RecordReader, budget: &mut PollBudget) {
         while !self.is_finished() {
             if budget.is_exhausted() && !reader.is_finished() {

@@ -17,7 +17,7 @@ use super::record::{AcknowledgeType, ShareRecord};
 /// A lock is renewed once its age exceeds the lock duration divided by this value.
 const RENEWAL_DIVISOR: u32 = 10;
 
-/// The buffered records of one partition.
+/// A partition's buffered records.
 #[derive(Debug)]
 pub(super) struct AcquiredPartition {
     pub(super) origin: RecordOrigin,
@@ -25,12 +25,12 @@ pub(super) struct AcquiredPartition {
     pub(super) lock: Lock,
 }
 
-/// Acquired records of one partition that the application does not currently hold.
+/// A partition's acquired records that the application does not currently hold.
 #[derive(Debug)]
 pub(super) enum Records {
     /// Records that are still in their batches.
     Fetched(Box<Decoder>),
-    /// Records that the application has renewed, in the order of their offsets.
+    /// Records that the application has renewed, in offset order.
     Renewed(Vec<ShareRecord>),
 }
 
@@ -95,7 +95,7 @@ impl RecordBuffer {
         self.queue.clear();
     }
 
-    /// Removes the records whose locks need a renewal.
+    /// Removes the records whose locks need renewing.
     pub(super) fn take_aged(&mut self, lock_timeout: Duration, now: Instant) -> Vec<AcquiredPartition> {
         let mut aged = Vec::new();
         for mut acquired in std::mem::take(&mut self.queue) {

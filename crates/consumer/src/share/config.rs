@@ -23,7 +23,7 @@ const UNSUPPORTED_SETTINGS: [&str; 10] = [
     "group.remote.assignor",
 ];
 
-/// `share.acknowledgement.mode`: the way in which records are acknowledged.
+/// `share.acknowledgement.mode`: how records are acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AcknowledgementMode {

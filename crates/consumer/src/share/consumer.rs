@@ -25,7 +25,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The counter used in each share consumer's default `client.id`.
 static CONSUMER_ID_SEQUENCE: AtomicU32 = AtomicU32::new(1);
 
-/// Results of commits by partition: the first error, if there is one.
+/// Commit results by partition. Each holds the first error, if any.
 type Results = BTreeMap<TopicPartition, Result<(), Error>>;
 
 /// A member of a share group. It acquires records that no other member currently holds, and
@@ -54,17 +54,18 @@ pub struct ShareConsumer {
     membership: Arc<Membership>,
     /// The heartbeat task, started by the first poll after subscribing.
     heartbeats: Option<AbortOnDrop>,
-    /// The coordinator may know this member.
+    /// Whether the coordinator may know about this member.
     has_joined: bool,
     leaders: LeaderResolver,
     in_flight: InFlightRecords,
-    /// Number of commits without a result yet, by partition.
+    /// The number of pending commits, by partition.
     committing: BTreeMap<TopicPartition, usize>,
     callback: Option<Box<dyn FnMut(AcknowledgementCommit) + Send>>,
 }
 
 impl ShareConsumer {
-    /// Creates a share consumer, which connects at the first poll. Must be used inside a tokio runtime.
+    /// Creates a share consumer, which connects on the first poll. Must be used inside a tokio
+    /// runtime.
     pub fn new(mut config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
         if config.client.client_id.is_empty() {
             let number = CONSUMER_ID_SEQUENCE.fetch_add(1, Ordering::Relaxed);
@@ -291,7 +292,7 @@ pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsum
                 records.extend(decoded);
                 corrupt.extend(unreadable);
             } else {
-                // The topic is not subscribed any more.
+                // The consumer is no longer subscribed to the topic.
                 sessions.queue(Acknowledgements::for_records(
                     acquired.origin,
                     &acquired.records,
@@ -326,7 +327,7 @@ pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsum
         backoffs.map(|at| at.saturating_duration_since(now)).fold(longest, Duration::min)
     }
 
-    /// Passes completed acknowledgements to the callback, and returns the results of commits.
+    /// Passes completed acknowledgements to the callback, and returns the commit results.
     fn report_completed(&mut self) -> Results {
         let completed = self.shared.sessions.lock().take_completed();
         let mut results = Results::new();

@@ -29,7 +29,7 @@ const INITIAL_INTERVAL: Duration = Duration::from_millis(100);
 const UNSUPPORTED: &str = "The cluster does not support the share group protocol. To use share groups, the cluster \
      must have the share group protocol enabled.";
 
-/// Membership state that polls and the heartbeat task share.
+/// Membership state shared between polls and the heartbeat task.
 pub(super) struct Membership {
     pub(super) state: Mutex<MemberState>,
     /// Wakes the task when the subscription changes, or on the first poll after the member has
@@ -41,7 +41,7 @@ pub(super) struct MemberState {
     pub(super) topics: BTreeSet<String>,
     pub(super) assignment: BTreeSet<TopicIdPartition>,
     polled_at: Instant,
-    /// `max.poll.interval.ms` has passed without a poll.
+    /// Whether `max.poll.interval.ms` has passed without a poll.
     has_left: bool,
 }
 
@@ -101,7 +101,7 @@ impl Heartbeats {
         }
     }
 
-    /// Sends one heartbeat; returns the time until the next one.
+    /// Sends a heartbeat and returns the time until the next one.
     async fn send_heartbeat(&mut self) -> Duration {
         let topics = self.membership.state.lock().topics.clone();
         // After a failure, resend the topics, which also makes the coordinator resend the
@@ -160,7 +160,7 @@ impl Heartbeats {
         delay
     }
 
-    /// Leaves the group, and waits for a poll later than the one at `polled_at`.
+    /// Leaves the group and waits for the next poll after `polled_at`.
     async fn leave_until_polled(&mut self, polled_at: Instant) {
         tracing::warn!(
             group = %self.shared.config.group_id,

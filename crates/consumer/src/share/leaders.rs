@@ -13,7 +13,7 @@ use super::sessions::Partitions;
 use super::shared::Shared;
 use crate::client::AbortOnDrop;
 
-/// Metadata requests: one at a time, with backoff while a topic or a leader is missing.
+/// Sends metadata requests one at a time, backing off while a topic or leader is missing.
 #[derive(Default)]
 pub(super) struct LeaderResolver {
     task: Option<AbortOnDrop>,

@@ -20,7 +20,7 @@ use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::AcknowledgeType;
 use super::sessions::{Fetch, Request, Response};
 
-/// First version of both requests with renewals and `record_limit`.
+/// The first version of both requests to support renewals and `record_limit`.
 const RENEWAL_VERSION: i16 = 2;
 
 /// Builds a ShareFetch request and returns it with the versions that can represent it.

@@ -41,7 +41,7 @@ pub enum AcknowledgeType {
     Renew,
 }
 
-/// The outcome of acknowledgements in one partition, which succeed or fail together.
+/// The outcome of a partition's acknowledgements, which succeed or fail together.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct AcknowledgementCommit {

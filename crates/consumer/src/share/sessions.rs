@@ -45,7 +45,7 @@ pub(super) struct Request {
 /// The fetch parameters of a ShareFetch request.
 #[derive(Debug)]
 pub(super) struct Fetch {
-    /// All partitions of the session.
+    /// All partitions in the session.
     pub(super) partitions: Partitions,
     pub(super) added: Vec<TopicIdPartition>,
     pub(super) forgotten: Vec<TopicIdPartition>,
@@ -63,16 +63,17 @@ pub(super) struct Response {
 /// Acknowledgements with their result.
 pub(super) type Completed = (Acknowledgements, Result<(), Error>);
 
-/// Sessions by broker, and their results until the consumer takes them.
+/// The sessions by broker, along with results that the consumer has not yet collected.
 #[derive(Debug)]
 pub(super) struct ShareSessions {
     sessions: BTreeMap<i32, ShareSession>,
     buffer: RecordBuffer,
     completed: Vec<Completed>,
-    /// Partitions that failed, and the end of their backoff.
+    /// Failed partitions, and when their backoff ends.
     failed: BTreeMap<TopicIdPartition, Instant>,
     lock_timeout: Option<Duration>,
-    /// The broker of the last fetch, and the number of fetches since the last one with records.
+    /// The broker last fetched from, and the number of consecutive fetches that returned no
+    /// records.
     last_node: i32,
     empty_fetches: usize,
     acquire_mode: AcquireMode,
@@ -326,12 +327,13 @@ impl ShareSessions {
         self.lock_timeout
     }
 
-    /// Puts the records of a renewal back into the buffer.
+    /// Puts the records from a renewal back into the buffer.
     fn keep_renewed(&mut self, sent: &mut Acknowledgements, is_renewed: bool, now: Instant) {
         let Some(records) = sent.renewed.take() else { return };
         let origin = sent.origin.clone();
         match sent.trigger {
-            // If the group does not allow renewals, the records are still locked for the rest of their time.
+            // If the group does not allow renewals, the records stay locked until the original lock
+            // expires.
             AckTrigger::BufferRenewal(lock) => {
                 let lock = if is_renewed { Lock { since: now, ..lock } } else { lock };
                 self.buffer.push_back(AcquiredPartition { origin, records, lock });
@@ -409,7 +411,7 @@ impl ShareSession {
         Request { node, epoch, acknowledged, fetch }
     }
 
-    /// Ends the session; returns the acknowledgements that can't be sent any more.
+    /// Ends the session and returns the acknowledgements that can no longer be sent.
     fn end(&mut self) -> VecDeque<Acknowledgements> {
         self.number += 1;
         self.epoch = FIRST_EPOCH;

@@ -1,4 +1,4 @@
-//! State that the consumer and its tasks share, and the tasks that send requests to the leaders.
+//! State shared between the consumer and its tasks, plus the tasks that send requests to leaders.
 
 use std::sync::Arc;
 

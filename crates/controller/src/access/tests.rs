@@ -122,7 +122,7 @@ fn filters_delete_what_they_match() {
         found,
         [(2, None), (1, None), rejected("Unknown entryFilter."), rejected("Unknown patternFilter.")]
     );
-    assert_eq!(records.len(), 2, "an entry that two filters match is removed once");
+    assert_eq!(records.len(), 2, "an entry matched by two filters should be removed only once");
     assert_eq!(fixture.controller.image().security.acls.len(), 1);
 }
 
@@ -207,7 +207,7 @@ fn alter_quota(
     let (records, response) =
         fixture.call(AlterClientQuotasRequest { entries: vec![entry], ..Default::default() }, 1);
     let ResponseBody::AlterClientQuotas(mut response) = response else { panic!("{response:?}") };
-    let reply = response.entries.pop().expect("an answer");
+    let reply = response.entries.pop().expect("a response");
     (reply.error_code, reply.error_message, records.len())
 }
 
@@ -219,7 +219,7 @@ fn quotas_are_set_changed_and_removed() {
     assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 5.0, false)]), (0, None, 1));
     assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 5.0, false)]), (0, None, 0), "as it is");
     assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 1));
-    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 0), "gone already");
+    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 0), "already removed");
     assert!(fixture.controller.image().security.client_quotas.is_empty());
 }
 
@@ -298,7 +298,7 @@ fn send(
 ) -> (Vec<MetadataRecord>, ResponseBody) {
     let request = Request::call(body, 3, [3, 4]).requested_by(Principal::user(user));
     let (records, response) = fixture.run(request);
-    (records, response.into_body().expect("decided here"))
+    (records, response.into_body().expect("the controller should handle the request itself"))
 }
 
 #[test]
@@ -326,15 +326,15 @@ fn delegation_tokens_live_until_they_expire() {
     assert_eq!(created.token_id.len(), 22);
     assert_eq!(created.token_requester_principal_name, "a");
     let old = Request::call(CreateDelegationTokenRequest::default(), 2, [5, 6]);
-    let old = fixture.run(old).1.into_body().expect("decided here");
-    assert!(old.encode(&mut Writer::contiguous(256), 2).is_ok(), "without a requester");
+    let old = fixture.run(old).1.into_body().expect("the controller should handle the request itself");
+    assert!(old.encode(&mut Writer::contiguous(256), 2).is_ok(), "the response should encode without a requester");
 
     let expire = |fixture: &mut TestController, user: &str, expiry_time_period_ms| {
         let hmac = created.hmac.clone();
         let request =
             ExpireDelegationTokenRequest { hmac, expiry_time_period_ms, ..Default::default() };
         let ResponseBody::ExpireDelegationToken(response) = send(fixture, user, request).1 else {
-            panic!("another answer")
+            panic!("unexpected response")
         };
         response.error_code
     };
@@ -351,5 +351,5 @@ fn delegation_tokens_live_until_they_expire() {
     fixture.now += 3_600_000;
     while !fixture.expire().is_empty() {}
     let left = &fixture.controller.image().security.delegation_tokens;
-    assert!(left.len() == 1 && !left.contains_key(&created.token_id), "the other lives for days");
+    assert!(left.len() == 1 && !left.contains_key(&created.token_id), "only the long-lived token should remain");
 }

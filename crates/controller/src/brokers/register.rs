@@ -173,8 +173,8 @@ impl Controller {
         ControllerResult::new(records, UnregisterBrokerResponse::default())
     }
 
-    /// Removes the cordon of a broker that is being unregistered. A future broker with the same ID
-    /// has different directories and would otherwise get no replicas.
+    /// Removes the cordon from a broker being unregistered. A future broker with the same ID has
+    /// different directories and would otherwise get no replicas.
     fn uncordon(&self, broker: NodeId) -> Option<MetadataRecord> {
         let resource = ConfigResource::broker(broker);
         self.image.configs.get(&resource)?.get(CORDONED)?;

@@ -19,9 +19,9 @@ pub enum SessionUpdate {
     Assumed { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
     /// A heartbeat arrived.
     Heartbeat { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
-    /// The metadata offset of the broker's last heartbeat.
+    /// The metadata offset reported in the broker's last heartbeat.
     MetadataOffset { broker: NodeId, offset: Offset },
-    /// The controlled shutdown ends at `offset` of the log.
+    /// The controlled shutdown ends at `offset` in the log.
     ControlledShutdown { broker: NodeId, offset: Offset },
     /// The broker is dead, so its session expires early.
     Dead { broker: NodeId },
@@ -39,7 +39,8 @@ pub(crate) struct Session {
     pub assumed: bool,
     /// The metadata offset that the broker last reported, or -1 if unknown.
     pub metadata_offset: Offset,
-    /// Offset of the last record of the broker's controlled shutdown, once other brokers lead its partitions.
+    /// The offset of the broker's last controlled shutdown record. Set once other brokers lead its
+    /// partitions.
     pub shutdown_offset: Option<Offset>,
     /// Set while a re-registering broker is being removed from its partitions. The value is true if
     /// its shutdown was clean.

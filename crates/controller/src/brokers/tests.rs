@@ -159,12 +159,12 @@ fn partitions_that_wait_for_a_lost_broker_are_looked_at_once() {
     assert_eq!(fixture.controller.index.led_by(NodeId(1)).count(), PARTITIONS_PER_STEP_MAX + 1);
 }
 
-/// Runs steps until none is due, and returns the number of records of each.
+/// Runs steps until none is due, and returns each step's record count.
 fn steps(fixture: &mut TestController) -> Vec<usize> {
     let mut steps = Vec::new();
     while fixture.controller.next_deadline().is_some_and(|at| at <= fixture.now) {
         steps.push(fixture.expire().len());
-        assert!(steps.len() < 100, "the steps come to an end: {steps:?}");
+        assert!(steps.len() < 100, "the steps should terminate: {steps:?}");
     }
     steps
 }
@@ -179,7 +179,7 @@ fn brokers_with_many_partitions_leave_and_return_in_steps() {
     fixture.topic("t", &[both]);
     assert!(!fixture.heartbeat(1, true).should_shut_down);
     fixture.heartbeat(2, false);
-    assert!(!fixture.heartbeat(1, true).should_shut_down, "it still leads partitions");
+    assert!(!fixture.heartbeat(1, true).should_shut_down, "the broker still leads partitions");
     // The next controller continues the work.
     let settings = fixture.controller.settings.clone();
     let image = fixture.controller.image().clone();
@@ -221,7 +221,7 @@ fn killed_brokers_with_many_partitions_register_once_these_have_changed() {
         steps(&mut fixture);
         assert!(!fixture.controller.is_active(NodeId(1)));
         assert_eq!(fixture.register(1, 2, -1), 0);
-        assert!(fixture.partition("t", 0).elr.is_empty(), "it may lack records");
+        assert!(fixture.partition("t", 0).elr.is_empty(), "the replica may be missing records");
         fixture.heartbeat(1, false);
         steps(&mut fixture);
         assert_eq!(fixture.controller.index.led_by(NodeId(1)).count(), count);
@@ -264,7 +264,7 @@ fn last_brokers_shut_down_at_once_and_lead_again_later() {
     assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1)]));
     assert!(fixture.heartbeat(1, true).should_shut_down);
     let epoch = fixture.epoch(1);
-    assert_eq!(fixture.register(1, 2, epoch), 0, "the process that was told to end has no session");
+    assert_eq!(fixture.register(1, 2, epoch), 0, "a broker that was cleared to shut down should have no session");
     fixture.heartbeat(1, false);
     let partition = fixture.partition("t", 0);
     assert_eq!(

@@ -6,10 +6,10 @@ use ottla_wire::ErrorCode;
 use super::java_pattern;
 use crate::api_error::ApiError;
 
-/// The allowed range of the push interval, in milliseconds.
+/// The allowed range for the push interval, in milliseconds.
 const INTERVAL_MS: std::ops::RangeInclusive<i32> = 100..=3_600_000;
 
-/// The selectors of a `match` entry.
+/// The selectors allowed in a `match` entry.
 const SELECTORS: [&str; 6] = [
     "client_instance_id",
     "client_id",

@@ -19,8 +19,8 @@ const INTERNAL_TOPICS: [&str; 4] =
     ["__consumer_offsets", "__share_group_state", "__transaction_state", SEGMENTS_TOPIC];
 
 impl Controller {
-    /// Validates a change of a topic's overrides from `before` to `after`. Each value has already
-    /// been validated individually.
+    /// Validates changing a topic's overrides from `before` to `after`. Each value has already been
+    /// validated individually.
     pub(crate) fn check_diskless(
         &self,
         topic: &str,

@@ -36,7 +36,7 @@ fn alter(
     let ResponseBody::IncrementalAlterConfigs(mut response) = response else {
         panic!("{response:?}")
     };
-    let reply = response.responses.pop().expect("one resource, one answer");
+    let reply = response.responses.pop().expect("one response per resource");
     (records, reply.error_code, reply.error_message)
 }
 

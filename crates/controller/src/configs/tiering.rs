@@ -11,8 +11,8 @@ use crate::api_error::ApiError;
 const TABLE_MODE: &str = "ottla.iceberg.mode";
 
 impl Controller {
-    /// Validates a change of a topic's overrides from `before` to `after`. Each value has already
-    /// been validated individually.
+    /// Validates changing a topic's overrides from `before` to `after`. Each value has already been
+    /// validated individually.
     pub(crate) fn check_object_storage(
         &self,
         before: &Values,
@@ -108,7 +108,7 @@ fn check_limits(limits: &[Retention]) -> Result<(), String> {
 
 /// Returns a function that looks up the effective value of a topic setting.
 fn effective_value<'a>(own: Option<&'a Values>, layers: Layers<'a>) -> impl Fn(&str) -> String + 'a {
-    move |name| resolve::topic_value(topic::find(name).expect("a key of topics"), own, layers)
+    move |name| resolve::topic_value(topic::find(name).expect("a known topic setting"), own, layers)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Builds the record that takes one partition from its current state to a target state.
+//! Builds the record that takes a partition from its current state to a target state.
 //!
 //! Building a change completes a reassignment whose new replicas are in sync, updates the eligible
 //! leader replicas, and elects a leader if the current leader cannot stay. If nothing changes, no
@@ -33,7 +33,7 @@ pub(crate) const NO_LEADER_CHANGE: i32 = -2;
 /// The `leader_recovery_state` value in a record that does not change that state.
 const NO_RECOVERY_CHANGE: i8 = -1;
 
-/// The kind of a leader election.
+/// The type of leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Election {
     /// Elects the preferred replica if it is in sync, otherwise the current leader, otherwise
@@ -194,7 +194,7 @@ impl PartitionChange<'_> {
         }
         let mut candidates = [self.elr.as_slice(), &self.partition.isr].concat();
         let is_out = |id: &NodeId, isr: &[NodeId]| !isr.contains(id);
-        // A broker deletes the log of a removed replica, so the replica starts empty if it is added
+        // A broker deletes a removed replica's log, so the replica starts empty if it is added
         // back.
         let has_all =
             |id: &NodeId| self.replicas.contains(id) && self.unclean_shutdown != Some(*id);

@@ -60,11 +60,11 @@ pub fn is_failover_target(broker: &BrokerImage) -> bool {
 /// How suitable a broker is as a failover target, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Suitability {
-    /// A replica that is out of sync.
+    /// An out-of-sync replica.
     Replica,
     /// A replica that has lost its log.
     EmptyReplica,
-    /// A replica that a reassignment removes.
+    /// A replica being removed by a reassignment.
     LeavingReplica,
     NoReplica,
 }
@@ -97,7 +97,7 @@ impl Controller {
         ControllerResult::new(records, AlterPartitionResponse { topics, ..Default::default() })
     }
 
-    /// Fails over one partition. Returns the change record and the partition's new state.
+    /// Fails over a partition. Returns the change record and the partition's new state.
     fn fail_over_partition(
         &self,
         key: TopicIdPartition,
@@ -120,13 +120,13 @@ impl Controller {
         let mut change = self.change(key, partition, |id| id == new_leader.id);
         change.election = Election::Failover(new_leader.id);
         change.isr = vec![new_leader.id];
-        // The broker chooses a directory for a replica that is new or lost.
+        // The broker chooses the directory for a new or lost replica.
         change.directories.retain(|id, known| *id != new_leader.id || *known != directory::LOST);
         if let Some(replaced) = self.replaced_by(new_leader, partition) {
             let all = [&mut change.replicas, &mut change.adding, &mut change.removing];
             all.into_iter().flatten().filter(|id| **id == replaced).for_each(|id| *id = new_leader.id);
         }
-        let record = change.build().expect("a partition that gets a leader changes");
+        let record = change.build().expect("electing a leader always changes the partition");
         let mut updated = partition.clone();
         updated.merge(&record);
         Ok((record, updated))

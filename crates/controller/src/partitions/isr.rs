@@ -1,4 +1,4 @@
-//! AlterPartition, with which a leader changes its ISR.
+//! AlterPartition, which a leader sends to change its ISR.
 //!
 //! Version 2 identifies topics by ID. Version 3 adds the broker epoch of each proposed ISR member,
 //! so that a broker that has restarted in the meantime is not considered in sync (KIP-903).

@@ -36,7 +36,7 @@ impl ScanDue {
 /// The topic settings that affect leader election.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ElectionRules {
-    /// `min.insync.replicas`, at most the replication factor.
+    /// `min.insync.replicas`, capped at the replication factor.
     min_isr: usize,
     /// `unclean.leader.election.enable`.
     allows_unclean: bool,
@@ -60,7 +60,7 @@ impl<'a> TopicCache<'a> {
     }
 }
 
-/// A change in one broker's availability. One field holds the broker ID, and the other two are -1.
+/// A change in a broker's availability. One field holds the broker ID, and the other two are -1.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BrokerChange {
     /// A broker that may no longer lead and leaves every ISR.
@@ -103,7 +103,7 @@ impl Controller {
         })
     }
 
-    /// Prepares the change to one partition that results from a broker change.
+    /// Prepares the partition change that results from a broker change.
     pub(super) fn change_after<'a>(
         &'a self,
         changed: BrokerChange,
@@ -155,7 +155,7 @@ impl Controller {
     }
 
     fn topic_value(&self, key: &'static str, topic: &str) -> String {
-        let entry = topic::find(key).expect("asked for keys are in the table");
+        let entry = topic::find(key).expect("the requested keys are in the table");
         let own = self.image.configs.topic(topic).map(AsRef::as_ref);
         resolve::topic_value(entry, own, self.layers())
     }

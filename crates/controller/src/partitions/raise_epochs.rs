@@ -1,7 +1,9 @@
-//! Raises leader epochs above those in object storage, after the cluster was restored from a backup of its disks.
+//! Raises leader epochs above those in object storage after the cluster has been restored from a
+//! disk backup.
 //!
-//! The node asks for it with an AlterPartition in [`RAISE_EPOCHS_VERSION`]. For each partition the request has the new
-//! leader epoch, and the partition epoch on which the node based its decision.
+//! The node requests this by sending AlterPartition with version [`RAISE_EPOCHS_VERSION`]. For each
+//! partition, the request carries the new leader epoch and the partition epoch on which the node
+//! based its decision.
 
 use ottla_ids::{LeaderEpoch, PartitionEpoch};
 use ottla_metadata::PartitionImage;
@@ -28,7 +30,7 @@ impl Controller {
                 let index = requested.partition_index;
                 let outcome = self.with_raised_epoch(topic_id, requested);
                 if let Ok(raised) = &outcome {
-                    // A PartitionChangeRecord can only add one to the epoch.
+                    // A PartitionChangeRecord can only bump the epoch by one.
                     records.push(MetadataRecord::Partition(raised.to_record(topic_id, index)));
                 }
                 partitions.push(build_result(index, outcome));

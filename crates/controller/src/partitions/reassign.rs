@@ -158,7 +158,7 @@ impl Controller {
         let key = TopicIdPartition::new(topic.id, index);
         let mut change = self.change(key, partition, |id| self.is_active(id));
         change.replicas = [target, &removing].concat();
-        // A replica that an earlier reassignment was removing stays if the new target has it.
+        // A replica that an earlier reassignment was removing stays if the new target includes it.
         change.removing = removing;
         if !adding.is_empty() {
             change.adding = adding;
@@ -215,7 +215,7 @@ impl Controller {
     }
 }
 
-/// Rejects a change of the replication factor. Replicas that an ongoing reassignment is removing
+/// Rejects a change to the replication factor. Replicas that an ongoing reassignment is removing
 /// are not counted.
 fn check_factor(partition: &PartitionImage, target: &[NodeId]) -> Result<(), ApiError> {
     let current = partition.replicas.iter().filter(|id| !partition.removing.contains(id)).count();

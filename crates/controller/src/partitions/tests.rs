@@ -158,7 +158,7 @@ fn reassignments_complete_once_new_replicas_are_in_sync() {
 fn cancelled_reassignments_restore_the_replicas() {
     let mut fixture = TestController::with_brokers(&[1, 2, 3]);
     fixture.topic("t", &[&[1, 2]]);
-    assert_eq!(reassign(&mut fixture, None), (85, None), "Kafka has no words for it");
+    assert_eq!(reassign(&mut fixture, None), (85, None), "Kafka returns no message for this error");
     reassign(&mut fixture, Some(&[3, 2]));
     assert_eq!(reassign(&mut fixture, None), (0, None));
     let partition = fixture.partition("t", 0);
@@ -263,7 +263,7 @@ fn replicas_stay_eligible_below_min_insync_replicas() {
     expire_session(&mut fixture, 1, &[]);
     let partition = fixture.partition("t", 0);
     assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1), NodeId(2)]));
-    // The eligible replica's broker comes back first and leads, without loss.
+    // The eligible replica's broker comes back first and becomes leader with no data loss.
     fixture.heartbeat(2, false);
     let partition = fixture.partition("t", 0);
     assert_eq!((partition.leader, partition.isr.as_slice()), (NodeId(2), &[NodeId(2)][..]));
@@ -271,7 +271,7 @@ fn replicas_stay_eligible_below_min_insync_replicas() {
     assert_eq!(partition.elr, [NodeId(1)]);
 }
 
-/// A broker reports the directory of its replica of `t-0`.
+/// A broker reports which directory holds its `t-0` replica.
 fn assign(fixture: &mut TestController, broker_id: i32, directory: Uuid) {
     let topic = assignments::TopicData {
         topic_id: fixture.controller.image().topics.id_of("t").expect("the topic exists"),
@@ -359,7 +359,7 @@ fn any_replica_leads_when_all_have_lost_their_log() {
     );
 }
 
-/// A broker deletes the log of a removed replica.
+/// A broker deletes a removed replica's log.
 #[test]
 fn removed_replicas_are_not_eligible_when_they_are_added_again() {
     let mut fixture = TestController::with_brokers(&[1, 2, 3, 4]);

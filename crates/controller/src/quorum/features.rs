@@ -18,7 +18,7 @@ use ottla_wire::messages::{
 use crate::controller::{Controller, ControllerResult};
 use crate::api_error::ApiError;
 
-/// The upgrade type of a request.
+/// A request's upgrade type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum UpgradeType {
     Unknown,

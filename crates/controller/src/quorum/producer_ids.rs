@@ -9,7 +9,7 @@ use ottla_wire::messages::{
 
 use crate::controller::{Controller, ControllerResult};
 
-/// The number of ids in a block.
+/// The number of IDs in a block.
 const BLOCK_SIZE: i32 = 1_000;
 
 impl Controller {

@@ -13,7 +13,7 @@ fn feature(name: &str, feature_level: i16) -> MetadataRecord {
     FeatureLevelRecord { name: name.to_owned(), feature_level, ..Default::default() }.into()
 }
 
-/// The first records of a log that Kafka 4.4.0 formats and leads.
+/// The first records that Kafka 4.4.0 writes as leader of a newly formatted log.
 #[test]
 fn empty_logs_begin_with_kafkas_records() {
     let settings = Settings::new("cluster", NodeId(1), Default::default());
@@ -204,7 +204,7 @@ fn registered_controllers_can_be_unregistered_from_level_33_on() {
     assert_eq!(unregister(&mut fixture, 7), (1, 0, Some(String::new())));
     assert!(fixture.controller.image().controllers.is_empty());
 
-    fixture.controller.image.apply(&feature("metadata.version", 32)).expect("a level fits");
+    fixture.controller.image.apply(&feature("metadata.version", 32)).expect("the feature level should apply");
     let (records, code, _) = unregister(&mut fixture, 7);
     assert_eq!((records, code), (0, ErrorCode::UnsupportedVersion.code()));
 }

@@ -13,7 +13,7 @@ use ottla_wire::ErrorCode;
 use crate::rng::SeededRng;
 use crate::api_error::ApiError;
 
-/// The fenced or the unfenced brokers of one rack, visited round-robin.
+/// A rack's fenced or unfenced brokers, visited round-robin.
 #[derive(Debug, Default)]
 struct Ring {
     brokers: Vec<NodeId>,
@@ -62,7 +62,7 @@ impl Rack {
     }
 }
 
-/// Places the partitions of one topic, one after the other.
+/// Places a topic's partitions one at a time.
 #[derive(Debug)]
 pub(crate) struct Placement {
     racks: Vec<Rack>,
@@ -228,7 +228,7 @@ mod tests {
     fn image(brokers: Brokers<'_>) -> MetadataImage {
         let mut image = MetadataImage::empty();
         for (id, rack, fenced) in brokers {
-            image.apply(&fixture::broker_record(*id, *rack, *fenced)).expect("a broker registers");
+            image.apply(&fixture::broker_record(*id, *rack, *fenced)).expect("the broker should register");
         }
         image
     }

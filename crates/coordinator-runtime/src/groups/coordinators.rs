@@ -1,4 +1,4 @@
-//! The group coordinators of this broker.
+//! This broker's group coordinators.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::snapshot::GroupsSnapshot;
 use crate::runtime::PendingResponse;
 use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 
-/// Group coordinators of this broker.
+/// This broker's group coordinators.
 pub type GroupCoordinators = CoordinatorRuntime<GroupShard>;
 
 impl GroupCoordinators {
@@ -30,7 +30,7 @@ impl GroupCoordinators {
         Self::with_shard(GroupShard::new(config), RuntimeParts { runtime, clock, log_config })
     }
 
-    /// Writes a transaction marker through the coordinator of partition `index`.
+    /// Writes a transaction marker through the coordinator for partition `index`.
     ///
     /// # Errors
     /// See [`CoordinatorRuntime::call_in_transaction`].
@@ -68,7 +68,8 @@ impl GroupCoordinators {
         snapshots
     }
 
-    /// Sends changed cluster metadata to every shard without waiting. Calls must come in the order of the metadata log.
+    /// Sends changed cluster metadata to every shard without waiting. Calls must be made in
+    /// metadata log order.
     pub fn metadata_changed(&self, image: &Arc<MetadataImage>, topics: TopicChanges) {
         let metadata = self.shard().advance(image, topics);
         for queue in self.queues() {

@@ -26,7 +26,7 @@ pub struct GroupShard {
     config: Config,
     /// The metadata that newly loaded shards start with.
     metadata: Mutex<Metadata>,
-    /// Counters of shards that were dropped.
+    /// Counters from dropped shards.
     retired: Mutex<GroupCounters>,
 }
 
@@ -36,7 +36,7 @@ impl GroupShard {
         Self { config, metadata, retired: Mutex::new(GroupCounters::default()) }
     }
 
-    /// Returns the counters of shards that were dropped.
+    /// Returns the counters from dropped shards.
     pub(super) fn retired(&self) -> GroupsSnapshot {
         GroupsSnapshot { counters: *self.retired.lock(), ..GroupsSnapshot::default() }
     }
@@ -94,7 +94,7 @@ impl CoordinatorShard for GroupShard {
     /// Kafka's group coordinator writes sequence 0 even though it is not an idempotent producer.
     const PLAIN: BatchType = BatchType::Plain { base_sequence: 0 };
 
-    /// All records of a decision belong to one transaction, or to none.
+    /// The records from a single operation all belong to the same transaction, or to none.
     fn batch_type(first: &Record) -> BatchType {
         match first {
             Record::EndTransaction(ended) => BatchType::Marker(*ended),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_group_coordinator::{GroupCoordinator, GroupCounters, GroupState};
 use ottla_replicas::ReplicaManager;
 
-/// Groups and offsets of a shard.
+/// A shard's groups and offsets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupsSnapshot {
     /// Number of groups by state.

@@ -1,4 +1,4 @@
-//! Tests of group shards: incremental loading, and session timeouts when the wall clock jumps.
+//! Group shard tests: incremental loading, and session timeouts when the wall clock jumps.
 
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ async fn heartbeat(groups: &GroupCoordinators, member_epoch: i32) -> Result<i32,
             Ok(Response::ConsumerGroupHeartbeat(response)) => {
                 return Err(ErrorCode::try_from_code(response.error_code).expect("a known code"));
             }
-            other => panic!("not a heartbeat answer: {other:?}"),
+            other => panic!("expected a heartbeat response, got {other:?}"),
         }
     }
 }
@@ -121,7 +121,7 @@ async fn session_timeouts_ignore_wall_clock_jumps() {
         fixture.clock.step(step_ms);
         advance(1).await;
         advance(40).await;
-        assert_eq!(heartbeat(&groups, epoch).await, Ok(epoch), "stepped by {step_ms} ms");
+        assert_eq!(heartbeat(&groups, epoch).await, Ok(epoch), "clock stepped by {step_ms} ms");
     }
     advance(46).await;
     assert_eq!(heartbeat(&groups, epoch).await, Err(ErrorCode::UnknownMemberId));

@@ -20,7 +20,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Adds one observation.
+    /// Adds an observation.
     pub fn observe(&self, elapsed: Duration) {
         let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         self.count.fetch_add(1, Ordering::Relaxed);
@@ -42,7 +42,7 @@ impl Histogram {
         self.buckets[0].fetch_add(count, Ordering::Relaxed);
     }
 
-    /// Adds the observations of another histogram.
+    /// Adds another histogram's observations.
     pub fn merge(&self, other: &Histogram) {
         let add = |to: &AtomicU64, from: &AtomicU64| {
             to.fetch_add(from.load(Ordering::Relaxed), Ordering::Relaxed);

@@ -10,10 +10,10 @@ use ottla_world::Clock;
 
 use super::{MetricsWriter, Histogram};
 
-/// A measured time span of a shard.
+/// A time span that a shard measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Span {
-    /// From the arrival of a request until the shard takes it from the queue.
+    /// From a request's arrival until the shard dequeues it.
     Queue,
     /// Processing a request.
     Processing,
@@ -64,7 +64,7 @@ impl ShardState {
         [(Self::Loading, "loading"), (Self::Active, "active"), (Self::Failed, "failed")];
 }
 
-/// Metrics of one type of coordinator.
+/// Metrics for one coordinator type.
 pub(crate) struct ShardMetrics {
     clock: Arc<dyn Clock>,
     spans: [Histogram; Span::ALL.len()],

@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 
 use super::{MetricsWriter, Histogram};
 
-/// Metrics of one broker's share coordinators.
+/// Metrics for a broker's share coordinators.
 #[derive(Debug, Default)]
 pub(crate) struct ShareMetrics {
     writes: AtomicU64,
     latency: Histogram,
-    /// The last pruned offset of each partition of the topic.
+    /// The last pruned offset for each of the topic's partitions.
     pruned: Mutex<BTreeMap<i32, i64>>,
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{MetricsWriter, Histogram};
 
-/// Transaction metrics of one broker.
+/// A broker's transaction metrics.
 #[derive(Debug, Default)]
 pub struct TransactionMetrics {
     committed: AtomicU64,

@@ -1,4 +1,4 @@
-//! The share coordinators of this broker.
+//! This broker's share coordinators.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::metrics::{MetricsWriter, ShareMetrics};
 use crate::runtime::Queue;
 use crate::{CoordinatorLogConfig, CoordinatorRuntime, RuntimeParts};
 
-/// Share coordinators of this broker.
+/// This broker's share coordinators.
 pub type ShareCoordinators = CoordinatorRuntime<ShareShard>;
 
 impl ShareCoordinators {
@@ -57,7 +57,7 @@ impl ShareCoordinators {
         R::response(outcomes)
     }
 
-    /// Handles one partition of a request.
+    /// Handles a single partition in a request.
     pub async fn handle_partition<R: StateRequest>(&self, key: PartitionKey, part: R::Part) -> R::Outcome {
         let name = key.to_string();
         let partition = key.partition;
@@ -82,7 +82,7 @@ impl ShareCoordinators {
         };
         for queue in self.queues() {
             if !queue.send_internal(request()) {
-                // If newer metadata arrives first, the shard keeps the newer metadata.
+                // If newer metadata arrives first, the shard ignores this update.
                 let request = request();
                 let send = async move { queue.send_internal_when_ready(request).await };
                 self.parts().runtime.spawn(send);
@@ -90,7 +90,7 @@ impl ShareCoordinators {
         }
     }
 
-    /// Deletes redundant records from every partition of the topic that this broker leads.
+    /// Deletes redundant records from each of the topic's partitions led by this broker.
     pub fn prune(&self) {
         for (partition, queue) in self.partitions() {
             let shard = Arc::clone(self.shard());

@@ -1,4 +1,4 @@
-//! Tests of share coordinator shards.
+//! Tests for share coordinator shards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,7 +91,7 @@ async fn state_is_read_from_a_log_without_its_redundant_records() {
         }
     };
     tokio::time::timeout(Duration::from_secs(20), pruned).await.expect("records are deleted");
-    assert_eq!(log_start(), 3, "the last snapshot stays");
+    assert_eq!(log_start(), 3, "the last snapshot should be kept");
     tokio::task::yield_now().await;
     let metrics = Arc::clone(&first);
     let page = render_page(move |families| metrics.write_share_metrics(families));

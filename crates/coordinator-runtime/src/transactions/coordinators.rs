@@ -1,4 +1,4 @@
-//! The transaction coordinators of this broker.
+//! This broker's transaction coordinators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct TransactionParts {
     pub markers: Arc<MarkerWriter>,
 }
 
-/// Transaction coordinators of this broker.
+/// This broker's transaction coordinators.
 pub type TransactionCoordinators = CoordinatorRuntime<TransactionShard>;
 
 impl TransactionCoordinators {

@@ -36,7 +36,7 @@ pub struct TransactionMarker {
     pub ended: EndedTransaction,
 }
 
-/// Writes markers into the partitions of this broker.
+/// Writes markers to this broker's partitions.
 pub(super) struct LocalMarkers {
     partitions: Arc<ReplicaManager>,
     groups: Arc<GroupCoordinators>,
@@ -93,7 +93,7 @@ impl LocalMarkers {
         outcomes
     }
 
-    /// Forgets the markers of partitions that this broker does not lead.
+    /// Stops tracking markers for partitions that this broker does not lead.
     pub(super) fn forget_partitions(&self, is_led: impl Fn(&str, i32) -> bool) {
         self.unfinished.lock().retain(|marker, _| is_led(&marker.topic, marker.partition));
     }
@@ -251,7 +251,7 @@ mod tests {
         let requested = vec![marker("slow", 1), marker("quick", 1), marker("slow", 2)];
         let mut writing = pin!(markers.write(&fixture.image, requested, TIMEOUT));
         let first_poll = timeout(Duration::ZERO, writing.as_mut()).await;
-        assert!(first_poll.is_err(), "waits for broker 2");
+        assert!(first_poll.is_err(), "the write should wait for broker 2");
         assert_eq!(records_per_batch(&fixture.partition("quick", 0)), [1]);
         assert_eq!(records_per_batch(&fixture.partition("slow", 0)), [1, 1]);
         let timed_out = Err(ErrorCode::RequestTimedOut);

@@ -52,7 +52,7 @@ const MARKER_WRITES: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// Writes markers into partitions.
+/// Writes markers to partitions.
 pub struct MarkerWriter {
     partitions: Arc<ReplicaManager>,
     local: LocalMarkers,
@@ -65,7 +65,7 @@ pub struct MarkerWriter {
     metrics: TransactionMetrics,
 }
 
-/// Topic and index of a partition.
+/// A partition's topic and index.
 type PartitionRef<'a> = (&'a str, i32);
 
 /// A pending write attempt or backoff for some of a transaction's markers.
@@ -111,7 +111,7 @@ impl MarkerWriter {
         self.published.send_replace(());
     }
 
-    /// Writes one marker to a partition that this broker leads, and waits until it is committed.
+    /// Writes a marker to a partition that this broker leads, and waits until it is committed.
     ///
     /// # Errors
     /// Returns the partition's error: a leadership error, `INVALID_PRODUCER_EPOCH` or
@@ -348,7 +348,7 @@ mod tests {
         let jobs = fixture.partitions().jobs();
         let attempts = std::cell::Cell::new(0);
         let is_not_listed = || {
-            assert!(attempts.replace(attempts.get() + 1) < 10, "the failure is never listed");
+            assert!(attempts.replace(attempts.get() + 1) < 10, "the failure was never listed");
             fixture.clock.advance(JobKind::GRACE);
             !jobs.failing().iter().any(|job| job.subjects == ["slow-0"])
         };

@@ -11,7 +11,7 @@ use ottla_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use super::local_markers::TransactionMarker;
 use crate::batcher::BatchedRequest;
 
-/// Markers for the partitions of one broker.
+/// Markers for a single broker's partitions.
 pub(super) struct RemoteMarkers;
 
 impl BatchedRequest for RemoteMarkers {
@@ -164,6 +164,6 @@ mod tests {
         assert_eq!(code(7, 0), Ok(()));
         assert_eq!(code(7, 1), Err(ErrorCode::InvalidProducerEpoch));
         assert_eq!(code(7, 2), Err(ErrorCode::NetworkException));
-        assert_eq!(code(8, 0), Err(ErrorCode::NetworkException), "of another producer");
+        assert_eq!(code(8, 0), Err(ErrorCode::NetworkException), "the result belongs to another producer");
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of transaction coordinator shards.
+//! Tests for transaction coordinator shards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -92,12 +92,12 @@ async fn transaction_version_reaches_a_shard_whose_queue_is_full() {
                 Err(ErrorCode::CoordinatorLoadInProgress) | Ok(Response::NeedsProducerId) => {
                     tokio::task::yield_now().await;
                 }
-                other => panic!("not an answer to InitProducerId: {other:?}"),
+                other => panic!("expected an InitProducerId response, got {other:?}"),
             }
         }
     };
     let arrived = tokio::time::timeout(Duration::from_secs(20), arrives).await;
-    assert!(arrived.is_ok(), "the shard keeps the old level");
+    assert!(arrived.is_ok(), "the shard still has the old level");
 }
 
 #[tokio::test]
@@ -135,7 +135,7 @@ async fn transactions_are_listed_or_rejected_while_other_replicas_are_down() {
     fixture.create_replicated(TRANSACTIONS_TOPIC, 3, &[], &[BROKER, 2], &[BROKER, 2]);
     let led = [0, 1, 2].map(|index| fixture.partition(TRANSACTIONS_TOPIC, index));
     for partition in &led {
-        partition.append(batch(&["uncommitted"]), append(1)).expect("it leads");
+        partition.append(batch(&["uncommitted"]), append(1)).expect("this broker is the leader");
     }
     let values = BrokerValues::new(Arc::default(), NodeId(BROKER), &fixture.image);
     let log_config = CoordinatorLogConfig::for_transactions(&values);
@@ -155,6 +155,6 @@ async fn transactions_are_listed_or_rejected_while_other_replicas_are_down() {
         listed = coordinators.call_all(|| Request::from(request.clone())) => {
             assert_eq!(listed, vec![Err(ErrorCode::CoordinatorNotAvailable); 3]);
         }
-        () = time_passes => panic!("no answer after request.timeout.ms"),
+        () = time_passes => panic!("no response within request.timeout.ms"),
     }
 }

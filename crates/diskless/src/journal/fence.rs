@@ -1,4 +1,4 @@
-//! Fences the journal of a previous leader.
+//! Fences a previous leader's journal.
 //!
 //! The new leader conditionally writes a fence at an unused sequence number in the old leader's
 //! journal. The fence lists the partitions being taken over and the ranks of their new leaders. The

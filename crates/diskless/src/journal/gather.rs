@@ -13,7 +13,7 @@ use crate::lineage::end_in_epoch;
 use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::storage::with_locked_log;
 
-/// The result of reading one member's log.
+/// The result of reading a member's log.
 #[derive(Debug)]
 pub(super) enum GatherOutcome {
     /// There is nothing to upload, or leadership has ended.

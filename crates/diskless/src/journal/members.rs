@@ -6,8 +6,9 @@
 //! that manifest, so a fence that arrives in between is not missed. `Fenced` is final for that
 //! leader.
 //!
-//! A member pins each object that contains its entries from before the upload until a snapshot
-//! covers them. Pins outlive the leader, because the next leader still needs those objects.
+//! A member pins each object that contains its entries. The pin is taken before the upload and held
+//! until a snapshot covers those entries. Pins outlive the leader, because the next leader still
+//! needs those objects.
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::error::{Error, Result};
 use crate::traits::JournaledOffsets;
 use crate::snapshot::FencingToken;
 
-/// The state of a journal's writer.
+/// The journal writer's state.
 #[derive(Debug)]
 pub(super) struct Members<L> {
     pub(super) by_key: BTreeMap<TopicIdPartition, Member<L>>,

@@ -1,4 +1,5 @@
-//! The journal of diskless topics: a sequence of numbered objects for each broker and broker epoch.
+//! The journal for diskless topics: a sequence of numbered objects for each broker and broker
+//! epoch.
 //!
 //! Each object is written once, with a conditional write. It contains either the broker's new
 //! batches for its diskless partitions or a fence written by another broker. Records are

@@ -27,7 +27,7 @@ pub(crate) struct ObjectIndex {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct IndexEntry {
     pub(super) partition: TopicIdPartition,
-    /// Leader epoch of the claim.
+    /// The claim's leader epoch.
     pub(super) leader_epoch: LeaderEpoch,
     pub(super) log_start: i64,
     pub(super) offsets: Range<i64>,

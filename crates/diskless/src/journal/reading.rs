@@ -1,4 +1,4 @@
-//! Reads one partition's entries from a journal.
+//! Reads a partition's entries from a journal.
 //!
 //! A missing or corrupt object may have contained acknowledged records. If a later object has
 //! records for the partition, any loss shows up as an offset gap when they are appended. Otherwise,
@@ -50,7 +50,8 @@ pub(super) struct ObjectHeadCache {
     cached_bytes: usize,
 }
 
-/// The journals that rebuilds have read. A restore rebuilds every partition, and reads each object once for all of them.
+/// The journals read during rebuilds. A restore rebuilds every partition but reads each object only
+/// once.
 #[derive(Debug, Default)]
 pub(super) struct RebuildCache {
     journals: BTreeMap<JournalId, Arc<tokio::sync::Mutex<ListedJournal>>>,
@@ -97,8 +98,8 @@ impl LogStore {
         Ok(tail)
     }
 
-    /// Returns the URL of a journal object that the last [`LogStore::rebuild`] of a partition did
-    /// not find and that may have held records after the end of the rebuilt log.
+    /// Returns the URL of a journal object that was missing during a partition's last
+    /// [`LogStore::rebuild`] and may have held records past the end of the rebuilt log.
     #[must_use]
     pub fn missing_journal_object(&self, partition: &PartitionId) -> Option<String> {
         let failover_state = self.failover_state.lock();
@@ -209,7 +210,7 @@ impl LogStore {
         numbers: Range<u64>,
         heads: &mut ObjectHeadCache,
     ) -> Result<()> {
-        // A damaged object may have been repaired or replaced since.
+        // A damaged object may have since been repaired or replaced.
         heads.by_number.retain(|_, head| head.index.is_ok());
         let unread: Vec<u64> = numbers.filter(|it| !heads.by_number.contains_key(it)).collect();
         let read = |number: u64| async move {

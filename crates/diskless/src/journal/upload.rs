@@ -90,7 +90,7 @@ impl<L: LeaderLog> Journal<L> {
         }
     }
 
-    /// Queues a partition after an append or a change of its log start offset. May be called under
+    /// Queues a partition after an append or a change to its log start offset. May be called under
     /// the log's lock.
     pub fn wake(&self, partition: &PartitionId) {
         if self.members.lock().wake(partition.key()) {

@@ -20,7 +20,7 @@ pub(crate) struct FencingToken {
     pub(crate) broker_epoch: BrokerEpoch,
 }
 
-/// The description of one snapshot.
+/// Describes a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Manifest {
     /// Position in the chain, starting at 1.

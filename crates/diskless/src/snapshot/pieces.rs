@@ -1,4 +1,4 @@
-//! Uploads the pieces of one manifest.
+//! Uploads a manifest's pieces.
 use ottla_wire::TopicIdPartition;
 use ottla_wire::records::crc32c;
 
@@ -15,7 +15,7 @@ pub(crate) struct PieceWriter {
     partition: TopicIdPartition,
     number: u64,
     written: Vec<Piece>,
-    /// Bytes that were uploaded.
+    /// The number of bytes uploaded.
     pub(crate) bytes: u64,
 }
 

@@ -75,7 +75,7 @@ impl SnapshotPlan {
             })
             .unwrap_or(-1);
         let start = first_in_pieces(log, previous, shared).min(log_end);
-        // The high watermark of a new leader may be behind what was committed.
+        // A new leader's high watermark may lag behind what was committed.
         let committed = log.high_watermark().max(shared).clamp(start, log_end);
         let end = if options.includes_uncommitted { log_end } else { committed };
 
@@ -95,7 +95,8 @@ impl SnapshotPlan {
             Ok((piece, compares.then(|| BatchReader::new(log, offsets)).transpose()?))
         };
 
-        // Producer state cannot be compared, so it is not taken from another leader's snapshot that is in doubt.
+        // Producer state cannot be compared, so it is not reused from another leader's snapshot if
+        // that snapshot is in doubt.
         let is_trusted = options.is_own || !options.must_compare;
         let at_end = previous
             .filter(|previous| is_trusted && previous.end <= shared)

@@ -21,7 +21,7 @@ pub struct History {
     batches: Vec<(Batch, LeaderEpoch)>,
     /// The highest log start offset that any replica could legitimately have.
     pub floor: i64,
-    /// The last log start that a journal has confirmed, with the epoch of its leader.
+    /// The last log start offset confirmed by a journal, with its leader's epoch.
     pub deleted_before: (i64, LeaderEpoch),
 }
 
@@ -65,7 +65,7 @@ impl History {
             if batch.header.base_offset < self.end() {
                 self.check_known(&batch);
             } else {
-                assert_eq!(batch.header.base_offset, self.end(), "a gap is acknowledged");
+                assert_eq!(batch.header.base_offset, self.end(), "the acknowledged batches have a gap");
                 self.batches.push((batch, epoch));
             }
         }
@@ -77,7 +77,7 @@ impl History {
         let known = &self.batches[index].0;
         let facts =
             |header: &BatchHeader| (header.base_offset, header.last_offset(), header.partition_leader_epoch);
-        assert_eq!(facts(&batch.header), facts(&known.header), "an acknowledged batch is replaced");
+        assert_eq!(facts(&batch.header), facts(&known.header), "an acknowledged batch was replaced");
         assert!(batch.records.iter().all(|it| known.records.contains(it)), "{batch:?} {known:?}");
     }
 
@@ -86,7 +86,7 @@ impl History {
     pub fn check(&self, log: &Log) -> ottla_log::Result<()> {
         let start = log.local_log_start_offset();
         let end = log.log_end_offset().min(self.end());
-        assert!(log.log_start_offset() <= self.floor, "records are deleted without a reason");
+        assert!(log.log_start_offset() <= self.floor, "records were deleted unexpectedly");
         let local = batches_of(log, start..end)?;
         local.iter().for_each(|batch| self.check_known(batch));
         assert!(
@@ -115,7 +115,7 @@ impl History {
             let is_kept = |batch: &&Batch| from < end && batch.header.next_offset() > from;
             let found = local.iter().filter(is_kept);
             let expected = all.iter().copied().filter(is_kept);
-            assert_eq!(found.count(), expected.count(), "acknowledged batches are lost");
+            assert_eq!(found.count(), expected.count(), "acknowledged batches were lost");
             self.check_aborted(log, &all)?;
         }
         let rest = batches_of(log, end.max(start)..log.log_end_offset())?;
@@ -138,7 +138,8 @@ impl History {
                     .any(|it| (it.producer_id, it.first_offset) == (producer_id, first));
                 assert!(
                     is_listed,
-                    "the abort at {base_offset} of {first} is not among {aborted:?}, from {start} on"
+                    "the abort at {base_offset} for the transaction starting at {first} is \
+                     missing from {aborted:?} (listed from {start})"
                 );
             }
         }
@@ -168,7 +169,7 @@ impl History {
     }
 }
 
-/// Returns the latest committed value of each key, starting at offset `from`.
+/// Returns the latest committed value for each key, starting at offset `from`.
 fn values<'a>(batches: impl Iterator<Item = &'a Batch>, from: i64) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut committed = Vec::new();
     let mut open = BTreeMap::<i64, Vec<&Record>>::new();

@@ -1,4 +1,4 @@
-//! One process's connection to the object store. A paused process neither sends nor receives.
+//! A process's connection to the object store. A paused process neither sends nor receives.
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,9 +14,9 @@ type StoreResult<T> = Result<T, StoreError>;
 pub struct Link {
     store: Arc<MemoryStore>,
     pub is_paused: watch::Sender<bool>,
-    /// Pauses the process before its next conditional write into a journal.
+    /// Pauses the process before its next conditional write to a journal.
     pub pauses_at_journal: AtomicBool,
-    /// Acts as a server without conditional writes.
+    /// Simulates a server that does not support conditional writes.
     pub ignores_conditions: AtomicBool,
 }
 

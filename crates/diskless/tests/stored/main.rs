@@ -1,4 +1,4 @@
-//! Tests of snapshots and journals with in-memory disks, an in-memory object store, and a paused
+//! Tests for snapshots and journals, using in-memory disks, an in-memory object store, and a paused
 //! clock.
 //!
 //! # Layout

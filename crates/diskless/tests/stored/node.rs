@@ -52,7 +52,7 @@ pub struct World {
     started_at: Instant,
 }
 
-/// An image of the metadata.
+/// A metadata image.
 #[derive(Clone, Debug, Default)]
 pub struct View {
     pub offset: i64,
@@ -292,7 +292,7 @@ impl Node {
         replica.is_serving = false;
     }
 
-    /// Appends a batch of a producer, if the replica serves. Every third producer writes transactions.
+    /// Appends a producer's batch if the replica is serving. Every third producer is transactional.
     pub fn produce(&self, index: usize, producer_id: i64, records: &[(u8, Option<u64>)]) {
         let producers = self.log(index, |log| log.active_producers());
         let known = producers.iter().find(|producer| producer.producer_id == producer_id);
@@ -312,7 +312,7 @@ impl Node {
         self.append(index, builder.build().unwrap().freeze(), AppendOrigin::Client);
     }
 
-    /// Ends one open transaction, if there is one.
+    /// Ends one open transaction, if any.
     pub fn end_transaction(&self, index: usize, is_commit: bool) {
         let producers = self.log(index, |log| log.active_producers());
         if let Some(open) = producers.iter().find(|it| it.current_transaction_start_offset >= 0) {
@@ -410,7 +410,7 @@ impl Replica {
 }
 
 impl Handle {
-    /// Checks the log of a new leader against the history, and serves it.
+    /// Checks a new leader's log against the history, and starts serving it.
     pub fn serve(&self) {
         let replica = &mut *self.replica.lock();
         let history = &mut *self.history.lock();
@@ -421,14 +421,14 @@ impl Handle {
             return;
         }
         let offsets = replica.log.offsets();
-        assert!(offsets.log_end >= history.end_in(self.epoch), "acknowledged records are lost");
+        assert!(offsets.log_end >= history.end_in(self.epoch), "acknowledged records were lost");
         let (deleted_before, deleted_in) = history.deleted_before;
         // A log that continued after the claim keeps its own start offset, which these disks do not
         // checkpoint.
         let has_continued = (replica.log.leader_epochs().iter())
             .any(|at| at.leader_epoch > deleted_in && at.start_offset < offsets.log_end);
         let may_lack_start = !replica.is_diskless || deleted_in > self.epoch || has_continued;
-        assert!(may_lack_start || offsets.log_start >= deleted_before, "deleted records are back");
+        assert!(may_lack_start || offsets.log_start >= deleted_before, "deleted records reappeared");
         if history.check(&replica.log).is_ok() {
             replica.is_serving = true;
             replica.acknowledged = offsets.log_end.min(history.end());

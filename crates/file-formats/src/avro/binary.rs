@@ -40,7 +40,7 @@ pub fn read_fixed<'a>(rest: &mut &'a [u8], length: usize) -> Result<&'a [u8], Er
     rest.split_off(..length).ok_or_else(|| Error::unreadable("it ends in the middle of a value"))
 }
 
-/// Reads the item count of the next block of an array or map. Zero marks the end.
+/// Reads the item count of the next array or map block. Zero marks the end.
 pub fn read_count(rest: &mut &[u8]) -> Result<u64, Error> {
     let count = read_long(rest)?;
     if count < 0 {

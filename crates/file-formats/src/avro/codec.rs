@@ -13,7 +13,7 @@ pub enum Codec {
 }
 
 impl Codec {
-    /// Returns the codec name that is used in the file header.
+    /// Returns the codec name used in the file header.
     pub fn name(self) -> &'static str {
         match self {
             Self::Null => "null",

@@ -6,7 +6,7 @@ use super::binary::{read_bytes, read_count, read_fixed, read_long};
 use super::{CODEC_KEY, Codec, MAGIC, SCHEMA_KEY};
 use crate::Error;
 
-/// Iterates over the blocks of a file. Iteration stops after an error.
+/// Iterates over a file's blocks. Iteration stops after an error.
 #[derive(Debug)]
 pub struct Reader<'a> {
     metadata: BTreeMap<&'a [u8], &'a [u8]>,

@@ -41,14 +41,14 @@ impl Writer {
         Self { codec, sync_marker, block: Vec::new(), block_count: 0, finished: header }
     }
 
-    /// Adds one value in Avro's binary encoding.
+    /// Appends a value in Avro's binary encoding.
     pub fn append(&mut self, datum: &[u8]) -> Result<(), Error> {
         self.block.extend_from_slice(datum);
         self.block_count += 1;
         if self.block.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
     }
 
-    /// Returns the bytes that have been completed since the last call.
+    /// Returns the bytes completed since the last call.
     pub fn take(&mut self) -> Vec<u8> {
         mem::take(&mut self.finished)
     }

@@ -1,4 +1,4 @@
-//! Buffers the levels and values of one leaf column, for an unwritten row group or for a batch that
+//! Buffers a leaf column's levels and values, either for an unwritten row group or for a batch that
 //! was read.
 
 use std::collections::VecDeque;
@@ -25,7 +25,7 @@ pub(super) struct Levels {
     pub definition: i16,
 }
 
-/// A leaf column that is being written. Only the vector for its physical type is used.
+/// A leaf column being written. Only the vector for its physical type is used.
 #[derive(Debug, Default)]
 pub(super) struct Column {
     repetitions: Vec<i16>,
@@ -112,7 +112,7 @@ fn push<T>(values: &mut Vec<T>, value: T) -> usize {
     size_of::<T>()
 }
 
-/// One leaf column of a batch of whole rows. A null has levels but no value.
+/// A leaf column from a batch of complete rows. A null has levels but no value.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub row_count: usize,

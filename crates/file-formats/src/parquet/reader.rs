@@ -1,4 +1,4 @@
-//! Reads the rows of a Parquet file.
+//! Reads rows from a Parquet file.
 
 use bytes::Bytes;
 use parquet::column::reader::ColumnReader;
@@ -12,7 +12,7 @@ use super::stored;
 use super::value::Value;
 use crate::Error;
 
-/// Number of rows that are decoded at once.
+/// Number of rows to decode at a time.
 const BATCH_ROWS: usize = 256;
 
 /// Iterates over the rows of a file that uses only types supported by [`Writer`](super::Writer).

@@ -9,7 +9,7 @@ pub(super) const DEPTH_MAX: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schema {
-    /// Name of the message, which readers ignore.
+    /// The message name, which readers ignore.
     pub name: String,
     pub fields: Vec<Field>,
 }
@@ -106,7 +106,7 @@ impl Field {
         Self { id: Some(id), ..self }
     }
 
-    /// Visits the primitive fields, in the order of the file's columns.
+    /// Visits the primitive fields in column order.
     pub(super) fn for_each_leaf(&self, visit: &mut impl FnMut(&Self, Primitive)) {
         match &self.kind {
             Type::Primitive(primitive) => visit(self, *primitive),

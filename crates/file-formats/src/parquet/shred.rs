@@ -26,7 +26,7 @@ struct Shredder<'a> {
 }
 
 impl Shredder<'_> {
-    /// Shreds the fields of a group. `depth` is the number of enclosing lists and maps.
+    /// Shreds a group's fields. `depth` is the number of enclosing lists and maps.
     fn fields(&mut self, fields: &[Field], values: &[Value], levels: Levels, depth: i16) {
         for (field, value) in fields.iter().zip(values) {
             self.field(field, value, levels, depth);

@@ -33,7 +33,7 @@ pub(super) fn physical(primitive: Primitive) -> (Physical, Option<u32>) {
         Primitive::Fixed(length) => fixed(length),
         Primitive::Uuid => fixed(16),
         Primitive::Decimal { precision: precision @ 19..=38, .. } => {
-            // The bits of the largest number, and one for the sign.
+            // Enough bits for the largest number, plus a sign bit.
             fixed((10_u128.pow(precision).ilog2() + 2).div_ceil(8))
         }
         Primitive::String | Primitive::Bytes | Primitive::Decimal { .. } => {
@@ -130,7 +130,7 @@ fn from_parquet(stored: &Stored, depth: usize) -> Result<Field, Error> {
     Ok(Field { name: stored.name().to_owned(), id, is_optional: stored.is_optional(), kind })
 }
 
-/// Returns the fields of the repeated middle group of a list or map.
+/// Returns the fields in a list's or map's repeated middle group.
 fn repeated_fields(stored: &Stored) -> &[TypePtr] {
     let Stored::GroupType { fields, .. } = stored else { return &[] };
     match fields.as_slice() {

@@ -20,7 +20,7 @@ pub struct Summary {
 pub struct LeafSummary {
     pub id: Option<i32>,
     pub primitive: Primitive,
-    /// True within a list or a map, where a row has any number of values.
+    /// True inside a list or map, where a row can have any number of values.
     pub is_repeated: bool,
     /// The number of values, including nulls and NaNs.
     pub value_count: u64,

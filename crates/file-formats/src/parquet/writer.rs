@@ -89,7 +89,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the bytes that have been completed since the last call.
+    /// Returns the bytes completed since the last call.
     pub fn take(&mut self) -> Vec<u8> {
         mem::take(self.file.inner_mut())
     }

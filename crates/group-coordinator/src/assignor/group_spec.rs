@@ -17,11 +17,11 @@ pub(crate) struct Subscriber {
     pub(crate) current: Arc<Assignment>,
 }
 
-/// Members and topics of a group.
+/// A group's members and topics.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupSpec {
     pub(crate) members: BTreeMap<String, Subscriber>,
-    /// Partition count of each topic.
+    /// Each topic's partition count.
     pub(crate) partitions: BTreeMap<Uuid, i32>,
     /// Set if all members subscribe to the same topics.
     pub(crate) is_homogeneous: bool,
@@ -54,7 +54,7 @@ impl Assignor {
         }
     }
 
-    /// Computes the target assignment of each member.
+    /// Computes each member's target assignment.
     pub(crate) fn assign(self, spec: &GroupSpec) -> BTreeMap<String, Assignment> {
         match self {
             Self::Range => range::assign(spec),

@@ -1,6 +1,6 @@
 //! The uniform assignor for members with heterogeneous subscriptions.
 //!
-//! Members first keep their partitions of topics that they still subscribe to. Each unassigned
+//! First, members keep their partitions for topics they still subscribe to. Each unassigned
 //! partition then goes to the least loaded subscriber. Finally, partitions move from the most
 //! loaded to the least loaded members, topic by topic, until the balance stops improving.
 
@@ -88,7 +88,7 @@ impl<'a> Balancer<'a> {
         topics
     }
 
-    /// Returns the subscribers of a topic, least loaded first.
+    /// Returns a topic's subscribers, least loaded first.
     fn by_load(&self, topic: &Uuid) -> BTreeSet<(usize, usize)> {
         self.subscribers[topic].iter().map(|index| (self.loads[*index], *index)).collect()
     }
@@ -116,7 +116,7 @@ impl<'a> Balancer<'a> {
         }
     }
 
-    /// Balances one topic. Returns the number of moved partitions.
+    /// Balances a topic. Returns the number of partitions moved.
     fn rebalance_topic(&mut self, topic: &Uuid) -> usize {
         let mut by_load = self.by_load(topic);
         let mut owned: BTreeMap<usize, Vec<usize>> = BTreeMap::new();

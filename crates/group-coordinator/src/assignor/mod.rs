@@ -1,5 +1,5 @@
-//! Pure. Server-side assignors (KIP-848). The same input always gives the same result, regardless
-//! of the order in which members joined.
+//! Server-side assignors (KIP-848). The same input always gives the same result, regardless of the
+//! order in which members joined. Performs no I/O.
 //!
 //! # Layout
 //! - `group_spec`: the input to the assignors

@@ -11,7 +11,7 @@ use ottla_wire::Uuid;
 use super::{GroupSpec, Subscriber};
 use crate::modern::Assignment;
 
-/// Progress of one topic's assignment.
+/// The assignment progress for a topic.
 struct RangeAllocator {
     partitions: i32,
     per_member: i32,

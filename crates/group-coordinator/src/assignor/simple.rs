@@ -25,7 +25,7 @@ pub(crate) fn assign<'a>(
     let mut owners: BTreeMap<TopicIdPartition, usize> =
         partitions.iter().map(|partition| (*partition, 0)).collect();
     let mut assigned: Vec<BTreeSet<TopicIdPartition>> = vec![BTreeSet::new(); members.len()];
-    // The remaining quota of each member.
+    // Each member's remaining quota.
     let bound = |index: usize| (total * index).div_ceil(members.len());
     let mut remaining: Vec<usize> =
         (0..members.len()).map(|index| bound(index + 1) - bound(index)).collect();

@@ -60,10 +60,10 @@ fn check(spec: &GroupSpec, assignments: &BTreeMap<String, Assignment>) {
     let mut owners: BTreeMap<(Uuid, i32), &str> = BTreeMap::new();
     for (member, assignment) in assignments {
         for (topic, partitions) in assignment {
-            assert!(spec.members[member].topics.contains(topic), "{member} has a foreign topic");
+            assert!(spec.members[member].topics.contains(topic), "{member} was assigned a topic it does not subscribe to");
             for partition in partitions {
                 let other = owners.insert((*topic, *partition), member);
-                assert_eq!(other, None, "two owners of {topic}-{partition}");
+                assert_eq!(other, None, "{topic}-{partition} has two owners");
             }
         }
     }
@@ -111,7 +111,7 @@ fn uniform_shares_are_equal_and_sticky() {
     assert_eq!(
         moves(&two, &third),
         size(&first["c"]),
-        "only the partitions of the third member move"
+        "only the third member's partitions should move"
     );
 }
 

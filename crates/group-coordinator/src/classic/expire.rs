@@ -32,9 +32,9 @@ impl GroupCoordinator {
         draft.into_decision()
     }
 
-    /// Starts the timers of a loaded group, with a fresh session for every member. A group that
-    /// exceeds `group.max.size` rebalances, and the last members to rejoin are rejected. A group
-    /// that had a rebalance pending also rebalances.
+    /// Starts a loaded group's timers, with a fresh session for every member. A group that exceeds
+    /// `group.max.size` rebalances, and the last members to rejoin are rejected. A group that had a
+    /// rebalance pending also rebalances.
     pub(crate) fn start_classic_group(
         &self,
         group: &ClassicGroup,

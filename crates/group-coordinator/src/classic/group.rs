@@ -20,7 +20,8 @@ use ottla_wire::messages::GroupMetadataValue;
 use super::member::Member;
 use super::protocols::SupportedProtocols;
 
-/// The protocol type of Kafka consumers. The coordinator parses member metadata only for this type.
+/// The protocol type used by Kafka consumers. The coordinator parses member metadata only for this
+/// type.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// Classic group state, as in Kafka.
@@ -49,10 +50,10 @@ impl ClassicGroupState {
     }
 }
 
-/// Deadline of the join phase.
+/// The join phase deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JoinDeadline {
-    /// The initial delay of a new group (`group.initial.rebalance.delay.ms`). A member that joins
+    /// The initial delay for a new group (`group.initial.rebalance.delay.ms`). A member that joins
     /// within `delay_ms` extends the delay, until `remaining_ms` is used up.
     Initial { at: MonotonicMillis, delay_ms: i32, remaining_ms: i32 },
     /// Expires after the longest rebalance timeout of any member.
@@ -80,11 +81,11 @@ pub(crate) struct ClassicGroup {
     pub(super) generation: i32,
     /// `None` for a simple group, which only holds offsets.
     pub(super) protocol_type: Option<String>,
-    /// Protocol that was chosen for this generation.
+    /// The protocol selected for this generation.
     pub(super) protocol: Option<String>,
     pub(super) leader: Option<String>,
     pub(super) members: OrdMap<String, Arc<Member>>,
-    /// Member ids by group instance id.
+    /// Member IDs by group instance ID.
     pub(super) static_members: OrdMap<String, String>,
     /// Member IDs that have been issued but not yet used to join, each with its deadline.
     pub(super) pending_joins: OrdMap<String, MonotonicMillis>,
@@ -311,7 +312,7 @@ impl ClassicGroup {
         removed
     }
 
-    /// Renews the session of a member.
+    /// Renews a member's session.
     pub(crate) fn renew_session(&mut self, member_id: &str, deadline: MonotonicMillis) {
         self.update(member_id, |member| member.session_deadline = Some(deadline));
     }

@@ -125,7 +125,7 @@ impl GroupCoordinator {
     }
 }
 
-/// Checks the fields of a JoinGroup request that do not depend on the group.
+/// Validates the JoinGroup request fields that do not depend on the group.
 pub(crate) fn validate_join(config: &Config, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
     if request.group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId);

@@ -39,7 +39,7 @@ impl GroupCoordinator {
         decision.and_answer(token, leave_response(caller, &members, &results))
     }
 
-    /// Removes members. Results are in the order of `members`.
+    /// Removes members. Results are in the same order as `members`.
     fn leave_classic_group(
         &self,
         group: &ClassicGroup,

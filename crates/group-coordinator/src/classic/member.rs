@@ -89,7 +89,7 @@ impl Member {
         }
     }
 
-    /// Updates the protocols and timeouts of a rejoining member.
+    /// Updates a rejoining member's protocols and timeouts.
     pub(crate) fn rejoin(&mut self, caller: &Caller, request: &JoinGroupRequest) {
         self.protocols = protocols_of(request);
         self.rebalance_timeout_ms = rebalance_timeout_ms(caller, request);

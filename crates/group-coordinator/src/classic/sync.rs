@@ -68,7 +68,7 @@ pub(crate) fn sync_error_response(error: ErrorCode) -> Response {
     Response::SyncGroup(failed_sync(error))
 }
 
-/// Checks the fields of a SyncGroup request that do not depend on the group.
+/// Validates the SyncGroup request fields that do not depend on the group.
 pub(crate) fn validate_sync(caller: &Caller, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
     if caller.api_version >= FIRST_VERSION_WITH_REQUIRED_PROTOCOL
         && (request.protocol_type.is_none() || request.protocol_name.is_none())

@@ -75,7 +75,7 @@ impl GroupCoordinator {
     }
 }
 
-/// Checks the fields of a ConsumerGroupHeartbeat request that do not depend on the group.
+/// Validates the ConsumerGroupHeartbeat request fields that do not depend on the group.
 ///
 /// # Errors
 /// `INVALID_REQUEST` or `UNSUPPORTED_ASSIGNOR`.

@@ -16,7 +16,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::state::{Member, OwnedPartitions};
 use crate::modern::{Assignment, GroupEpoch, MemberState, GroupError};
 
-/// Input for the reconciliation of one member.
+/// The input for reconciling a member.
 pub(super) struct Reconciliation<'a, IsTaken> {
     pub(super) target_epoch: GroupEpoch,
     pub(super) target: &'a Assignment,

@@ -15,10 +15,10 @@ use super::state::{ConsumerGroup, Draft, Member, ResolvedRegex};
 use crate::group::CauseKind;
 use crate::modern::GroupError;
 
-/// Minimum interval between two resolutions of a group's regular expressions.
+/// Minimum interval between resolutions of a group's regular expressions.
 const RESOLVE_INTERVAL_MS: Millis = 10_000;
 
-/// Effect of a heartbeat on the member's subscription.
+/// A heartbeat's effect on the member's subscription.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SubscriptionChange {
     pub(super) has_changed: bool,

@@ -20,7 +20,7 @@ use crate::coordinator::GroupCoordinator;
 use crate::request::{Caller, Response};
 
 const FIRST_VERSION_WITH_NOT_FOUND: i16 = 6;
-/// State of a group that does not exist.
+/// The state reported for a nonexistent group.
 const DEAD: &str = "Dead";
 
 /// A case-insensitive ListGroups filter on state and type names. An empty list matches all groups.

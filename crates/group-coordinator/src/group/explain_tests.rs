@@ -15,7 +15,7 @@ const HOUR_MS: i64 = 3_600_000;
 fn explained(harness: &mut Harness) -> GroupExplanation {
     match harness.call(0, Body::ExplainGroup(GROUP.to_owned())) {
         Response::GroupExplained(Some(explanation)) => *explanation,
-        other => panic!("not explained: {other:?}"),
+        other => panic!("expected a group explanation, got {other:?}"),
     }
 }
 
@@ -133,7 +133,7 @@ fn epoch_after(harness: &mut Harness, request: ConsumerGroupHeartbeatRequest) ->
             assert_eq!(response.error_code, 0, "{:?}", response.error_message);
             response.member_epoch
         }
-        other => panic!("not a heartbeat answer: {other:?}"),
+        other => panic!("expected a heartbeat response, got {other:?}"),
     }
 }
 
@@ -162,7 +162,7 @@ fn consumer_rebalances_are_explained_by_their_causes() {
 fn history_survives_an_upgrade() {
     let (mut harness, members) = Harness::stable(1);
     harness.set_topics(&[("topic", 2)]);
-    // Its assignment can't be upgraded, so the classic member leaves first.
+    // The classic member leaves first, because its assignment can't be upgraded.
     harness.leave(leave(&members[0], ""));
     let epoch = epoch_after(&mut harness, heartbeat("one", 0, &["topic"]));
     let all = rebalances(&mut harness);
@@ -184,14 +184,14 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     let (member_id, join) = harness.join_new();
     harness.await_response(join);
     assert_eq!(harness.joined(join).generation_id, 1);
-    assert_eq!(offset(&mut harness).expires_at_ms, -1, "a group that rebalances uses everything");
+    assert_eq!(offset(&mut harness).expires_at_ms, -1, "a rebalancing group is assumed to use every topic");
     harness.sync_all(std::slice::from_ref(&member_id), 1);
-    assert_eq!(offset(&mut harness).expires_at_ms, -1, "a member subscribes to it");
+    assert_eq!(offset(&mut harness).expires_at_ms, -1, "a member subscribes to the topic");
     harness.leave(leave(&member_id, ""));
     let expires_at = offset(&mut harness).expires_at_ms;
     assert_eq!(expires_at, harness.now.0 + HOUR_MS, "the group is empty");
     // The scan for expired offsets runs every ten minutes.
-    let until = |at: i64, now: i64| i32::try_from(at - now).expect("an hour");
+    let until = |at: i64, now: i64| i32::try_from(at - now).expect("an hour fits in an i32");
     let wait = until(expires_at, harness.now.0) - 1;
     harness.advance(wait);
     assert_eq!(harness.committed().len(), 1);
@@ -218,7 +218,7 @@ fn consumption_rate_is_explained() {
     harness.advance(60_000);
     assert_eq!(offset(&mut harness).rate_millis, 0);
     let expected = GroupCounters { offset_commits: 0, ..GroupCounters::default() };
-    assert_eq!(harness.runner.machine().counters(), expected, "what is loaded was not done now");
+    assert_eq!(harness.runner.machine().counters(), expected, "replayed records should not count as new work");
     harness.commit("", -1, 1);
     assert_eq!(harness.runner.machine().counters().offset_commits, 1);
 }

@@ -146,7 +146,7 @@ impl Group {
         }
     }
 
-    /// Returns true if members use the offsets of `topic`.
+    /// Returns true if members use the offsets for `topic`.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {
             Self::Classic(group) => group.is_subscribed_to(topic),

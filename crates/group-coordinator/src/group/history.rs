@@ -1,4 +1,4 @@
-//! The recent rebalances of each group, with their causes, duration and outcome.
+//! Each group's recent rebalances, with their causes, duration and outcome.
 //!
 //! The history is soft state that is stored separately from the group. It survives a protocol
 //! migration but not a coordinator restart. The number of rebalances, the number of causes per

@@ -94,7 +94,7 @@ fn after_failover(records: impl IntoIterator<Item = Record>) -> Harness {
 fn listed(harness: &mut Harness) -> Vec<(String, String, String)> {
     let request = ListGroupsRequest { types_filter: vec![], ..Default::default() };
     let Response::ListGroups(response) = harness.call(5, Body::ListGroups(request.into())) else {
-        panic!("not a list")
+        panic!("expected a list response")
     };
     let groups = response.groups.into_iter();
     groups.map(|group| (group.group_type, group.protocol_type, group.group_state)).collect()
@@ -114,7 +114,7 @@ fn consumer_heartbeat(harness: &mut Harness, member_epoch: i32) -> (ErrorCode, O
         Response::ConsumerGroupHeartbeat(response) => {
             (code(response.error_code), response.error_message)
         }
-        other => panic!("not a heartbeat answer: {other:?}"),
+        other => panic!("expected a heartbeat response, got {other:?}"),
     }
 }
 
@@ -123,7 +123,7 @@ fn delete_group(harness: &mut Harness) -> ErrorCode {
         DeleteGroupsRequest { groups_names: vec![GROUP.to_owned()], ..Default::default() };
     match harness.call(2, Body::DeleteGroups(request)) {
         Response::DeleteGroups(response) => code(response.results[0].error_code),
-        other => panic!("not a delete answer: {other:?}"),
+        other => panic!("expected a delete response, got {other:?}"),
     }
 }
 
@@ -136,7 +136,7 @@ fn delete_offset(harness: &mut Harness) -> ErrorCode {
             Some(topic) => code(topic.partitions[0].error_code),
             None => code(response.error_code),
         },
-        other => panic!("not a delete answer: {other:?}"),
+        other => panic!("expected a delete response, got {other:?}"),
     }
 }
 
@@ -164,7 +164,7 @@ fn no_consumer_takes_over_the_id_of_a_share_or_streams_group() {
             assert_eq!(consumer_heartbeat(&mut harness, epoch), rejected, "{group_type}");
         }
         let [(listed_type, protocol_type, _)] = &listed(&mut harness)[..] else {
-            panic!("one group")
+            panic!("expected exactly one group")
         };
         assert_eq!((&**listed_type, &**protocol_type), (group_type, group_type));
         assert_eq!(harness.log.len(), written, "no record is written for {group_type}");
@@ -254,14 +254,14 @@ fn requests_to_a_share_group_are_rejected_as_kafka_rejects_them() {
     let groups = vec![GROUP.to_owned()];
     let request = DescribeGroupsRequest { groups: groups.clone(), ..Default::default() };
     let Response::DescribeGroups(described) = harness.call(6, Body::DescribeGroups(request)) else {
-        panic!("not a description")
+        panic!("expected a describe response")
     };
     let message = format!("Group {GROUP} is not a classic group.");
     assert_eq!(described.groups[0].error_message, Some(message));
     let request = ConsumerGroupDescribeRequest { group_ids: groups, ..Default::default() };
     let body = Body::ConsumerGroupDescribe(request);
     let Response::ConsumerGroupDescribe(described) = harness.call(1, body) else {
-        panic!("not a description")
+        panic!("expected a describe response")
     };
     let message = format!("Group {GROUP} is not a consumer group.");
     assert_eq!(described.groups[0].error_message, Some(message));
@@ -270,7 +270,7 @@ fn requests_to_a_share_group_are_rejected_as_kafka_rejects_them() {
 #[test]
 fn members_of_a_streams_group_commit_and_others_do_not() {
     let mut harness = after_failover([streams_group(1)]);
-    assert_eq!(harness.commit("", -1, 4), ErrorCode::None, "an operator, to an empty group");
+    assert_eq!(harness.commit("", -1, 4), ErrorCode::None, "an admin client can commit offsets for an empty group");
     harness.rewrite(|log| log.extend(streams_member()));
     assert_eq!(harness.commit("", -1, 5), ErrorCode::UnknownMemberId);
     assert_eq!(harness.commit("somebody", 3, 5), ErrorCode::UnknownMemberId);
@@ -280,7 +280,7 @@ fn members_of_a_streams_group_commit_and_others_do_not() {
     assert_eq!(harness.committed(), [("topic".to_owned(), 0, 5)]);
     let commit = commit_request(MEMBER, 3, "topic", 6);
     let Response::OffsetCommit(old) = harness.call(8, Body::OffsetCommit(commit)) else {
-        panic!("not a commit answer")
+        panic!("expected a commit response")
     };
     assert_eq!(code(old.topics[0].partitions[0].error_code), ErrorCode::UnsupportedVersion);
     let anonymous = TxnOffsetCommitRequest {
@@ -290,7 +290,7 @@ fn members_of_a_streams_group_commit_and_others_do_not() {
     };
     let Response::TxnOffsetCommit(committed) = harness.call(5, Body::TxnOffsetCommit(anonymous))
     else {
-        panic!("not a commit answer")
+        panic!("expected a commit response")
     };
     assert!(committed.topics.is_empty());
     assert_eq!(delete_offset(&mut harness), ErrorCode::GroupSubscribedToTopic);
@@ -301,7 +301,7 @@ fn members_of_a_streams_group_commit_and_others_do_not() {
 fn a_streams_group_without_its_records_is_a_simple_one() {
     let mut harness = after_failover([]);
     assert_eq!(harness.commit("", -1, 5), ErrorCode::None);
-    // The offset is in the log before the group.
+    // The offset precedes the group in the log.
     harness.rewrite(|log| {
         log.push(streams_group(3));
         log.extend(streams_member());

@@ -21,7 +21,7 @@ pub struct Metadata {
     topics_changed: i64,
 }
 
-/// The effective configuration of one group.
+/// A group's effective configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GroupSettings {
     pub(crate) session_timeout_ms: i32,

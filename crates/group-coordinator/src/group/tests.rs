@@ -24,8 +24,8 @@ fn topic(image: &mut MetadataImage, name: &str, topic_id: Uuid, partitions: i32,
     }
 }
 
-/// Expected values were printed by `Utils.computeGroupHash` of Apache Kafka 4.3.1 over `Utils.computeTopicHash` for the
-/// same topics and brokers.
+/// The expected values come from Apache Kafka 4.3.1, by applying `Utils.computeGroupHash` to the
+/// results of `Utils.computeTopicHash` for the same topics and brokers.
 #[test]
 fn topic_hashes_equal_those_of_kafka() {
     let mut image = MetadataImage::empty();

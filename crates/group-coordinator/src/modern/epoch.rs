@@ -1,4 +1,4 @@
-//! The epochs of a group and its members.
+//! Group and member epochs.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use std::fmt;
 pub(crate) struct GroupEpoch(pub(crate) i32);
 
 impl GroupEpoch {
-    /// The epoch of a new group.
+    /// A new group's epoch.
     pub(crate) const INITIAL: Self = Self(1);
     /// An epoch that is unset, or whose record has been deleted.
     pub(crate) const NONE: Self = Self(-1);

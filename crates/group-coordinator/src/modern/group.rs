@@ -29,7 +29,7 @@ pub(crate) struct ModernGroup<P: Protocol> {
     pub(crate) members: OrdMap<String, Arc<Member<P::Details>>>,
     /// Member IDs by group instance ID.
     static_members: OrdMap<String, String>,
-    /// The hard state that only this group type has.
+    /// Hard state specific to this group type.
     pub(crate) details: P,
     pub(crate) soft: SoftState<P>,
 }
@@ -90,7 +90,7 @@ impl<P: Protocol> ModernGroup<P> {
 
     /// Returns the tombstones that delete the group, in an order that Kafka can load. `targets`
     /// lists the members whose target assignments are deleted, and `specific` holds the tombstones
-    /// that only this group type has.
+    /// specific to this group type.
     pub(crate) fn tombstones_with<'a>(
         &self,
         targets: impl Iterator<Item = &'a String>,
@@ -108,7 +108,7 @@ impl<P: Protocol> ModernGroup<P> {
             .collect()
     }
 
-    /// Applies a record of this group. Returns true if the record deletes the group.
+    /// Applies a record to this group. Returns true if the record deletes the group.
     pub(crate) fn apply(&mut self, record: &P::Record) -> bool {
         P::apply(self, record)
     }

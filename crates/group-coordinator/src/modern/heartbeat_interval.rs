@@ -15,9 +15,9 @@ const PER_MEMBER_MS: i64 = 10;
 
 /// Returns the heartbeat interval in milliseconds.
 ///
-/// `regular_ms` is the interval of a stable group and the upper bound. `rebalancing_for` is the age
-/// of the target assignment, or `None` in a stable group. While waiting for a slow member, the
-/// others back off to half the time that the rebalance has taken so far.
+/// `regular_ms` is the interval for a stable group, and also the upper bound. `rebalancing_for` is
+/// the age of the target assignment, or `None` in a stable group. While waiting for a slow member,
+/// the others back off to half the time that the rebalance has taken so far.
 pub(crate) fn interval_ms(regular_ms: i32, members: usize, rebalancing_for: Option<Millis>) -> i32 {
     let Some(rebalancing_for) = rebalancing_for else { return regular_ms };
     let share = i64::try_from(members).unwrap_or(i64::MAX).saturating_mul(PER_MEMBER_MS);

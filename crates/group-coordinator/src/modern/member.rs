@@ -102,7 +102,7 @@ impl<D: MemberDetails> Member<D> {
         self.client_host.clone_from(&caller.client_host);
     }
 
-    /// Copies the rebalance timeout from a request, in which -1 means that it is unchanged.
+    /// Copies the rebalance timeout from a request. A value of -1 leaves it unchanged.
     pub(crate) fn update_rebalance_timeout(&mut self, timeout_ms: i32) {
         if timeout_ms != -1 {
             self.rebalance_timeout_ms = timeout_ms;

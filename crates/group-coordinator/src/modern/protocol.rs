@@ -9,11 +9,11 @@ use crate::coordinator::SoftStateUpdate;
 use crate::group::{Group, GroupSettings, Metadata};
 use crate::record::GroupRecord;
 
-/// A group type. The implementing struct holds the hard state that only this group type has.
+/// A group type. The implementing struct holds the hard state specific to this type.
 pub(crate) trait Protocol: Clone + Default {
     /// The name of the group type in error messages.
     const NAME: &str;
-    /// What members are assigned, as named in the rebalance history.
+    /// The term that the rebalance history uses for the resources assigned to members.
     const RESOURCES: &str = "partitions";
     /// Whether rebalances are recorded in the group's history.
     const HAS_HISTORY: bool = true;
@@ -21,9 +21,9 @@ pub(crate) trait Protocol: Clone + Default {
     const REPORTS_PREVIOUS_EPOCH: bool = false;
 
     type Details: MemberDetails;
-    /// The target assignment of one member.
+    /// A member's target assignment.
     type Target: Clone + Debug + Default + PartialEq;
-    /// The soft state that only this group type has.
+    /// Soft state specific to this group type.
     type Soft: Clone + Debug + Default + PartialEq;
     type Settings: AsRef<GroupSettings>;
     type Record: GroupRecord<
@@ -66,9 +66,9 @@ pub(crate) trait TopicProtocol: Protocol {
     ) -> <Self::Record as GroupRecord>::GroupValue;
 }
 
-/// The member metadata that only one group type has, and the format of that type's member records.
+/// Member metadata specific to a group type, and the format of that type's member records.
 pub(crate) trait MemberDetails: Clone + Debug + Default + PartialEq {
-    /// The previous epoch of a new member.
+    /// A new member's previous epoch.
     const INITIAL_PREVIOUS_EPOCH: GroupEpoch = GroupEpoch::NONE;
 
     /// The partitions or tasks that a member owns.

@@ -1,4 +1,4 @@
-//! The soft state of a group: member deadlines and scheduled work.
+//! A group's soft state: member deadlines and scheduled work.
 
 use imbl::OrdMap;
 use ottla_time::MonotonicMillis;
@@ -39,7 +39,7 @@ pub(crate) struct SoftState<P: Protocol> {
     pub(crate) scheduled_at: Option<MonotonicMillis>,
     /// Set if a member had not reached its target assignment when the group last changed.
     pub(super) is_rebalancing: bool,
-    /// The soft state that only this group type has.
+    /// Soft state specific to this group type.
     pub(crate) details: P::Soft,
 }
 

@@ -1,4 +1,4 @@
-//! Starts the timers of members and finds the members that have timed out.
+//! Starts member timers and finds members that have timed out.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ impl<P: Protocol> Draft<'_, P> {
         self.now.saturating_add(Millis::from(timeout_ms.max(0)))
     }
 
-    /// Starts the timers of a loaded group, with a fresh session for every member.
+    /// Starts a loaded group's timers, with a fresh session for every member.
     pub(crate) fn with_timers_started(mut self) -> Self {
         for member in self.group.members.clone().values() {
             self.renew_session(&member.id);

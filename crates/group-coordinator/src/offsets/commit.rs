@@ -108,8 +108,9 @@ impl GroupCoordinator {
         }
     }
 
-    /// Validates all partitions. One partition that the member may not commit fails the whole
-    /// request. Partitions with oversized metadata are skipped here and rejected individually.
+    /// Validates all partitions. The whole request fails if it includes any partition that the
+    /// member may not commit. Partitions with oversized metadata are skipped here and rejected
+    /// individually.
     pub(super) fn check_partitions(
         &self,
         permit: &CommitPermit<'_>,

@@ -13,7 +13,7 @@ use super::rate::Samples;
 use crate::coordinator::CommittedOffset;
 use crate::record::Record;
 
-/// Committed offset of a partition.
+/// A partition's committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OffsetAndMetadata {
     pub(crate) offset: i64,
@@ -22,7 +22,7 @@ pub(crate) struct OffsetAndMetadata {
     pub(crate) committed_at: Millis,
     /// Zero if the client committed by topic name.
     pub(crate) topic_id: Uuid,
-    /// The log offset of the commit record. The commit that is later in the log wins.
+    /// The commit record's log offset. The later commit in the log wins.
     pub(crate) record_offset: Offset,
     metadata: Option<Box<CommitMetadata>>,
     /// Earlier commits, for the consumption rate.
@@ -191,7 +191,7 @@ impl Offsets {
         committed.chain(only_pending)
     }
 
-    /// Applies the tombstone of an offset.
+    /// Applies an offset tombstone.
     pub(crate) fn remove(&mut self, key: &OffsetCommitKey) {
         self.pending.forget(key);
         let Some(topics) = self.by_group.get_mut(&key.group) else { return };
@@ -213,5 +213,5 @@ fn get_or_insert<'a, V: Default>(map: &'a mut BTreeMap<String, V>, name: &str) -
     if !map.contains_key(name) {
         map.insert(name.to_owned(), V::default());
     }
-    map.get_mut(name).expect("it is there by now")
+    map.get_mut(name).expect("the entry exists or was just inserted")
 }

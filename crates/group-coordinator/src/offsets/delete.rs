@@ -73,8 +73,8 @@ impl GroupCoordinator {
             .map(|index| Record::offset_tombstone(group_id, &topic.name, index))
     }
 
-    /// Deletes the offsets of deleted topics, but keeps the offsets of a recreated topic with the
-    /// same name. Pending transactional offsets are also deleted, whether or not their transactions
+    /// Deletes the offsets for deleted topics, but keeps those for a recreated topic with the same
+    /// name. Pending transactional offsets are also deleted, whether or not their transactions
     /// later commit.
     pub(crate) fn forget_topics(
         &self,
@@ -92,7 +92,7 @@ impl GroupCoordinator {
         decision.and_answer(token, Response::TopicsDeleted)
     }
 
-    /// Deletes the offsets of topics that no longer exist or have been recreated.
+    /// Deletes the offsets for topics that no longer exist or have been recreated.
     pub(crate) fn forget_missing_topics(
         &self,
         token: Token,

@@ -1,4 +1,4 @@
-//! Manages the committed offsets of groups.
+//! Manages committed group offsets.
 //!
 //! # Layout
 //! - `committed`: the offsets, which only records change

@@ -41,7 +41,7 @@ impl PendingOffsets {
         ended
     }
 
-    /// Drops the pending offsets of a partition for all producers.
+    /// Drops a partition's pending offsets for all producers.
     pub(super) fn forget(&mut self, key: &OffsetCommitKey) {
         let partition = group_partition(key);
         for producer_id in self.producers.remove(&partition).unwrap_or_default() {

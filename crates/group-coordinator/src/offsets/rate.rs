@@ -10,7 +10,7 @@ const WINDOW_MS: Millis = 60_000;
 /// seconds.
 const GRACE_MS: Millis = 10_000;
 
-/// Time and offset of a commit.
+/// A commit's time and offset.
 type Sample = (Millis, i64);
 
 /// Two earlier commits: the baseline for the rate, and the commit that will become the next

@@ -21,7 +21,7 @@ const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 fn commit_error(harness: &mut Harness, version: i16, request: OffsetCommitRequest) -> ErrorCode {
     match harness.call(version, Body::OffsetCommit(request)) {
         Response::OffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
-        other => panic!("not a commit answer: {other:?}"),
+        other => panic!("expected a commit response, got {other:?}"),
     }
 }
 
@@ -30,7 +30,7 @@ fn delete(harness: &mut Harness, group_id: &str, topic: &str) -> (ErrorCode, Vec
     let topic = OffsetDeleteRequestTopic { name: topic.to_owned(), partitions };
     let request = OffsetDeleteRequest { group_id: group_id.to_owned(), topics: vec![topic] };
     let Response::OffsetDelete(response) = harness.call(0, Body::OffsetDelete(request)) else {
-        panic!("not a delete answer")
+        panic!("expected a delete response")
     };
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     let errors = partitions.map(|partition| code(partition.error_code)).collect();
@@ -69,7 +69,7 @@ fn commits_are_checked_by_member_and_generation() {
     assert_eq!(
         harness.commit("", -1, 7),
         ErrorCode::None,
-        "every client may commit to an empty group"
+        "any client may commit offsets for an empty group"
     );
     assert_eq!(harness.commit(member, 3, 8), ErrorCode::UnknownMemberId);
     assert_eq!(harness.committed(), [("topic".to_owned(), 0, 7)]);
@@ -144,7 +144,7 @@ fn offsets_are_fetched_by_group_and_topic() {
         };
         let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
         let Response::OffsetFetch(response) = harness.call(8, Body::OffsetFetch(request)) else {
-            panic!("not a fetch answer")
+            panic!("expected a fetch response")
         };
         assert_eq!(response.groups.len(), 1);
         assert_eq!(code(response.groups[0].error_code), ErrorCode::None);
@@ -194,7 +194,7 @@ fn unused_offsets_expire_with_their_group() {
     harness.advance(HOUR_MS);
     harness.commit("", -1, 6);
     harness.advance(HOUR_MS);
-    assert_eq!(harness.committed().len(), 1, "the later commit counts");
+    assert_eq!(harness.committed().len(), 1, "the later commit should take precedence");
     harness.advance(HOUR_MS + 600_000);
     assert_eq!(harness.committed(), []);
     assert_eq!(harness.state(), "Dead");
@@ -213,7 +213,7 @@ fn retention_counts_from_when_the_group_became_empty() {
             harness.heartbeat(&members[0], 1);
         }
     }
-    assert_eq!(harness.committed().len(), 1, "in use, however old");
+    assert_eq!(harness.committed().len(), 1, "an offset in use should never expire");
     harness.advance(SESSION_MS);
     for _ in 0..week_in_hours - 1 {
         harness.advance(HOUR_MS);
@@ -316,11 +316,11 @@ fn offsets_of_a_former_topic_are_not_fetched_by_its_name() {
         };
         let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
         let Response::OffsetFetch(response) = harness.call(8, Body::OffsetFetch(request)) else {
-            panic!("not a fetch answer")
+            panic!("expected a fetch response")
         };
         let fetched = &response.groups[0].topics[0].partitions[0];
         assert_eq!(fetched.committed_offset, expected, "{id}");
-        assert_eq!(harness.committed().len(), usize::from(id == own), "a fetch of all topics");
+        assert_eq!(harness.committed().len(), usize::from(id == own), "when fetching all topics");
     }
 }
 
@@ -338,7 +338,7 @@ fn offsets_of_deleted_topics_are_deleted() {
     assert_eq!(harness.committed(), [("recreated".to_owned(), 0, 5)]);
 }
 
-/// Batching consecutive offsets of one group and topic has the same effect as applying them
+/// Batching consecutive offsets for the same group and topic has the same effect as applying them
 /// individually.
 #[test]
 fn offsets_applied_together_equal_those_applied_one_by_one() {

@@ -5,7 +5,7 @@ use ottla_wire::codec::{EncodeError, Message, encode_numbered};
 
 use super::{KEY_VERSION, RecordError, decode_key, decode_value};
 
-/// Version of all values.
+/// The version used for all values.
 const VALUE_VERSION: i16 = 0;
 
 /// A key and its value; without a value it is a tombstone.

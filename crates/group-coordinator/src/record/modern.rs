@@ -1,4 +1,4 @@
-//! The records of consumer, share and streams groups.
+//! Consumer, share and streams group records.
 //!
 //! All three group types store their members and assignments in the same five kinds of records, but
 //! each has its own key types and schemas. `group_records!` generates the code from a table.
@@ -17,7 +17,7 @@ pub(crate) struct TargetMetadata {
     pub(crate) timestamp: Millis,
 }
 
-/// Creates the records that all three group types have. A value of `None` creates a tombstone.
+/// Creates the records common to all three group types. A value of `None` creates a tombstone.
 pub(crate) trait GroupRecord: Into<Record> {
     type GroupValue;
     type MemberValue;
@@ -31,8 +31,9 @@ pub(crate) trait GroupRecord: Into<Record> {
     fn current_member(group_id: &str, member_id: &str, value: Option<Self::CurrentValue>) -> Self;
 }
 
-/// Defines the record enum of a group type. Each row has the form `key type => Variant(Key, Value)`.
-/// The five common records come first, in the order that `impl_group_record!` expects.
+/// Defines the record enum for a group type. Each row has the form
+/// `key type => Variant(Key, Value)`. The five common records come first, in the order that
+/// `impl_group_record!` expects.
 macro_rules! group_records {
     (
         $(#[$doc:meta])*
@@ -66,7 +67,7 @@ macro_rules! group_records {
                 }
             }
 
-            /// Returns the ID of the record's group.
+            /// Returns the record's group ID.
             #[must_use]
             pub fn group_id(&self) -> &str {
                 match self {
@@ -163,23 +164,23 @@ macro_rules! impl_group_record {
 }
 
 group_records! {
-    /// A record of a consumer group (KIP-848).
+    /// A consumer group record (KIP-848).
     Record::Consumer(ConsumerRecord) {
         /// Group epoch, and the hash of the subscribed topics.
         3 => Group(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue),
         /// A member and its subscription.
         5 => Member(ConsumerGroupMemberMetadataKey, ConsumerGroupMemberMetadataValue),
-        /// Epoch of the target assignment.
+        /// The target assignment epoch.
         6 => TargetMetadata(
             ConsumerGroupTargetAssignmentMetadataKey,
             ConsumerGroupTargetAssignmentMetadataValue
         ),
-        /// Target assignment of a member.
+        /// A member's target assignment.
         7 => TargetMember(
             ConsumerGroupTargetAssignmentMemberKey,
             ConsumerGroupTargetAssignmentMemberValue
         ),
-        /// Current assignment of a member.
+        /// A member's current assignment.
         8 => CurrentMember(
             ConsumerGroupCurrentMemberAssignmentKey,
             ConsumerGroupCurrentMemberAssignmentValue
@@ -198,23 +199,23 @@ group_records! {
 }
 
 group_records! {
-    /// A record of a share group (KIP-932).
+    /// A share group record (KIP-932).
     Record::Share(ShareRecord) {
         /// Group epoch, and the hash of the subscribed topics.
         11 => Group(ShareGroupMetadataKey, ShareGroupMetadataValue),
         /// A member and its subscription.
         10 => Member(ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue),
-        /// Epoch of the target assignment.
+        /// The target assignment epoch.
         12 => TargetMetadata(
             ShareGroupTargetAssignmentMetadataKey,
             ShareGroupTargetAssignmentMetadataValue
         ),
-        /// Target assignment of a member.
+        /// A member's target assignment.
         13 => TargetMember(
             ShareGroupTargetAssignmentMemberKey,
             ShareGroupTargetAssignmentMemberValue
         ),
-        /// Current assignment of a member.
+        /// A member's current assignment.
         14 => CurrentMember(
             ShareGroupCurrentMemberAssignmentKey,
             ShareGroupCurrentMemberAssignmentValue
@@ -228,23 +229,23 @@ group_records! {
 }
 
 group_records! {
-    /// A record of a streams group (KIP-1071).
+    /// A streams group record (KIP-1071).
     Record::Streams(StreamsRecord) {
-        /// Group epoch, and the epoch of the topology that was validated.
+        /// The group epoch and the validated topology epoch.
         17 => Group(StreamsGroupMetadataKey, StreamsGroupMetadataValue),
         /// A member, with its process ID and client tags.
         19 => Member(StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue),
-        /// Epoch of the target assignment.
+        /// The target assignment epoch.
         20 => TargetMetadata(
             StreamsGroupTargetAssignmentMetadataKey,
             StreamsGroupTargetAssignmentMetadataValue
         ),
-        /// Target assignment of a member.
+        /// A member's target assignment.
         21 => TargetMember(
             StreamsGroupTargetAssignmentMemberKey,
             StreamsGroupTargetAssignmentMemberValue
         ),
-        /// Current assignment of a member.
+        /// A member's current assignment.
         22 => CurrentMember(
             StreamsGroupCurrentMemberAssignmentKey,
             StreamsGroupCurrentMemberAssignmentValue

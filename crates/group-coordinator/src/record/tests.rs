@@ -98,15 +98,15 @@ fn expected() -> Vec<(&'static str, Record)> {
 fn records_have_the_bytes_of_kafka() {
     for (name, record) in expected() {
         let (key, value) = golden(name);
-        assert_eq!(record.encode().expect("encodes"), (key.clone(), value.clone()), "{name}");
-        assert_eq!(Record::decode(key, value).expect("decodes"), record, "{name}");
+        assert_eq!(record.encode().expect("the value should encode"), (key.clone(), value.clone()), "{name}");
+        assert_eq!(Record::decode(key, value).expect("the value should decode"), record, "{name}");
     }
 }
 
 #[test]
 fn older_values_are_read() {
     let (key, value) = golden("offset-version-3");
-    let record = Record::decode(key, value).expect("decodes");
+    let record = Record::decode(key, value).expect("the value should decode");
     assert_eq!(record, Record::offset("größe", "orders", 7, offset()));
 }
 
@@ -114,7 +114,7 @@ fn older_values_are_read() {
 fn key_type_from_before_kafka_0_9_reads_as_a_commit() {
     let (key, value) = golden("offset-version-3");
     let legacy: Bytes = [&[0, 0], &key[2..]].concat().into();
-    let record = Record::decode(legacy, value).expect("decodes");
+    let record = Record::decode(legacy, value).expect("the value should decode");
     assert_eq!(record, Record::offset("größe", "orders", 7, offset()));
 }
 
@@ -122,9 +122,9 @@ fn key_type_from_before_kafka_0_9_reads_as_a_commit() {
 fn records_of_unknown_types_are_kept() {
     let (key, value) = golden("share-group");
     let key: Bytes = [&[0, 99], &key[2..]].concat().into();
-    let record = Record::decode(key.clone(), value.clone()).expect("decodes");
+    let record = Record::decode(key.clone(), value.clone()).expect("the value should decode");
     assert_eq!(record, Record::Unknown { key: key.clone(), value: value.clone() });
-    assert_eq!(record.encode().expect("encodes"), (key, value));
+    assert_eq!(record.encode().expect("the value should encode"), (key, value));
 }
 
 #[test]

@@ -44,7 +44,7 @@ impl GroupCoordinator {
         draft.into_decision()
     }
 
-    /// Starts the timers of a loaded group. Every member gets a fresh session, and any partition
+    /// Starts a loaded group's timers. Every member gets a fresh session, and any partition
     /// initialization that the previous coordinator may have started gets time to finish.
     pub(crate) fn start_share_group(
         &self,

@@ -66,7 +66,7 @@ impl GroupCoordinator {
         draft.into_decision().and_answer(token, response)
     }
 
-    /// Starts deleting all offsets of the requested topics.
+    /// Starts deleting all offsets for the requested topics.
     pub(crate) fn delete_share_offsets(
         &self,
         token: Token,

@@ -63,7 +63,7 @@ impl GroupCoordinator {
         draft.into_decision().and_answer(token, Response::ShareStateReported)
     }
 
-    /// Records that the share coordinators have deleted the state of these topics.
+    /// Records that the share coordinators have deleted the state for these topics.
     pub(crate) fn share_state_deleted(
         &self,
         token: Token,

@@ -1,4 +1,4 @@
-//! Computes the target assignment of the initialized partitions after each group epoch bump.
+//! Computes the target assignment for the initialized partitions after each group epoch bump.
 
 use std::collections::{BTreeMap, BTreeSet};
 

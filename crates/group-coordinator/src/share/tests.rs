@@ -53,14 +53,14 @@ type HeartbeatResult = (ShareGroupHeartbeatResponse, Option<InitializeShareGroup
 fn send(harness: &mut Harness, request: ShareGroupHeartbeatRequest) -> HeartbeatResult {
     match harness.call(1, Body::ShareGroupHeartbeat(request)) {
         Response::ShareGroupHeartbeat(response, initialize) => (response, initialize),
-        other => panic!("not a heartbeat answer: {other:?}"),
+        other => panic!("expected a heartbeat response, got {other:?}"),
     }
 }
 
 /// Returns the topic name, partition and start offset of each entry in a request.
 fn offsets(request: Option<&InitializeShareGroupStateRequest>) -> Vec<(&'static str, i32, i64)> {
     let topics = request.into_iter().flat_map(|request| &request.topics);
-    let name = |id| ["a", "b"].into_iter().find(|name| topic_id(name) == id).expect("known");
+    let name = |id| ["a", "b"].into_iter().find(|name| topic_id(name) == id).expect("a known topic");
     let mut offsets: Vec<_> = topics
         .flat_map(|topic| {
             let partitions = topic.partitions.iter();
@@ -92,7 +92,7 @@ fn report(harness: &mut Harness, request: &InitializeShareGroupStateRequest, err
     assert_eq!(harness.call(0, body), Response::ShareStateReported);
 }
 
-/// Joins a member, and initializes the partitions of its topics.
+/// Joins a member and initializes its topics' partitions.
 fn join(harness: &mut Harness, member_id: &str, topics: &[&str]) -> i32 {
     let (response, initialize) = send(harness, heartbeat(member_id, 0, topics));
     assert_eq!(code(response.error_code), ErrorCode::None, "{:?}", response.error_message);
@@ -108,7 +108,7 @@ fn describe(harness: &mut Harness) -> DescribedGroup {
         ShareGroupDescribeRequest { group_ids: vec![GROUP.to_owned()], ..Default::default() };
     match harness.call(1, Body::ShareGroupDescribe(request)) {
         Response::ShareGroupDescribe(mut response) => response.groups.remove(0),
-        other => panic!("not a description: {other:?}"),
+        other => panic!("expected a describe response, got {other:?}"),
     }
 }
 
@@ -165,7 +165,7 @@ fn partitions_are_assigned_once_their_state_is_initialized() {
     let written = harness.log.len();
     let (response, _) = send(&mut harness, heartbeat("m", 3, &[]));
     assert_eq!((response.member_epoch, response.assignment), (3, None));
-    assert_eq!(harness.log.len(), written, "a heartbeat without news writes nothing");
+    assert_eq!(harness.log.len(), written, "a heartbeat with no changes should write nothing");
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn alter(
                 response.responses.first().map_or(0, |topic| topic.partitions[0].error_code);
             (code(response.error_code.max(partition_error)), initialize)
         }
-        other => panic!("not an answer: {other:?}"),
+        other => panic!("unexpected response: {other:?}"),
     }
 }
 
@@ -321,7 +321,7 @@ fn delete_offsets(
             let messages = rejected.filter_map(|topic| topic.error_message);
             (response.error_message.into_iter().chain(messages).collect(), delete)
         }
-        other => panic!("not an answer: {other:?}"),
+        other => panic!("unexpected response: {other:?}"),
     }
 }
 
@@ -367,19 +367,19 @@ fn offsets_are_set_and_deleted_while_the_group_is_empty() {
 fn groups_are_deleted_after_their_state() {
     let mut harness = harness();
     join(&mut harness, "m", &["a", "b"]);
-    let Response::DeleteGroups(response) = delete_group(&mut harness) else { panic!("refused") };
+    let Response::DeleteGroups(response) = delete_group(&mut harness) else { panic!("expected a rejection") };
     assert_eq!(code(response.results[0].error_code), ErrorCode::NonEmptyGroup);
     send(&mut harness, heartbeat("m", -1, &[]));
     for _ in 0..2 {
         let Response::DeleteShareGroupState(delete) = delete_group(&mut harness) else {
-            panic!("it has state")
+            panic!("expected a request to delete the share state")
         };
         assert_eq!(delete.topics.len(), 2);
         harness.reload();
     }
     deleted(&mut harness, &["a", "b"]);
     let written = harness.log.len();
-    let Response::DeleteGroups(response) = delete_group(&mut harness) else { panic!("no state") };
+    let Response::DeleteGroups(response) = delete_group(&mut harness) else { panic!("expected no remaining share state") };
     assert_eq!(code(response.results[0].error_code), ErrorCode::None);
     assert_eq!(key_types(&harness.log[written..]), [(12, false), (15, false), (11, false)]);
     assert_eq!(code(describe(&mut harness).error_code), ErrorCode::GroupIdNotFound);
@@ -397,7 +397,7 @@ fn deleted_topics_are_forgotten() {
     let partitions =
         |harness: &mut Harness| match harness.call(0, Body::SharePartitions(GROUP.to_owned())) {
             Response::SharePartitions(partitions) => partitions.into_keys().collect::<Vec<_>>(),
-            other => panic!("not an answer: {other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         };
     assert_eq!(partitions(&mut harness), [topic_id("b")]);
     // Another topic is deleted while the group has no coordinator.
@@ -419,7 +419,7 @@ fn kafka_log_is_replayed() {
     let mut harness = Harness::new(Config::default());
     // Both members have their partitions.
     harness.rewrite(|mine| mine.extend(log[..17].iter().cloned()));
-    let Some(Group::Share(group)) = harness.machine().group("shared") else { panic!("no group") };
+    let Some(Group::Share(group)) = harness.machine().group("shared") else { panic!("expected the group to exist") };
     assert_eq!((group.epoch.0, group.target_epoch.0, group.members.len()), (3, 3, 2));
     let member = |client_id: &str| {
         let member =
@@ -463,5 +463,5 @@ fn log_is_the_one_that_kafka_has_loaded() {
         format!("{} {value}\n", hex(key))
     };
     let written: String = harness.log_bytes().iter().map(line).collect();
-    assert!(written == LOADED_BY_KAFKA, "have Kafka load this:\n{written}");
+    assert!(written == LOADED_BY_KAFKA, "the log has changed; verify that Kafka can load it:\n{written}");
 }

@@ -22,7 +22,7 @@ pub(super) enum Phase {
 
 #[derive(Debug)]
 pub(super) struct ClassicClient {
-    /// The group instance ID of a static member. Two clients with the same ID fence each other.
+    /// A static member's group instance ID. Two clients with the same ID fence each other.
     pub(super) instance: Option<String>,
     pub(super) member_id: String,
     pub(super) phase: Phase,
@@ -30,7 +30,7 @@ pub(super) struct ClassicClient {
     /// Set once the client has been fenced and its application has stopped.
     pub(super) is_dead: bool,
     pub(super) join_version: i16,
-    /// Producer of the next transaction.
+    /// The producer for the next transaction.
     pub(super) producer: ProducerIdAndEpoch,
     pub(super) transaction: Option<Transaction>,
 }

@@ -19,7 +19,7 @@ pub(super) struct DelayedCommit {
     body: Body,
 }
 
-/// Committed offsets of some partitions.
+/// Committed offsets for a set of partitions.
 pub(super) enum Fetched {
     Offsets(BTreeMap<i32, i64>),
     /// An open transaction may change them.
@@ -111,7 +111,7 @@ impl ClassicGroupRun {
         assert_ne!(
             error_of(&response),
             ErrorCode::None,
-            "a commit of an old generation is accepted"
+            "a commit from an old generation was accepted"
         );
     }
 

@@ -1,4 +1,4 @@
-//! Simulates one classic group.
+//! Simulates a classic group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,8 @@ pub(super) struct ClassicGroupRun {
     pub(super) late: Vec<DelayedCommit>,
     pub(super) ledger: Ledger,
     generations: BTreeSet<i32>,
-    /// Numbers of commits made during fault injection and of transactions that committed offsets.
+    /// The number of commits made during fault injection, and the number of transactions that
+    /// committed offsets.
     pub(super) commits: usize,
     pub(super) transactions: usize,
 }
@@ -99,7 +100,7 @@ impl ClassicGroupRun {
             let index = self.rng.below(self.clients.len() as u64) as usize;
             self.end_transaction(index);
         }
-        // Several clients act in a step, or the group would rarely become stable.
+        // Several clients act in each step; otherwise the group would rarely become stable.
         for index in 0..self.clients.len() {
             if self.rng.one_in(2) {
                 self.act_with_faults(index);
@@ -140,8 +141,8 @@ impl ClassicGroupRun {
         let mut stable_rounds = 0;
         for round in 0.. {
             let history = self.harness.machine().history_of(GROUP);
-            assert!(round < 2_000, "never stable: {:?} {history:?}", self.clients);
-            // In a stable group members send heartbeats at the interval of real clients.
+            assert!(round < 2_000, "the group never became stable: {:?} {history:?}", self.clients);
+            // In a stable group, members send heartbeats at the same interval as real clients.
             self.advance(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
             for index in 0..self.clients.len() {
                 self.end_transaction(index);
@@ -161,14 +162,14 @@ impl ClassicGroupRun {
             let has_committed = self.commit(index, false);
             let has_work = matches!(&self.clients[index].phase,
                 Phase::Working { positions, .. } if !positions.is_empty());
-            assert!(has_committed || !has_work, "a settled member can commit");
+            assert!(has_committed || !has_work, "a member of a stable group should be able to commit");
         }
         // Abandoned requests also get a response, no later than the session and rebalance timeouts.
         self.advance(600_000);
         self.collect_abandoned();
-        assert!(self.open.is_empty(), "never answered: {:?}", self.open);
+        assert!(self.open.is_empty(), "requests never got a response: {:?}", self.open);
         let pending = self.harness.machine().offsets().pending().for_group(GROUP).next();
-        assert_eq!(pending, None, "every transaction has ended");
+        assert_eq!(pending, None, "every transaction should have ended");
     }
 
     fn generation(&self) -> Option<i32> {
@@ -357,7 +358,7 @@ impl ClassicGroupRun {
         let owner = self.clients[index].owner();
         for partition in response.assignment.iter().map(|byte| i32::from(*byte)) {
             let first = self.owners.entry((incarnation, generation, partition)).or_insert(owner.clone());
-            assert_eq!(*first, owner, "partition {partition} of generation {generation}");
+            assert_eq!(*first, owner, "partition {partition} in generation {generation}");
         }
         let assigned = response.assignment.iter().map(|byte| i32::from(*byte)).collect();
         self.clients[index].phase = match self.committed(&assigned) {
@@ -408,7 +409,7 @@ impl ClassicGroupRun {
         let is_unknown = client.member_id.is_empty() || self.rng.one_in(2);
         let member_id = if is_unknown { "unknown".to_owned() } else { client.member_id.clone() };
         let group_instance_id = client.instance.clone();
-        // An unknown member may have a valid generation and instance id.
+        // An unknown member may have a valid generation and instance ID.
         let generation = match &client.phase {
             Phase::Working { generation, .. } if is_unknown && self.rng.one_in(2) => *generation,
             _ => self.rng.pick(&[1_000_000, i32::MAX]),
@@ -449,11 +450,11 @@ impl ClassicGroupRun {
             }
             Some(other) => panic!("unexpected response to a forged request: {other:?}"),
         };
-        assert_ne!(code(result), ErrorCode::None, "{member_id} of {generation} is accepted");
+        assert_ne!(code(result), ErrorCode::None, "{member_id} with generation {generation} was accepted");
         assert_eq!(
             (self.harness.log.len(), self.harness.crashes),
             before,
-            "a forged request changes the log"
+            "a forged request changed the log"
         );
     }
 

@@ -25,7 +25,7 @@ const COMMIT_VERSION: i16 = 9;
 const TRANSACTIONAL_VERSION: i16 = 5;
 const FETCH_VERSION: i16 = 7;
 
-/// Positions of a member in a topic.
+/// A member's positions in a topic.
 #[derive(Clone, Debug)]
 pub(super) struct Commit {
     pub(super) topic: &'static str,
@@ -155,7 +155,7 @@ impl Transaction {
     }
 }
 
-/// Highest offset by partition that a client knows to be committed.
+/// The highest offset that a client knows to be committed, by partition.
 #[derive(Debug, Default)]
 pub(super) struct AcknowledgedOffsets(BTreeMap<i32, i64>);
 
@@ -173,7 +173,7 @@ impl AcknowledgedOffsets {
         for (partition, offset) in fetched {
             let Some(offset) = offset else { continue };
             let known = self.0.entry(*partition).or_insert(0);
-            assert!(offset >= known, "{offset} of {partition} is read, {known} was committed");
+            assert!(offset >= known, "fetched offset {offset} for partition {partition}, but {known} was committed");
             *known = *offset;
         }
     }
@@ -205,12 +205,12 @@ impl Ledger {
     pub(super) fn check(&self, acknowledged: &AcknowledgedOffsets, coordinator: &GroupCoordinator) {
         for (partition, acknowledged) in &acknowledged.0 {
             let kept = self.committed.get(partition).map_or(0, |(_, offset)| *offset);
-            assert!(kept >= *acknowledged, "partition {partition} lost {acknowledged}");
+            assert!(kept >= *acknowledged, "partition {partition} lost acknowledged offset {acknowledged}");
         }
         let known: Vec<(i32, i64)> =
             coordinator.committed_offsets().map(|each| (each.partition, each.offset)).collect();
         let logged = self.committed.iter().map(|(partition, (_, offset))| (*partition, *offset));
-        assert_eq!(known, logged.collect::<Vec<_>>(), "the coordinator's offsets match the log");
+        assert_eq!(known, logged.collect::<Vec<_>>(), "the coordinator's offsets should match the log");
     }
 
     fn apply_record(&mut self, record: &Record) {
@@ -235,13 +235,13 @@ impl Ledger {
         }
     }
 
-    /// Applies a commit. The commit that is later in the log wins, and committed offsets must never
+    /// Applies a commit. The later commit in the log wins, and committed offsets must never
     /// decrease.
     fn commit(&mut self, partition: i32, written: (usize, i64)) {
         let before = self.committed.get(&partition).copied();
         if before.is_none_or(|before| before.0 < written.0) {
             let is_later = before.is_none_or(|before| before.1 <= written.1);
-            assert!(is_later, "partition {partition} goes back from {before:?} to {written:?}");
+            assert!(is_later, "partition {partition} went backward from {before:?} to {written:?}");
             self.committed.insert(partition, written);
         }
     }

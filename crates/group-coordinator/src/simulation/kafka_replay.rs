@@ -9,7 +9,7 @@ const NONE: i32 = -1;
 
 #[derive(Default)]
 struct Group {
-    /// Epochs of members.
+    /// Member epochs.
     members: BTreeMap<String, i32>,
     targets: BTreeSet<String>,
     target_epoch: i32,
@@ -39,8 +39,8 @@ impl Group {
             }
             ShareRecord::Member(KeyedRecord { key, value: None }) => {
                 let epoch = self.members.remove(&key.member_id);
-                assert!(epoch.is_none_or(|epoch| epoch == NONE), "{offset}: it has an assignment");
-                assert!(!self.targets.contains(&key.member_id), "{offset}: it has a target");
+                assert!(epoch.is_none_or(|epoch| epoch == NONE), "{offset}: the member still has an assignment");
+                assert!(!self.targets.contains(&key.member_id), "{offset}: the member still has a target assignment");
             }
             ShareRecord::CurrentMember(KeyedRecord { key, value: Some(value) }) => {
                 self.members.insert(key.member_id.clone(), value.member_epoch);
@@ -58,12 +58,12 @@ impl Group {
                 self.target_epoch = value.assignment_epoch;
             }
             ShareRecord::TargetMetadata(KeyedRecord { value: None, .. }) => {
-                assert!(self.targets.is_empty(), "{offset}: members have targets");
+                assert!(self.targets.is_empty(), "{offset}: members still have target assignments");
                 self.target_epoch = NONE;
             }
             ShareRecord::Group(KeyedRecord { value: None, .. }) => {
-                assert!(self.members.is_empty() && self.targets.is_empty(), "{offset}: members");
-                assert_eq!(self.target_epoch, NONE, "{offset}: it has a target epoch");
+                assert!(self.members.is_empty() && self.targets.is_empty(), "{offset}: the group still has members");
+                assert_eq!(self.target_epoch, NONE, "{offset}: the group still has a target epoch");
                 return false;
             }
             ShareRecord::Group(_) | ShareRecord::StatePartitions(_) => {}

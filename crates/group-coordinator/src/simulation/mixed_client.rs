@@ -1,5 +1,4 @@
-//! A simulated client that can use either protocol and tracks the partitions that it believes it
-//! owns.
+//! A simulated client that can use either protocol and tracks the partitions it believes it owns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +60,7 @@ pub(super) struct MixedClient {
     pub(super) memberships_lost: usize,
     /// Number of assignment changes.
     pub(super) changes: usize,
-    /// Producer of the next transaction.
+    /// The producer for the next transaction.
     pub(super) producer: ProducerIdAndEpoch,
     pub(super) transaction: Option<Transaction>,
 }
@@ -150,7 +149,7 @@ impl MixedClient {
             owned_partitions: if self.owned.is_empty() { Vec::new() } else { vec![owned] },
             ..ConsumerProtocolSubscription::default()
         };
-        let metadata = encode_numbered(1, 1, &subscription).expect("encodes");
+        let metadata = encode_numbered(1, 1, &subscription).expect("the value should encode");
         JoinGroupRequest {
             rebalance_timeout_ms: 20_000,
             group_instance_id: self.instance.clone(),
@@ -164,13 +163,13 @@ pub(super) fn write(partitions: impl Iterator<Item = i32>) -> Bytes {
     let topic = Assigned { topic: TOPIC.to_owned(), partitions: partitions.collect() };
     let assignment =
         ConsumerProtocolAssignment { assigned_partitions: vec![topic], user_data: None };
-    encode_numbered(1, 1, &assignment).expect("encodes")
+    encode_numbered(1, 1, &assignment).expect("the value should encode")
 }
 
 pub(super) fn read(assignment: &Bytes) -> BTreeSet<i32> {
     if assignment.is_empty() {
         return BTreeSet::new();
     }
-    let assignment: ConsumerProtocolAssignment = decode_numbered(assignment).expect("decodes");
+    let assignment: ConsumerProtocolAssignment = decode_numbered(assignment).expect("the value should decode");
     assignment.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
 }

@@ -143,7 +143,7 @@ impl MixedGroup {
         let producer = self.clients[index].producer;
         let (version, body) = commit.request(is_transactional.then_some(producer));
         let Some(response) = self.call(version, body) else { return };
-        assert_ne!(error_of(&response), ErrorCode::None, "a late commit is accepted");
+        assert_ne!(error_of(&response), ErrorCode::None, "a late commit was accepted");
         self.rejected += 1;
     }
 
@@ -152,6 +152,6 @@ impl MixedGroup {
         ledger.read_new_records(&self.harness.log, 0);
         ledger.check(&self.acknowledged, self.harness.machine());
         let pending = self.harness.machine().offsets().pending().for_group(GROUP).next();
-        assert_eq!(pending, None, "every transaction has ended");
+        assert_eq!(pending, None, "every transaction should have ended");
     }
 }

@@ -1,4 +1,4 @@
-//! Simulates one group whose members use both protocols.
+//! Simulates a group whose members use a mix of both protocols.
 //!
 //! A partition must never have two owners. Once a partition is assigned, the coordinator must treat
 //! the member as its owner until the member acknowledges the revocation.
@@ -160,8 +160,8 @@ impl MixedGroup {
         let mut stable_rounds = 0;
         for round in 0.. {
             let history = self.harness.machine().history_of(GROUP);
-            assert!(round < 2_000, "never stable: {:?} {history:?}", self.clients);
-            // In a stable group members send heartbeats at the interval of real clients.
+            assert!(round < 2_000, "the group never became stable: {:?} {history:?}", self.clients);
+            // In a stable group, members send heartbeats at the same interval as real clients.
             self.advance(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
             for index in 0..self.clients.len() {
                 self.end_transaction(index);
@@ -179,7 +179,7 @@ impl MixedGroup {
             let before = self.commits;
             let works = !self.clients[index].owned.is_empty();
             self.commit(index, false);
-            assert!(self.commits > before || !works, "a settled member can commit");
+            assert!(self.commits > before || !works, "a member of a stable group should be able to commit");
         }
         self.check_offsets();
     }
@@ -209,7 +209,7 @@ impl MixedGroup {
         }
         let members: BTreeSet<&str> =
             self.clients.iter().map(|client| client.id.as_str()).collect();
-        // In this simulation the leader of a classic group does not learn of new partitions.
+        // In this simulation, a classic group's leader never learns about new partitions.
         let (is_whole, expected) = match group {
             Some(Group::Classic(group)) => {
                 let known = group.members().map(|member| member.id.as_str());
@@ -464,18 +464,18 @@ impl MixedGroup {
         if is_unknown {
             request.member_id = "unknown".to_owned();
         }
-        // An unknown member may have a valid epoch and instance id.
+        // An unknown member may have a valid epoch and instance ID.
         if !(is_unknown && request.member_epoch > 0 && self.rng.one_in(2)) {
             request.member_epoch = self.rng.pick(&[1_000_000, i32::MAX]);
         }
         let before = (self.harness.log.len(), self.harness.crashes);
         let Some(reply) = self.call(1, Body::ConsumerGroupHeartbeat(request)) else { return };
         let Response::ConsumerGroupHeartbeat(response) = reply else { panic!("{reply:?}") };
-        assert_ne!(code(response.error_code), ErrorCode::None, "a forged request is accepted");
+        assert_ne!(code(response.error_code), ErrorCode::None, "a forged request was accepted");
         assert_eq!(
             (self.harness.log.len(), self.harness.crashes),
             before,
-            "a forged request changes the log"
+            "a forged request changed the log"
         );
     }
 
@@ -528,10 +528,11 @@ impl MixedGroup {
         for (member, partitions) in &owners {
             for partition in partitions {
                 let other = taken.insert(*partition, member);
-                assert_eq!(other, None, "partition {partition} is also {member}'s");
+                assert_eq!(other, None, "partition {partition} is also owned by {member}");
             }
         }
-        // A static member that is asleep during a rebalance of a classic group keeps its assignment until it wakes up.
+        // A static member that sleeps through a classic rebalance keeps its assignment until it
+        // wakes up.
         let sleeps = |client: &MixedClient| {
             let is_static = client.instance.is_some();
             let is_classic = matches!(client.protocol, Protocol::Classic(_));

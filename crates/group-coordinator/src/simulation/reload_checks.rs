@@ -25,7 +25,7 @@ pub(super) fn check_reload(harness: &mut Harness) {
     if !running.groups().any(is_rebalancing) {
         assert_eq!(hard_state(loaded), hard_state(running), "a reload changes nothing");
     }
-    assert_eq!(loaded.offsets(), running.offsets(), "a reload changes no offset");
+    assert_eq!(loaded.offsets(), running.offsets(), "a reload should not change any offsets");
 }
 
 /// Loads a log that was compacted up to a random offset. The offset is seeded from the log length,
@@ -37,15 +37,15 @@ pub(super) fn check_compacted(harness: &mut Harness) {
     let mut runner = Runner::new(harness.subject.start(), 1);
     runner.replay_all(left.iter().map(|offset| (*offset as i64, &harness.log[*offset])));
     let (_, whole) = harness.running_and_replayed();
-    assert_eq!(groups(runner.machine()), groups(whole), "cleaned up to {end}");
-    assert_eq!(offsets(runner.machine()), offsets(whole), "cleaned up to {end}");
+    assert_eq!(groups(runner.machine()), groups(whole), "compacted up to {end}");
+    assert_eq!(offsets(runner.machine()), offsets(whole), "compacted up to {end}");
     let pending = runner.machine().offsets().pending();
-    assert_eq!(pending, whole.offsets().pending(), "cleaned up to {end}");
+    assert_eq!(pending, whole.offsets().pending(), "compacted up to {end}");
 }
 
 /// Returns the offsets of the records that survive compaction up to `end`.
 fn compact(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
-    // Records of open transactions, by producer.
+    // Records in open transactions, by producer.
     let mut open: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
     let mut aborted = BTreeSet::new();
     // Records that each marker has committed.

@@ -282,7 +282,7 @@ impl ShareGroupRun {
         for _ in 0..5 {
             self.round();
         }
-        assert_eq!(self.harness.log.len(), written, "the group is stable");
+        assert_eq!(self.harness.log.len(), written, "the group should be stable");
         check_kafka_loads(&self.harness.log);
         self.check_shares();
     }
@@ -302,9 +302,9 @@ impl ShareGroupRun {
             ShareGroupDescribeRequest { group_ids: vec![GROUP.to_owned()], ..Default::default() };
         let described = match self.harness.call(1, Body::ShareGroupDescribe(request)) {
             Response::ShareGroupDescribe(mut response) => response.groups.remove(0),
-            other => panic!("not a description: {other:?}"),
+            other => panic!("expected a describe response, got {other:?}"),
         };
-        assert_eq!(described.members.len(), self.clients.len(), "others have expired");
+        assert_eq!(described.members.len(), self.clients.len(), "all other members should have expired");
         let mut owners: BTreeMap<(Uuid, i32), usize> = BTreeMap::new();
         for client in &self.clients {
             assert_eq!(client.epoch, described.assignment_epoch);
@@ -315,7 +315,7 @@ impl ShareGroupRun {
             .zip(self.partitions)
             .flat_map(|(topic, count)| (0..count).map(move |index| (topic_id(topic), index)))
             .collect();
-        assert!(owners.keys().eq(&all), "every partition is read: {owners:?}");
+        assert!(owners.keys().eq(&all), "every partition should be assigned: {owners:?}");
         let shares = self.clients.iter().map(|client| client.assigned.len());
         let least = shares.clone().min();
         let max = shares.max();

@@ -1,4 +1,4 @@
-//! A simulated stream thread that tracks the tasks that it believes it owns.
+//! A simulated stream thread that tracks the tasks it believes it owns.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Simulates one streams group.
+//! Simulates a streams group.
 //!
 //! An active task must never have two owners, and a process must never hold two copies of a task.
 //! The coordinator must treat a thread as the owner of a task until the thread reports that it has
@@ -18,7 +18,7 @@ use crate::harness::{GROUP, Harness, code, commit_request};
 use crate::streams::StreamsGroup;
 use crate::{Body, Config, Record, Response, StreamsConfig, StreamsRecord};
 
-/// Processes that threads are spread over.
+/// The number of processes that threads are spread across.
 const PROCESSES: u64 = 3;
 /// Number of unchanged rounds after which the group is considered stable. Together they exceed the
 /// session timeout.
@@ -105,7 +105,7 @@ impl StreamsGroupRun {
         let mut rest = None;
         let mut stable_rounds = 0;
         for round in 0.. {
-            assert!(round < 2_000, "never stable: {:?}", self.clients);
+            assert!(round < 2_000, "the group never became stable: {:?}", self.clients);
             self.harness.advance(if stable_rounds > 0 { HEARTBEAT_MS } else { 500 });
             for index in 0..self.clients.len() {
                 self.act(index, false);
@@ -242,7 +242,7 @@ impl StreamsGroupRun {
         for (member_id, holding) in &holdings {
             for task in &holding.active {
                 let other = owners.insert(task.clone(), member_id);
-                assert_eq!(other, None, "task {task:?} is also {member_id}'s");
+                assert_eq!(other, None, "task {task:?} is also owned by {member_id}");
             }
             for task in holding.active.union(&holding.standby) {
                 let is_first = on_processes.insert((holding.process_id, task.clone()));

@@ -14,7 +14,7 @@ use super::state::{Member, StreamsGroup};
 use super::tasks::{OwnedTasks, TaskId, Tasks};
 use crate::modern::{GroupEpoch, MemberState, GroupError};
 
-/// Input for the reconciliation of one member.
+/// The input for reconciling a member.
 pub(super) struct Reconciliation<'a> {
     pub(super) group: &'a StreamsGroup,
     pub(super) target: &'a Tasks,
@@ -69,7 +69,7 @@ impl Reconciliation<'_> {
         let mut warmup = change(&assigned.warmup, &self.target.warmup, |task| {
             is_free(self.is_warmup_taken(member, task))
         });
-        // The member already has the state of these tasks, so they change role immediately.
+        // The member already has the state for these tasks, so they change role immediately.
         for task in assigned.active.keys() {
             standby.keep_gained(task);
         }

@@ -1,5 +1,4 @@
-//! The effective configuration of a streams group: its overrides, falling back to the broker
-//! defaults.
+//! A streams group's effective configuration: its overrides, falling back to the broker defaults.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use crate::config::Config;
 use crate::group::{GroupSettings, Metadata};
 use crate::modern::Protocol;
 
-/// Names of the settings that are recorded with each group epoch.
+/// Names of the settings recorded with each group epoch.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
 const RACK_TAGS: &str = "rack.aware.assignment.tags";
 

@@ -4,7 +4,7 @@ use ottla_wire::messages::streams_group_heartbeat_response::Status;
 
 use crate::modern::GroupError;
 
-/// Codes of a [`Status`].
+/// [`Status`] codes.
 pub(in crate::streams) const STALE_TOPOLOGY: i8 = 0;
 pub(in crate::streams) const MISSING_SOURCE_TOPICS: i8 = 1;
 pub(in crate::streams) const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;

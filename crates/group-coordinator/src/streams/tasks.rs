@@ -1,4 +1,4 @@
-//! The tasks of a streams group, by role.
+//! A streams group's tasks, by role.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

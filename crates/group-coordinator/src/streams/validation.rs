@@ -8,7 +8,7 @@ use super::heartbeat::StreamsHeartbeat;
 use crate::modern::{GroupEpoch, GroupError};
 use crate::request::Response;
 
-/// Checks the fields of a request, in Kafka's order.
+/// Validates a request's fields in the same order as Kafka.
 ///
 /// # Errors
 /// `INVALID_REQUEST` or `STREAMS_INVALID_TOPOLOGY`.

@@ -15,15 +15,15 @@ use super::warn_if_readable;
 /// Kafka Connect's login module, whose file format is `name=password`.
 const APACHE_MODULE: &str =
     "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
-/// The common suffix of the class names that Jetty's module has had. Its file format is
-/// `name: password, role, role`.
+/// The suffix shared by the current and former class names of Jetty's login module. Its file format
+/// is `name: password, role, role`.
 const JETTY_MODULE_SUFFIX: &str = ".jaas.spi.PropertyFileLoginModule";
 
-/// Time after which a file that failed to load is read again, even if it looks unchanged.
+/// How long to wait before retrying a file that failed to load, even if it looks unchanged.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Password and roles of a user.
+/// A user's password and roles.
 #[derive(Clone, PartialEq, Eq)]
 struct User {
     password: Password,
@@ -32,7 +32,7 @@ struct User {
 
 type ByName = Arc<BTreeMap<String, User>>;
 
-/// The modification time and size of the file, if they are available.
+/// The file's modification time and size, if available.
 type Version = Option<(SystemTime, u64)>;
 
 struct State {
@@ -64,7 +64,7 @@ impl fmt::Debug for Users {
 }
 
 impl Users {
-    /// Reads the file that a login module names.
+    /// Reads the file specified by a login module.
     pub fn from_module(module: &LoginModule) -> Result<Self, String> {
         let class = module.class.trim();
         let has_roles = class.starts_with("org.eclipse.jetty.") && class.ends_with(JETTY_MODULE_SUFFIX);

@@ -6,7 +6,7 @@
 //!
 //! The conditional put is not sufficient by itself. Old versions are deleted, so a very stale
 //! writer can also find its next number free. A commit therefore succeeds only if a subsequent
-//! listing shows that its number is the highest. The file of a stale writer is harmless, because it
+//! listing shows that its number is the highest. A stale writer's file is harmless, because it
 //! never becomes the highest version.
 
 use std::sync::Arc;
@@ -92,7 +92,7 @@ impl Catalog for BucketCatalog {
             Some(version) => version,
             None => self.create(name, mode).await?,
         };
-        // The previous writer may have crashed between its commit and the update of the hint.
+        // The previous writer may have crashed between committing and updating the hint.
         let key = hint_key(name);
         let number = Bytes::from(version.number().to_string());
         if self.store.get(&key).await.as_ref() != Ok(&number) {

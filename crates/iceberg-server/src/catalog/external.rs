@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::files::ROOT;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// The HTTP status with which older catalogs report an expired token.
+/// The HTTP status that older catalogs return for an expired token.
 const TOKEN_EXPIRED: u16 = 419;
 
 pub(crate) struct ExternalCatalog {
@@ -72,8 +72,8 @@ impl ExternalCatalog {
 
     async fn create(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
         let namespace = json!({"namespace": self.config.namespace.split('.').collect::<Vec<_>>()});
-        // Ignore the status. The namespace may exist, or only another user may be allowed to create
-        // it. Creating the table reveals any problem.
+        // Ignore the status: the namespace may already exist, or this user may lack permission to
+        // create it. Any real problem surfaces when the table is created.
         self.request(&self.namespaces_uri().await?, Some(&namespace)).await?;
         // Use a unique location, so that the files of a dropped table with this name are not
         // treated as orphans of the new table.

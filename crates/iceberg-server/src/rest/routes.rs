@@ -150,7 +150,7 @@ fn peer(head: &Parts) -> IpAddr {
     head.extensions.get::<Peer>().map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.address.ip())
 }
 
-/// Returns true for a valid topic name. Other names could escape the directory of the tables.
+/// Returns true for a valid topic name. Other names could escape the tables' root directory.
 fn is_topic_name(name: &str) -> bool {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     name.len() < 250 && name.bytes().all(is_legal) && !matches!(name, "." | "..")

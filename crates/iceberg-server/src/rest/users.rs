@@ -66,7 +66,7 @@ impl Credentials {
     }
 }
 
-/// A Kafka client that acts on behalf of the sender of one request.
+/// A Kafka client that acts on behalf of a request's sender.
 pub(super) struct User {
     settings: Properties,
     client: Cluster,

@@ -1,4 +1,4 @@
-//! Tests the writers of one table on in-memory object storage, with a paused clock.
+//! Tests a table's writers against in-memory object storage, with a paused clock.
 
 mod rows;
 
@@ -91,7 +91,7 @@ async fn run_crashing_writer(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i
 #[tokio::test(start_paused = true)]
 async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once() {
     let seeds = ottla_sim::seeds(20);
-    let rounds = i64::try_from(seeds.end - seeds.start).expect("a number of rounds");
+    let rounds = i64::try_from(seeds.end - seeds.start).expect("the round count fits in an i64");
     let mut all = 0;
     for seed in seeds {
         let _seed = ottla_sim::SeedGuard(seed);
@@ -113,7 +113,7 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
         advance(late_max).await;
         let end = write(&mut open(&store).await.expect("opened"), 1).await.expect("committed");
         assert_eq!(checked_rows(&store).await, end);
-        assert!(first.max(second) < end, "{first} and {second} were committed, {end} is the end");
+        assert!(first.max(second) < end, "committed offsets {first} and {second} should be below end offset {end}");
         all += end;
     }
     assert!(rounds == 1 || all > 3 * rounds, "only {all} rows were written");

@@ -14,12 +14,12 @@ struct Stored<'a>(&'a dyn ObjectStore);
 #[async_trait]
 impl FileIo for Stored<'_> {
     async fn read(&self, location: &str) -> Result<Bytes, Error> {
-        let key = &location[location.rfind("iceberg/").expect("a table's file")..];
+        let key = &location[location.rfind("iceberg/").expect("a table file location")..];
         self.0.get(key).await.map_err(|error| Error::Store(error.to_string()))
     }
 
     async fn write(&self, location: &str, _: Bytes) -> Result<(), Error> {
-        panic!("a reader writes {location}")
+        panic!("unexpected write to {location} by a reader")
     }
 }
 
@@ -36,11 +36,11 @@ pub async fn rows(store: &dyn ObjectStore, table: &TableMetadata) -> Vec<Row> {
     let others = maintenance::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
     let mut rows = Vec::new();
     for location in locations.iter().filter(|location| !others.contains(location)) {
-        for row in Reader::new(files.read(location).await.expect("a file")).expect("Parquet") {
+        for row in Reader::new(files.read(location).await.expect("a file")).expect("valid Parquet") {
             let mut row = row.expect("a row");
-            let Value::Struct(kafka) = row.remove(0) else { panic!("no struct: {row:?}") };
+            let Value::Struct(kafka) = row.remove(0) else { panic!("expected a struct: {row:?}") };
             let [Value::Int(partition), Value::Long(offset), ..] = kafka[..] else {
-                panic!("no place: {kafka:?}")
+                panic!("expected a partition and an offset: {kafka:?}")
             };
             rows.push((partition, offset, row));
         }

@@ -74,7 +74,7 @@ impl Election {
     /// Leaves the group, so that the other nodes take over immediately.
     pub async fn leave(self) {
         drop(self.stop);
-        // It only fails if the task panicked, after which there is nothing to leave.
+        // This fails only if the task panicked, in which case there is nothing to leave.
         let _ = self.membership_task.await;
     }
 }

@@ -1,4 +1,4 @@
-//! Divides `iceberg.memory.max.bytes`, which all table writers on a node share, among its uses.
+//! Splits the `iceberg.memory.max.bytes` budget by purpose. All table writers on a node share it.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -21,7 +21,7 @@ pub(crate) struct MemoryBudget {
     pub keys: MemoryPool,
     /// A sixteenth is for fetched records.
     fetch_bytes: usize,
-    /// Half is for whole files: each reader holds one file that it reads and one that it writes.
+    /// Half is for whole files: each reader holds one input file and one output file.
     file_bytes: u64,
     file_readers: Semaphore,
     tables: AtomicUsize,
@@ -46,7 +46,7 @@ impl MemoryBudget {
         self.tables.store(count.max(1), Ordering::Relaxed);
     }
 
-    /// Returns the fetch size for one table.
+    /// Returns the per-table fetch size.
     pub fn fetch_bytes(&self) -> i32 {
         let share = self.fetch_bytes / self.tables.load(Ordering::Relaxed);
         share.clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX) as i32

@@ -38,7 +38,8 @@ struct PartitionState {
     name: TopicPartition,
     /// False until the table's last record has been compared with the log.
     is_verified: bool,
-    /// No record before this offset was removed unnoticed. `None` while a new table has no record of the partition.
+    /// There are no undetected gaps before this offset. `None` until a new table has a record from
+    /// the partition.
     complete_until: Option<i64>,
 }
 
@@ -91,12 +92,12 @@ impl TopicReader {
         Ok(Vec::new())
     }
 
-    /// Moves the writer to the consumer's positions, past transaction markers and aborted records. All records of the last
-    /// poll must have been appended.
+    /// Advances the writer to the consumer's positions, past transaction markers and aborted
+    /// records. All records from the last poll must have been appended.
     pub async fn sync_positions(&mut self, writer: &mut Writer) -> Result<(), Error> {
         let mut ends_before_table = false;
         for PartitionState { name, .. } in &self.partitions {
-            // With a known lag, the position is returned without a request.
+            // If the lag is known, the position is available without a request.
             let Some(lag) = self.consumer.lag(name) else { continue };
             let position = self.consumer.position(name).await?;
             writer.skip_to(name.partition, position);
@@ -199,7 +200,7 @@ impl TopicReader {
         Ok(is_in_skipped_range.then_some(record.offset))
     }
 
-    /// Reports a gap if compaction has removed records before this one that the table does not have.
+    /// Reports a gap if compaction removed earlier records before they reached the table.
     async fn detect_compacted_records(
         &mut self,
         record: &ConsumerRecord,
@@ -304,8 +305,9 @@ impl TopicReader {
     }
 }
 
-/// Describes the gap of offsets that were deleted before they were read. Returns `None` for a single offset that may be the
-/// commit marker of the table's last record. The log can no longer tell, so a longer range is always reported.
+/// Describes a range of offsets that were deleted before they were read. Returns `None` for a
+/// single offset that may be the commit marker for the table's last record. The log no longer shows
+/// what the offsets held, so a longer range is always reported.
 fn describe_deletion(first: i64, last: i64, may_be_markers: bool) -> Option<String> {
     if may_be_markers && first == last {
         return None;

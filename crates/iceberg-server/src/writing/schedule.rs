@@ -33,7 +33,7 @@ impl Schedule {
         }
     }
 
-    /// Notes that there are uncommitted records.
+    /// Marks the table as having uncommitted records.
     pub fn mark_pending(&mut self) {
         self.pending_since.get_or_insert_with(Instant::now);
     }
@@ -53,7 +53,7 @@ impl Schedule {
         self.commits += 1;
     }
 
-    /// Returns true if maintenance is due, and then schedules the next round.
+    /// Returns true if maintenance is due, and if so schedules the next round.
     pub fn begin_maintenance(&mut self) -> bool {
         let is_due = self.commits >= MAINTENANCE_COMMITS || Instant::now() >= self.maintenance_at;
         if is_due {

@@ -1,4 +1,4 @@
-//! Commits to one table and runs its maintenance.
+//! Commits to a table and runs its maintenance.
 //!
 //! A commit that gets no response may have been applied, or may still be applied later. Nothing is
 //! therefore deleted after a failure. Instead, the table is reloaded to find out what it contains.
@@ -111,7 +111,7 @@ impl Table {
         Ok(())
     }
 
-    /// Writes the copy of the progress that brokers read. No records may be pending.
+    /// Publishes a copy of the progress for brokers to read. There must be no pending records.
     pub async fn publish_progress(&mut self) -> Result<(), StoreError> {
         assert!(!self.writer.has_pending(), "cannot publish uncommitted progress");
         let bytes = self.writer.progress().to_bytes().into();

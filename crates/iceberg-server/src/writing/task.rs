@@ -23,12 +23,12 @@ use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
 /// Time after which a reopened table that has nothing to commit is considered recovered.
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
-/// How long a stopping task keeps appending records that are already fetched.
+/// How long a stopping task keeps appending records it has already fetched.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 type Settings = watch::Receiver<TableTopic>;
 
-/// The jobs of a table, which succeed and fail independently.
+/// A table's jobs, which succeed and fail independently.
 struct Jobs {
     merges: Job,
     orphans: Job,
@@ -36,7 +36,7 @@ struct Jobs {
     partitioning: Job,
 }
 
-/// One attempt to write a table. It ends with the first error.
+/// A single attempt to write a table, ending at the first error.
 struct Session<'a> {
     shared: &'a Shared,
     jobs: &'a Jobs,
@@ -45,7 +45,7 @@ struct Session<'a> {
     table: Table,
     reader: TopicReader,
     schedule: Schedule,
-    /// The number of bad records that were logged.
+    /// The number of bad records logged so far.
     logged_bad_records: u64,
     is_published: bool,
 }
@@ -135,7 +135,7 @@ impl<'a> Session<'a> {
         self.finish().await
     }
 
-    /// Appends the records of one poll. Returns false if there are none.
+    /// Polls once and appends the records. Returns false if there are none.
     async fn read(&mut self, timeout: Duration) -> Result<bool, Error> {
         let records = match self.reader.poll(&self.topic, &mut self.table.writer, timeout).await {
             Ok(records) => records,
@@ -194,8 +194,8 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Publishes the committed progress if it is not published yet. A failure only makes the logs
-    /// retain more data, so writing continues.
+    /// Publishes the committed progress unless it has already been published. A failure only makes
+    /// the logs retain more data, so writing continues.
     async fn publish(&mut self) {
         if self.is_published || self.table.writer.has_pending() {
             return;
@@ -278,7 +278,7 @@ async fn closed(settings: &mut Settings) {
     while settings.changed().await.is_ok() {}
 }
 
-/// Completes `time` after the channel is closed.
+/// Waits for the channel to close, then for a further `time`.
 async fn closed_for(settings: &mut Settings, time: Duration) {
     closed(settings).await;
     tokio::time::sleep(time).await;

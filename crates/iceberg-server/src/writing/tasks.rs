@@ -1,4 +1,4 @@
-//! Starts and stops the task of each table.
+//! Starts and stops the per-table tasks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Conversions of decoded values to the columns of their logical types, such as Base64 to a decimal.
+//! Converts decoded values to their logical column types, such as Base64 to decimal.
 //!
-//! A new column gets the converted type. If a table has a legacy column of the underlying type for the field, that column
-//! continues to get the underlying values.
+//! A new column gets the converted type. If the field already has a legacy column of the underlying
+//! type, that column keeps receiving the underlying values.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,10 +17,11 @@ use crate::metadata::{Field, Primitive};
 /// Iceberg's maximum decimal precision.
 pub const PRECISION_MAX: u8 = 38;
 
-/// The limit on the digits and on the scale of a decimal. PostgreSQL's `numeric` has up to 147,455 digits.
+/// Maximum digit count and scale for a decimal. PostgreSQL's `numeric` has up to 147,455 digits.
 const DIGITS_MAX: usize = 150_000;
 
-/// The key under which a field of a writer's schema carries its conversion. It never reaches the table's metadata.
+/// The key under which a writer schema field stores its conversion. It never reaches the table
+/// metadata.
 const KEY: &str = "ottla.conversion";
 
 const SECOND_MICROS: i64 = 1_000_000;
@@ -29,7 +30,8 @@ const DAY_MICROS: i64 = DAY_MS * 1000;
 /// A conversion from a decoded value to its logical type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Conversion {
-    /// A time of day to a `long`, because Spark rejects every query of a table that has a column of type `time`.
+    /// A time of day to a `long`, because Spark rejects all queries on a table with a `time`
+    /// column.
     Time,
     /// An ISO 8601 string with an offset to a `timestamptz`.
     Timestamp,
@@ -39,9 +41,9 @@ pub enum Conversion {
     DateParts,
     /// A `google.type.TimeOfDay` to a `long`.
     TimeParts,
-    /// A decimal to a `decimal` if one can hold it, and to a string otherwise.
+    /// A decimal to a `decimal` if it fits, and to a string otherwise.
     Decimal(Encoding, Digits),
-    /// JSON text, which stays as it is in a column that is marked as JSON.
+    /// JSON text, stored unchanged in a column marked as JSON.
     Json,
 }
 
@@ -59,7 +61,7 @@ pub enum Encoding {
     },
 }
 
-/// The precision and the scale that a schema declares.
+/// The precision and scale declared by a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digits {
     pub precision: Option<u32>,
@@ -67,7 +69,8 @@ pub struct Digits {
 }
 
 impl Digits {
-    /// Returns the precision and the scale of the column, or `None` if no decimal of Iceberg holds such numbers.
+    /// Returns the column's precision and scale, or `None` if no Iceberg decimal can hold such
+    /// numbers.
     fn column(self) -> Option<(u8, u8)> {
         let scale = u8::try_from(self.scale?).ok()?;
         let precision = self.precision.map_or(Ok(PRECISION_MAX), u8::try_from).ok()?.max(scale);
@@ -136,8 +139,8 @@ impl Conversion {
         }
     }
 
-    /// Returns the placeholder of an unchanged list whose converted items are numbers. It has one item for each byte, as
-    /// Debezium's placeholder in a list of integers does.
+    /// Returns the placeholder for an unchanged list whose converted items are numbers. It has one
+    /// item per byte, like Debezium's placeholder for integer lists.
     pub fn placeholder_as_numbers(self, placeholder: &str) -> Option<Vec<Value>> {
         let item: fn(u8) -> Value = match self.primitive() {
             Primitive::Timestamptz => |byte| Value::Long(byte.into()),
@@ -166,12 +169,12 @@ const DECIMAL_DOC: &str = "Decimal number";
 const JSON_DOC: &str = "JSON text";
 const MISMATCH: &str = "the value is not of its logical type";
 
-/// Returns the `doc` of a column, if a [`Conversion`] has written it.
+/// Returns a column's `doc` if it was written by a [`Conversion`].
 pub fn conversion_doc(column: &Field) -> Option<&str> {
     column.other.get("doc")?.as_str().filter(|doc| [TIME_DOC, DECIMAL_DOC, JSON_DOC].contains(doc))
 }
 
-/// Returns true if a decoded timestamp or decimal is the placeholder of an unchanged value.
+/// Returns true if a decoded timestamp or decimal is the placeholder for an unchanged value.
 pub fn is_placeholder(value: &Value, placeholder: &str) -> bool {
     match value {
         Value::String(text) => {

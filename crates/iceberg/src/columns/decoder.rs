@@ -1,4 +1,4 @@
-//! Decodes values of one writer schema to the fields of a row.
+//! Decodes a writer schema's values into row fields.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -37,7 +37,7 @@ enum Format {
     Protobuf(MessageDescriptor, Type),
 }
 
-/// The indexes of the fields of a Debezium envelope.
+/// The field indexes in a Debezium envelope.
 #[derive(Clone, Copy, Debug)]
 struct Envelope {
     operation: usize,
@@ -109,7 +109,7 @@ impl Decoder {
     }
 }
 
-/// Returns the fields of a struct. Any other value is the only field, and keeps its conversion.
+/// Returns a struct's fields. Any other value becomes a single field and keeps its conversion.
 fn into_fields(field: Field) -> Vec<Field> {
     match field.kind {
         Type::Struct { fields } => fields,

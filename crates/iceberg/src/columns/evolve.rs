@@ -6,7 +6,8 @@ use super::conversion::{Conversion, conversion_doc};
 use super::placement::Placement;
 use crate::metadata::{Field, Primitive, Type};
 
-/// The names of Iceberg's metadata columns. Spark rejects queries of a top-level column that has one of them.
+/// The names of Iceberg's metadata columns. Spark rejects queries on a top-level column with one of
+/// these names.
 const RESERVED: [&str; 10] = [
     "_file",
     "_pos",
@@ -30,7 +31,7 @@ pub fn extend(
     extend_struct(columns, fields, &RESERVED, last_id, last_legacy_id)
 }
 
-/// One of the two forms in which a column can hold a field: converted to its logical type, or as it is decoded.
+/// The form in which a column holds a field: either converted to its logical type, or as decoded.
 struct ColumnForm {
     kind: Type,
     doc: Option<&'static str>,
@@ -39,7 +40,7 @@ struct ColumnForm {
 }
 
 impl ColumnForm {
-    /// Returns the forms of a field, starting with the form of a new column.
+    /// Returns a field's forms, starting with the one used for new columns.
     fn all(field: &Field) -> Vec<Self> {
         let decoded = Self { kind: field.kind.clone(), doc: None, innermost: None };
         let Some(conversion) = Conversion::from_field(field) else { return vec![decoded] };
@@ -96,8 +97,9 @@ fn new_column(name: &str, form: &ColumnForm, last_id: &mut i32) -> Field {
     column
 }
 
-/// Finds the first of the columns `name`, `name__2`, `name__3` … for which `form_for` returns a form, and returns the indexes of
-/// both. The error is the first such name that is unused and not reserved.
+/// Finds the first of the columns `name`, `name__2`, `name__3` … for which `form_for` returns a
+/// form, and returns the column and form indexes. If there is none, the error holds the first such
+/// name that is neither used nor reserved.
 fn find(
     columns: &[Field],
     field_name: &str,
@@ -129,7 +131,7 @@ fn equal_ignoring_case(left: &str, right: &str) -> bool {
     left.chars().flat_map(char::to_lowercase).eq(right.chars().flat_map(char::to_lowercase))
 }
 
-/// Replaces a type, or the type of the innermost values of a list or a map.
+/// Replaces a type or, for a list or map, its innermost value type.
 fn with_innermost(kind: &Type, primitive: Primitive) -> Type {
     match kind {
         Type::List { element, .. } => Type::list(with_innermost(element, primitive)),

@@ -99,7 +99,7 @@ fn record(
     Ok(Value::Struct(values))
 }
 
-/// Returns false for the value of a conditional member that does not have the member's type.
+/// Returns false if a conditional member's value does not match the member's type.
 fn belongs_in_field(step: &DecodeStep, json: &Json) -> bool {
     match step {
         DecodeStep::Conditional(step) => has_type(step, json),

@@ -16,7 +16,7 @@ pub const VALUE: &str = "value";
 pub const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
 pub const ERROR: &str = "kafka_error";
 
-/// The columns of a table, including uncommitted columns.
+/// A table's columns, including uncommitted ones.
 #[derive(Debug)]
 pub struct Columns {
     pub fields: Vec<Field>,
@@ -25,9 +25,9 @@ pub struct Columns {
     pub last_legacy_id: i32,
     /// Incremented whenever the columns change.
     pub version: u64,
-    /// The string that change events have in place of an unchanged value.
+    /// The string that stands in for an unchanged value in change events.
     pub placeholder: String,
-    /// The indexes of the columns for which the schema of the most recent row has fields.
+    /// The indexes of the columns covered by the most recent row's schema.
     pub written: Vec<usize>,
 }
 

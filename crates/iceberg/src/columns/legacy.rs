@@ -1,17 +1,18 @@
 //! Legacy columns: those that a table had before its first commit with the property [`LAST_LEGACY_ID`].
 //!
-//! Their writer did not convert logical types or mark its columns, so a legacy string column may hold plain strings, Base64 or
-//! JSON. A field continues to write to such a column in the same form. The type and the `doc` of any later column say what it
-//! holds, so it accepts only that form.
+//! Their writer did not convert logical types or mark its columns, so a legacy string column may
+//! hold plain strings, Base64 or JSON. A field is still written to such a column in the same form.
+//! For any later column, the type and `doc` identify what it holds, so it accepts only that form.
 
 use super::evolve::column_name;
 use super::layout::{Columns, VALUE};
 use crate::metadata::{Field, Primitive, TableMetadata, Type};
 
-/// The table property with the highest field ID of the legacy columns.
+/// The table property that stores the highest field ID among the legacy columns.
 pub const LAST_LEGACY_ID: &str = "ottla.last-legacy-column-id";
 
-/// Returns the highest field ID of the legacy columns. Every commit of a writer stores it, so it never changes.
+/// Returns the highest field ID among the legacy columns. Writers store it with every commit, so it
+/// never changes.
 pub fn last_legacy_id(table: &TableMetadata) -> i32 {
     table.property(LAST_LEGACY_ID).unwrap_or(table.last_column_id)
 }
@@ -24,12 +25,12 @@ pub enum Segment {
     MapValue,
 }
 
-/// The legacy columns of a table, looked up by the paths of a writer's schema.
+/// A table's legacy columns, looked up by writer schema path.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LegacyColumns<'a> {
     fields: &'a [Field],
     last_id: i32,
-    /// True if the row is the member `after` of the value.
+    /// True if the row is the value's `after` member.
     is_envelope: bool,
 }
 

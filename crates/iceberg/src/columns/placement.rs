@@ -15,7 +15,7 @@ pub enum Placement {
     Same,
     /// An `int` in a `long` column, or a `float` in a `double` column.
     Widened,
-    /// A value that is converted to the type of its column. Errors include the field name.
+    /// A value converted to its column's type. Errors include the field name.
     Converted {
         name: String,
         conversion: Conversion,

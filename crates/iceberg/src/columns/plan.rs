@@ -1,4 +1,4 @@
-//! Maps the model of a schema to an Iceberg type, and plans the steps that decode its values.
+//! Maps a schema model to an Iceberg type, and plans the steps that decode its values.
 //!
 //! The types here describe the decoded values. A field whose logical type needs a [`Conversion`] is
 //! marked with it, and the column determines whether the conversion is applied.
@@ -17,10 +17,10 @@ use super::layout::VALUE;
 use super::legacy::{LegacyColumns, Segment};
 use crate::metadata::{Field, Primitive, Type};
 
-/// The field for the members of a JSON object that no other field holds.
+/// The field that collects JSON object members not held by any other field.
 const ADDITIONAL_MEMBERS: &str = "additional_properties";
 
-/// How to decode a value of one type.
+/// How to decode a value of a given type.
 #[derive(Debug)]
 pub enum DecodeStep {
     Null,
@@ -48,22 +48,23 @@ pub enum DecodeStep {
         /// True if an extra trailing field holds the undeclared members of a JSON object.
         keeps_additional: bool,
     },
-    /// A value that is the only field of a struct.
+    /// A value wrapped in a single-field struct.
     Wrapped(Box<DecodeStep>),
-    /// A member of a JSON object that may have another type. Such a value is kept with the additional members.
+    /// A JSON object member whose value may have a different type. Such values are stored with the
+    /// additional members.
     Conditional(Box<DecodeStep>),
-    /// A value inside a conditional member, which has its type only if the conversion accepts it.
+    /// A value inside a conditional member. It matches its type only if the conversion accepts it.
     Convertible(Conversion, Box<DecodeStep>),
     Array(Box<DecodeStep>),
     Map(Box<DecodeStep>),
     /// An Avro union with at most one type besides null.
     Optional(Vec<DecodeStep>),
-    /// An Avro union as a struct of `width` fields, with the index of the field for each branch except null.
+    /// An Avro union as a struct of `width` fields, with the field index for each non-null branch.
     Union {
         width: usize,
         branches: Vec<Option<(usize, DecodeStep)>>,
     },
-    /// A value that has no column type, which is kept as a JSON string.
+    /// A value with no column type, stored as a JSON string.
     Json(TypeId),
 }
 
@@ -73,7 +74,7 @@ pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeSte
     let planned = Planner::new(model, legacy, true)
         .plan(model.root())
         .or_else(|_| Planner::new(model, legacy, false).plan(model.root()))?;
-    // Protobuf is read by its type and not by steps, so its type cannot be wrapped.
+    // Protobuf decoding is driven by the type rather than by steps, so the type cannot be wrapped.
     let is_protobuf = model.format() == SchemaType::Protobuf;
     if is_protobuf || planned.conversion.is_none() || matches!(planned.kind, Type::Struct { .. }) {
         return Ok((planned.kind, planned.step));
@@ -86,7 +87,7 @@ pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeSte
 struct PlannedType {
     kind: Type,
     step: DecodeStep,
-    /// The conversion of the value, or of the innermost values of a list or a map.
+    /// The conversion for the value or, in a list or map, for its innermost values.
     conversion: Option<Conversion>,
 }
 
@@ -162,7 +163,7 @@ impl<'a> Planner<'a> {
         if let Some(planned) = self.scalar(id) {
             return Ok(self.checked(planned));
         }
-        // The lists and maps of Protobuf cannot contain each other, so only its messages count as levels.
+        // Protobuf lists and maps cannot nest directly, so only messages count as levels.
         let is_level =
             model.format() != SchemaType::Protobuf || matches!(declared.kind, Kind::Record(_));
         if !is_level {
@@ -208,7 +209,8 @@ impl<'a> Planner<'a> {
         planned
     }
 
-    /// Lets a conditional member check its conversion while it is read, because a later failure would fail the record.
+    /// Makes a conditional member check its conversion during decoding, because a later failure
+    /// would fail the whole record.
     fn checked(&self, planned: PlannedType) -> PlannedType {
         match planned.conversion {
             Some(conversion) if self.is_conditional && conversion != Conversion::Json => {
@@ -228,7 +230,7 @@ impl<'a> Planner<'a> {
         self.structure(members, record.has_additional_members)
     }
 
-    /// Plans one member of a record with `plan`.
+    /// Plans a record member using `plan`.
     fn member(
         &mut self,
         name: &str,
@@ -249,7 +251,8 @@ impl<'a> Planner<'a> {
         Ok(planned)
     }
 
-    /// Plans a struct of the members, with a last field for additional members if there can be any.
+    /// Plans a struct from the members, with a trailing field for additional members if any are
+    /// allowed.
     fn structure(
         &mut self,
         members: Vec<(Field, DecodeStep)>,
@@ -347,7 +350,7 @@ impl<'a> Planner<'a> {
         Ok(PlannedType::new(Type::Struct { fields }, DecodeStep::Union { width, branches }))
     }
 
-    /// Plans a type that is a single column. Returns `None` for other types.
+    /// Plans a type that maps to a single column. Returns `None` for other types.
     fn scalar(&self, id: TypeId) -> Option<PlannedType> {
         let declared = self.model.get(id);
         let meaning = declared.meaning();
@@ -402,7 +405,8 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// Returns the conversion of a record whose fields are the parts of a date, a time or a decimal.
+    /// Returns the conversion for a record whose fields are the components of a date, time or
+    /// decimal.
     fn struct_conversion(&self, id: TypeId, record: &Record) -> Option<Conversion> {
         let meaning = self.model.get(id).meaning()?;
         let names: Vec<&str> = record.fields.iter().map(|field| field.name.as_str()).collect();
@@ -421,7 +425,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Plans an integer that stands for a date or a time.
+/// Plans an integer that represents a date or time.
 fn temporal(meaning: Meaning) -> Option<PlannedType> {
     Some(match meaning {
         Meaning::Date => PlannedType::new(Primitive::Date, DecodeStep::Date),
@@ -434,7 +438,7 @@ fn temporal(meaning: Meaning) -> Option<PlannedType> {
     })
 }
 
-/// Plans bytes in Avro or Protobuf, which have a `size` if they are fixed.
+/// Plans an Avro or Protobuf bytes type. `size` is set for fixed-length types.
 fn binary(declared: &model::Type, size: Option<u64>) -> PlannedType {
     let bytes = PlannedType::new(Primitive::Binary, size.map_or(DecodeStep::Bytes, DecodeStep::Fixed));
     let Some(digits) = digits(declared.meaning()) else { return bytes };
@@ -467,7 +471,8 @@ pub fn temporal_value(step: &DecodeStep, number: i64) -> Result<Value, String> {
         DecodeStep::Time(unit) => {
             unit.to_micros(number).map(Value::Long).ok_or_else(|| out_of_range("time"))
         }
-        // PostgreSQL's infinity arrives as the largest number of milliseconds, and stays the largest.
+        // PostgreSQL's infinity arrives as the maximum millisecond value, and maps to the maximum
+        // timestamp.
         DecodeStep::Timestamp(unit) => {
             let infinity = if number < 0 { -i64::MAX } else { i64::MAX };
             Ok(Value::Long(unit.to_micros(number).unwrap_or(infinity)))

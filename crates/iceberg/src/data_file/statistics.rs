@@ -69,8 +69,8 @@ fn upper_bound(value: &Value) -> Option<Vec<u8>> {
     }
 }
 
-/// Returns an upper bound for a sequence. A long sequence is truncated, and its last element that
-/// can be incremented is incremented. Returns `None` if there is no such element.
+/// Returns an upper bound for a sequence. For a long sequence, truncates it and increments the last
+/// element that can be incremented. Returns `None` if there is no such element.
 fn truncate_upper_bound<T: Copy>(
     mut parts: impl Iterator<Item = T>,
     next: impl Fn(T) -> Option<T>,

@@ -45,8 +45,8 @@ pub async fn merge_files(
     let live = builder.live_files().await?;
     let (data, mut delete_files): (Vec<&LiveFile>, Vec<_>) =
         live.iter().partition(|live| live.file.content == DATA);
-    // With any other kind of delete file, merging would resurrect rows that another program has
-    // deleted.
+    // If any other kind of delete file exists, merging would resurrect rows that another program
+    // has deleted.
     let is_plain = |live: &&LiveFile| {
         live.file.content == POSITION_DELETES
             && live.file.format.eq_ignore_ascii_case("parquet")
@@ -85,7 +85,7 @@ pub async fn merge_files(
     builder.finish("replace", Progress::from_table(table).as_ref(), now_ms).await.map(Some)
 }
 
-/// Writes the rows of a group that are not deleted into one file.
+/// Writes a group's surviving rows to a single file.
 async fn merge(
     files: &dyn FileIo,
     group: &[&LiveFile],
@@ -121,7 +121,7 @@ fn by_partition<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Groups<'a>
     groups
 }
 
-/// Chooses the groups that one commit merges. Each group becomes one file.
+/// Chooses the groups to merge in a commit. Each group becomes one file.
 fn choose_groups<'a>(mut data: Vec<&'a LiveFile>, deletes: &PositionDeletes, limits: &MaintenanceLimits) -> Groups<'a> {
     data.retain(|live| live.file.location.ends_with(DATA_FILE_SUFFIX) && !live.is_foreign);
     data.sort_by_key(|live| live.sequence_number);
@@ -148,7 +148,7 @@ fn choose_groups<'a>(mut data: Vec<&'a LiveFile>, deletes: &PositionDeletes, lim
     groups
 }
 
-/// Chooses the files of one partition to merge, oldest first.
+/// Chooses which of a partition's files to merge, oldest first.
 fn choose<'a>(data: &[&'a LiveFile], deletes: &PositionDeletes, limits: &MaintenanceLimits) -> Vec<&'a LiveFile> {
     let deleted = |live: &LiveFile| deletes.positions(&live.file.location).len();
     let count_min = limits.files_per_merge.max(2);

@@ -14,7 +14,7 @@ const MANIFEST_BYTES: i64 = 1 << 20;
 /// Merges small manifests when there are too many.
 ///
 /// # Errors
-/// A file cannot be read or written.
+/// Fails if a file cannot be read or written.
 pub async fn merge_manifests(
     files: &dyn FileIo,
     table: &TableMetadata,

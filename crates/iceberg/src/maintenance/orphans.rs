@@ -10,7 +10,7 @@ use crate::metadata::TableMetadata;
 /// Minimum age of an orphan. A newer file may still be waiting for its commit.
 const AGE_MIN_MS: i64 = 3 * DAY_MS;
 
-/// The file by which readers without a catalog find the current version.
+/// The file that readers without a catalog use to find the current version.
 const VERSION_HINT: &str = "version-hint.text";
 
 /// Returns the files to delete: unreferenced files in the table's `data` and `metadata` directories

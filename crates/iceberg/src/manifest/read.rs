@@ -17,7 +17,7 @@ use crate::partitioning::{Partition, PartitionValue};
 /// Maximum Avro block size. Some writers put a whole manifest into one block.
 const BLOCK_BYTES_MAX: usize = 256 << 20;
 
-/// Reads the manifest list of a snapshot.
+/// Reads a snapshot's manifest list.
 pub async fn read_list(files: &dyn FileIo, snapshot: &Snapshot) -> Result<Vec<Manifest>, Error> {
     let location = &snapshot.manifest_list;
     let bytes = files.read(location).await?;

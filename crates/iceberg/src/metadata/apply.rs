@@ -15,7 +15,7 @@ pub struct AppliedCommit {
     pub unused: Vec<String>,
 }
 
-/// The reason why a commit was rejected.
+/// The reason a commit was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
     /// The commit was based on a different version of the table: 409, `CommitFailedException`.

@@ -8,7 +8,7 @@ const FILES_SIZE: &str = "total-files-size";
 const POSITION_DELETE_COUNT: &str = "total-position-deletes";
 const EQUALITY_DELETE_COUNT: &str = "total-equality-deletes";
 
-/// The totals that the manifest list does not have.
+/// The totals that cannot be derived from the manifest list.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
     bytes: i64,

@@ -98,7 +98,7 @@ fn protobuf_types_become_columns() {
     let Ok(ParsedSchema::Protobuf(schema)) =
         ParsedSchema::parse(SchemaType::Protobuf, text, &[], false)
     else {
-        panic!("a schema of Protobuf");
+        panic!("expected a Protobuf schema");
     };
     let row = json!({
         "small": u32::MAX, "large": u64::MAX, "state": "OFF", "at": "1970-01-01T00:00:01.000002003Z", "maybe": 0,
@@ -284,7 +284,8 @@ fn json_decimal(kind: &str, parameters: serde_json::Value) -> serde_json::Value 
     json!({"type": kind, "connect.type": "bytes", "title": DECIMAL, "connect.parameters": parameters})
 }
 
-/// Sends one row with each logical type of Connect's JSON Schema converter that needs a conversion.
+/// Sends a row containing every logical type from Connect's JSON Schema converter that needs a
+/// conversion.
 fn send_logical_types(fixture: &mut Fixture) {
     let bytes = json!({"type": "string", "connect.type": "bytes"});
     let variable = json!({

@@ -30,14 +30,14 @@ pub const LOCATION: &str = "memory://bucket/table";
 pub fn run<T>(work: impl Future<Output = T> + Send) -> T {
     match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
-        Poll::Pending => panic!("nothing in memory waits"),
+        Poll::Pending => panic!("in-memory operations should never be pending"),
     }
 }
 
 #[derive(Default)]
 pub struct Store {
     pub files: Mutex<BTreeMap<String, Bytes>>,
-    /// The number of writes that succeed before a write fails.
+    /// The number of writes that succeed before one fails.
     pub writes_left: Mutex<Option<u64>>,
 }
 
@@ -45,7 +45,7 @@ pub struct Store {
 impl FileIo for Store {
     async fn read(&self, location: &str) -> Result<Bytes, Error> {
         let found = self.files.lock().unwrap().get(location).cloned();
-        Ok(found.unwrap_or_else(|| panic!("{location} is named and not there")))
+        Ok(found.unwrap_or_else(|| panic!("{location} is referenced but missing")))
     }
 
     async fn write(&self, location: &str, bytes: Bytes) -> Result<(), Error> {
@@ -55,7 +55,7 @@ impl FileIo for Store {
         }
         *left = left.map(|left| left - 1);
         let earlier = self.files.lock().unwrap().insert(location.to_owned(), bytes);
-        assert!(earlier.is_none(), "{location} is written twice");
+        assert!(earlier.is_none(), "{location} was written twice");
         Ok(())
     }
 }
@@ -190,7 +190,7 @@ impl Fixture {
     pub fn merge(&mut self, limits: &MaintenanceLimits) {
         let store = self.store.clone();
         for round in 0.. {
-            assert!(round < 100, "merging does not end");
+            assert!(round < 100, "merging did not terminate");
             let seed = self.seed();
             let plan = run(maintenance::merge_files(&*store, &self.table, limits, seed, self.now_ms));
             let Some(commit) = plan.unwrap() else { break };
@@ -254,7 +254,7 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     let mut deletes_by_partition = BTreeMap::new();
     let mut rows = Vec::new();
     for LiveFile { file, .. } in live.iter().filter(|live| live.file.content == DATA) {
-        // As in Iceberg's readers, only the deletes of a file's own partition apply to it.
+        // As in Iceberg's readers, a file is affected only by deletes in its own partition.
         let deletes = deletes_by_partition.entry(&file.partition).or_insert_with(|| {
             let related = live.iter().filter(|other| other.file.partition == file.partition);
             run(PositionDeletes::read(store, &related.cloned().collect::<Vec<_>>())).unwrap()
@@ -278,7 +278,7 @@ pub fn rows(store: &Store, table: &TableMetadata) -> Vec<Json> {
     rows
 }
 
-/// Compares the totals in the summary of the current snapshot with its files.
+/// Checks the current snapshot's summary totals against its files.
 fn check_totals(table: &TableMetadata, live: &[LiveFile]) {
     let Some(snapshot) = table.current_snapshot() else { return };
     let sum = |value: fn(&DataFile) -> i64| {

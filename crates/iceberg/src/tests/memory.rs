@@ -1,4 +1,4 @@
-//! Tests the memory limit that writers share.
+//! Tests the writers' shared memory limit.
 
 use super::fixture::Fixture;
 use crate::{MemoryPool, Mode, WriteMode};
@@ -26,7 +26,7 @@ fn writers_that_share_a_pool_stay_within_it_and_lose_no_row() {
     for fixture in &mut fixtures {
         fixture.commit();
         assert_eq!(fixture.rows().len(), 60);
-        assert!(fixture.live().len() > 1, "all rows have stayed in memory");
+        assert!(fixture.live().len() > 1, "some rows should have been flushed early");
     }
     assert_eq!(pool.used_bytes(), 0);
 }

@@ -1,5 +1,5 @@
-//! Tests partitioned tables. The fixture's reader checks that each row is in a file of its
-//! partition.
+//! Tests partitioned tables. The fixture's reader checks that each row is in a file belonging to
+//! its partition.
 
 use std::collections::BTreeSet;
 

@@ -19,10 +19,10 @@ use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Field, Type};
 use crate::snapshot::LiveFile;
 
-/// Memory for one key in the index.
+/// Memory per key in the index.
 const KEY_BYTES: usize = size_of::<u128>();
 
-/// Memory for one pending change, with the spare capacity of its containers.
+/// Memory per pending change, including spare container capacity.
 const CHANGE_BYTES: usize = 128;
 
 /// The digest for a row without a key. Such a row is never replaced.
@@ -67,7 +67,7 @@ impl KeyIndex {
         self.changed.insert(key, None);
     }
 
-    /// Returns the pending change of a key: the position of its row, or `Some(None)` if the key is
+    /// Returns the pending change for a key: the position of its row, or `Some(None)` if the key is
     /// deleted.
     pub fn pending_change(&self, key: u128) -> Option<Option<RowPosition>> {
         self.changed.get(&key).copied()

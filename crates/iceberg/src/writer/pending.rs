@@ -1,5 +1,5 @@
-//! The data files of uncommitted rows: one open file per table partition, plus the files that are
-//! already uploaded.
+//! The data files for uncommitted rows: one open file per table partition, plus the files already
+//! uploaded.
 
 use std::collections::BTreeMap;
 
@@ -79,7 +79,7 @@ impl PendingFiles {
         }
     }
 
-    /// Adds a row that has these columns to the file of its partition.
+    /// Adds a row with these columns to its partition's file.
     pub async fn push(
         &mut self,
         files: &dyn FileIo,

@@ -38,7 +38,7 @@ use crate::snapshot::LiveFile;
 const NEW_KEY_HEADER: &[u8] = b"__debezium.newkey";
 const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
 
-/// Memory of a row that is read back, apart from its values.
+/// Memory overhead per row read back, excluding its values.
 const ROW_OVERHEAD_BYTES: usize = 512;
 
 /// The rows with placeholders since the last commit.
@@ -46,9 +46,9 @@ const ROW_OVERHEAD_BYTES: usize = 512;
 pub struct UnchangedValues {
     /// `None` if values are not decoded.
     placeholder: Option<Placeholder>,
-    /// The chain of each key whose newest row has placeholders, by key digest.
+    /// The chain for each key whose newest row has placeholders, by key digest.
     chains: HashMap<u128, Chain>,
-    /// The rows that were deleted because their primary key changed, by the new key.
+    /// Rows deleted because their primary key changed, indexed by the new key.
     moved: HashMap<String, Chain>,
     bytes: usize,
 }
@@ -65,18 +65,18 @@ struct Chain {
     record: (i32, i64),
 }
 
-/// The last complete row of a key.
+/// The last complete row for a key.
 #[derive(Debug)]
 enum Origin {
     None,
-    /// The row of this key in the table, if there is one.
+    /// The table's row for this key, if any.
     Committed(u128),
     Pending(RowPosition),
-    /// The row that moves to this key, whose deletion has not been read yet.
+    /// A row being moved to this key. Its delete event has not been read yet.
     Moved(String),
 }
 
-/// A row whose placeholders are replaced.
+/// A row whose placeholders have been replaced.
 pub struct FilledRow {
     pub key: u128,
     pub partition: i32,

@@ -8,7 +8,7 @@ use crate::calendar::DateTime;
 pub struct ZonedTime<'a> {
     /// Milliseconds since the Unix epoch.
     pub ms: i64,
-    /// Milliseconds that the zone is ahead of UTC.
+    /// The zone's offset ahead of UTC, in milliseconds.
     pub offset_ms: i64,
     /// The zone ID, such as `Europe/Berlin`, or `None` for a fixed offset.
     pub zone_id: Option<&'a str>,

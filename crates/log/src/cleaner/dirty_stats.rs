@@ -3,9 +3,9 @@
 /// The size and age of a log's dirty section.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct DirtyStats {
-    /// Bytes of closed segments that are not compacted.
+    /// Size of the uncompacted closed segments, in bytes.
     pub dirty_bytes: u64,
-    /// Bytes of closed segments.
+    /// Total size of the closed segments, in bytes.
     pub total_bytes: u64,
     /// Milliseconds by which `max.compaction.lag.ms` has been exceeded, or 0.
     pub delay_ms: i64,

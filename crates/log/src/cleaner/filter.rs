@@ -1,4 +1,4 @@
-//! Selects the records of a batch that compaction retains.
+//! Selects which records in a batch survive compaction.
 use std::collections::HashMap;
 
 use bytes::Bytes;
@@ -91,7 +91,7 @@ impl Filter<'_> {
     ) -> Result<FilterOutcome, BatchError> {
         let is_kept =
             |record: &RecordView<'_>| !is_aborted && (batch.is_control() || self.should_retain(batch, record));
-        // The first pass only counts, because the records of a batch may not fit in memory.
+        // The first pass only counts, because a batch's records may not fit in memory.
         let mut records = batch.reader()?.with_record_limit(self.record_bytes_max);
         let mut kept = 0;
         let mut has_tombstones = false;

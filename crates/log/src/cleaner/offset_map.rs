@@ -24,7 +24,7 @@ impl OffsetMap {
         OffsetMap { offsets: HashMap::new(), entries_max: entries_max.max(1) }
     }
 
-    /// Records `offset` as the latest offset of `key`. Returns false if the map is full.
+    /// Records `offset` as the latest offset for `key`. Returns false if the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = hash(key);
         if self.offsets.len() >= self.entries_max && !self.offsets.contains_key(&hash) {
@@ -39,7 +39,7 @@ impl OffsetMap {
         self.offsets.len() as f64 / self.entries_max as f64
     }
 
-    /// Returns the latest offset of `key`.
+    /// Returns the latest offset for `key`.
     pub(super) fn get(&self, key: &[u8]) -> Option<i64> {
         self.offsets.get(&hash(key)).copied()
     }

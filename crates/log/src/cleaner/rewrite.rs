@@ -67,12 +67,12 @@ pub struct CleanedSegments {
     stats: CleanerStats,
 }
 
-/// Statistics of a compaction.
+/// Statistics for a compaction run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CleanerStats {
-    /// Bytes of the segments that were rewritten.
+    /// Size of the segments that were rewritten, in bytes.
     pub bytes_read: u64,
-    /// Bytes of the records that replace them.
+    /// Size of the records that replace them, in bytes.
     pub bytes_written: u64,
     /// Fraction of the offset map that was used, between 0 and 1.
     pub map_utilization: f64,
@@ -84,13 +84,13 @@ impl CleanedSegments {
         self.cleaned_to
     }
 
-    /// Returns the statistics of the compaction.
+    /// Returns the compaction statistics.
     pub fn stats(&self) -> CleanerStats {
         self.stats
     }
 }
 
-/// Throttle and size of reads.
+/// The throttle and read size.
 #[derive(Clone, Copy)]
 struct IoBudget<'a> {
     throttle: &'a dyn IoThrottle,
@@ -141,7 +141,7 @@ impl Compaction {
         Ok(CleanedSegments { groups, cleaned_to, truncations: self.truncations, stats })
     }
 
-    /// Removes the files of a failed run. Any that cannot be removed are deleted at the next
+    /// Removes the files left by a failed run. Any that cannot be removed are deleted at the next
     /// startup.
     fn discard(&self, bases: impl Iterator<Item = i64>) {
         for base_offset in bases {

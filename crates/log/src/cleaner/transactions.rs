@@ -47,7 +47,7 @@ impl CleanedTransactions {
         false
     }
 
-    /// Returns true if no batches remain of the transaction that the marker ends.
+    /// Returns true if the marker's transaction has no remaining batches.
     pub(super) fn is_marker_obsolete(
         &mut self,
         header: &BatchHeader,

@@ -1,8 +1,8 @@
-//! The checkpoint files of a log directory.
+//! A log directory's checkpoint files.
 //!
 //! Kafka's format identifies a partition only by name. The name is reused when a topic is
-//! recreated, and when a replica is reassigned away and back. Stale offsets of the earlier log
-//! would hide records of the new log or exclude them from recovery. A name is therefore durably
+//! recreated, and when a replica is reassigned away and back. Stale offsets from the earlier log
+//! would hide the new log's records or exclude them from recovery. A name is therefore durably
 //! removed from every checkpoint before a log is created under it.
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
@@ -21,10 +21,11 @@ pub(super) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(super) const CLEANED: &str = "cleaner-offset-checkpoint";
 
-/// Offsets by partition, as checkpoint files hold them.
+/// Offsets by partition, as stored in checkpoint files.
 pub type OffsetsByPartition = BTreeMap<TopicPartition, i64>;
 
-/// The partitions that have an offset above zero in each checkpoint file. A file that is not listed has to be read.
+/// For each checkpoint file, the partitions with an offset above zero. A file with no entry here
+/// must be read from disk.
 pub(super) type CheckpointedNames = BTreeMap<&'static str, HashSet<TopicPartition>>;
 
 impl LogDirectory {
@@ -79,7 +80,7 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Reads a checkpoint at startup, and rewrites it if it contains offsets of earlier logs.
+    /// Reads a checkpoint at startup, and rewrites it if it contains offsets from earlier logs.
     pub(super) fn read_and_repair_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
         let mut offsets = read_offsets_or_empty(self.disk.as_ref(), &self.path.join(file))?;
         if self.drop_stale_offsets(file, &mut offsets)
@@ -94,8 +95,8 @@ impl LogDirectory {
 
     /// Drops the offsets of logs that were created after the checkpoint was written, and returns true if there were any.
     ///
-    /// Only a crash of a release that keeps no inventory leaves such offsets. Modification times are the only evidence, so
-    /// they are not consulted in any other case.
+    /// Such offsets are left behind only when a release without an inventory crashes. Modification
+    /// times are the only evidence, so they are not consulted in any other case.
     pub(super) fn drop_stale_offsets(&self, file: &str, offsets: &mut OffsetsByPartition) -> bool {
         if self.clean_shutdown.is_some() || self.inventory.is_complete() {
             return false;

@@ -1,4 +1,4 @@
-//! Moves of logs between log directories. Records are copied to a future log, whose name ends in
+//! Moves logs between log directories. Records are copied to a future log, whose name ends in
 //! `-future`. Once it has caught up, the future log is renamed to replace the original.
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::names::FUTURE_SUFFIX;
 pub struct FutureLog {
     /// The partition being moved.
     pub partition: TopicPartition,
-    /// The directory of the future log.
+    /// The future log's directory.
     pub path: PathBuf,
 }
 

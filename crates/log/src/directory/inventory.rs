@@ -23,15 +23,15 @@ const FILE_NAME: &str = "ottla-inventory";
 const HEADER: &str = "version: 0\n";
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// Number of obsolete lines, beyond the number of current lines, at which the file is rewritten.
+/// The file is rewritten once obsolete lines outnumber current lines by this many.
 const OBSOLETE_LINES_MAX: usize = 1024;
 
-/// The logs of one directory that have held records.
+/// The logs in a directory that have held records.
 #[derive(Debug)]
 pub struct Inventory {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    /// True if an earlier process left the file.
+    /// True if the file was left by an earlier process.
     was_found: bool,
     state: Mutex<State>,
 }
@@ -44,7 +44,7 @@ struct State {
 }
 
 impl Inventory {
-    /// Reads the inventory of a directory. An unreadable file is treated as missing.
+    /// Reads a directory's inventory. An unreadable file is treated as missing.
     pub(super) fn read(disk: Arc<dyn Disk>, directory: &Path) -> Self {
         let path = directory.join(FILE_NAME);
         let bytes = read_file(disk.as_ref(), &path, FILE_BYTES_MAX).unwrap_or_else(|error| {
@@ -57,7 +57,7 @@ impl Inventory {
         let entries = text.strip_prefix(HEADER);
         let state = entries.map_or_else(State::default, |entries| State {
             topic_ids: entries.lines().filter_map(parse).collect(),
-            // A line that is appended after a torn line would be unreadable.
+            // A line appended after a torn line would be unreadable.
             lines: text.ends_with('\n').then(|| entries.lines().count()),
         });
         Self { disk, path, was_found: entries.is_some(), state: Mutex::new(state) }

@@ -36,7 +36,7 @@ pub struct DirectoryListing {
 
 /// Options for loading a log directory.
 pub struct LoadOptions<'a> {
-    /// The settings of a partition's log.
+    /// Returns the log settings for a partition.
     pub config_for: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
     /// `num.recovery.threads.per.data.dir`.
     pub threads: usize,

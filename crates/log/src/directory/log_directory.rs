@@ -20,7 +20,7 @@ const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// The suffix of a deleted log's directory.
 pub(super) const DELETE_SUFFIX: &str = "-delete";
-/// The directory suffix of a stray log, which is a log that is not in the cluster metadata.
+/// The directory suffix for a stray log, meaning one that is not in the cluster metadata.
 pub(super) const STRAY_SUFFIX: &str = "-stray";
 /// The maximum length of a file name.
 pub(super) const NAME_BYTES_MAX: usize = 255;
@@ -86,7 +86,7 @@ impl LogDirectory {
         self.descriptors = Arc::clone(descriptors);
     }
 
-    /// Returns the path of the directory.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -101,7 +101,7 @@ impl LogDirectory {
         &self.inventory
     }
 
-    /// Reads the topic ID from the `partition.metadata` of a log, which need not be open. Returns
+    /// Reads the topic ID from a log's `partition.metadata`. The log need not be open. Returns
     /// `None` if the file is missing or corrupt.
     pub fn read_topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>> {
         topic_id_in(self.disk.as_ref(), &self.log_path(partition))
@@ -143,11 +143,13 @@ impl LogDirectory {
             .map_err(Error::io("write", &path))
     }
 
-    /// Creates the log of a new partition, or completes a creation that has failed. The caller must make sure that no
-    /// checkpoint with the offsets of an earlier log of this name is still being written.
+    /// Creates the log for a new partition, or completes an earlier failed attempt. The caller must
+    /// ensure that no checkpoint write in progress contains offsets from an earlier log with this
+    /// name.
     ///
     /// # Errors
-    /// [`Error::Occupied`] if the directory belongs to another log, which is left untouched.
+    /// Returns [`Error::Occupied`] if the directory belongs to another log, which is left
+    /// untouched.
     pub fn create_log(
         &self,
         partition: &TopicPartition,

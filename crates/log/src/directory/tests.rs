@@ -1,4 +1,4 @@
-//! Tests of a log directory on an in-memory disk.
+//! Log directory tests on an in-memory disk.
 use std::path::Path;
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ fn logs_are_loaded_with_their_checkpoints() {
     assert_eq!(directory.clean_shutdown_broker_epoch(), Some(BrokerEpoch(42)));
     assert!(
         !disk.exists(Path::new("/data/.kafka_cleanshutdown")).unwrap(),
-        "it vouches for one start"
+        "the marker is valid for only one startup"
     );
     let loaded = load(&directory);
     assert!(loaded.failed.is_empty());
@@ -178,5 +178,5 @@ fn clean_shutdown_marker_is_used_once() {
             assert!(!is_clean(&disk), "seed {seed}, killed after {operations} operations");
         }
     }
-    assert!(killed > 40 && used_up > 40, "{killed} were killed, {used_up} stops were used up");
+    assert!(killed > 40 && used_up > 40, "{killed} runs killed, {used_up} clean shutdown markers consumed");
 }

@@ -9,11 +9,11 @@ use super::LogDirectory;
 use crate::error::{Error, Result};
 use crate::log::Log;
 
-/// The WAL of a log directory and its recovery state.
+/// A log directory's WAL and its recovery state.
 #[derive(Debug)]
 pub(super) struct DirectoryWal {
     wal: Arc<Wal>,
-    /// Records that the segments may lack.
+    /// Records that may be missing from the segments.
     replay: Replay,
     /// Number of logs that have not been opened since startup.
     unopened: AtomicUsize,

@@ -80,7 +80,7 @@ impl Log {
         options: LeaderAppendOptions,
     ) -> std::result::Result<(), AppendError> {
         self.require(Requirement::FreeSpace)?;
-        let mut batch = *batches.batches.first().expect("validation lets nothing empty through");
+        let mut batch = *batches.batches.first().expect("validation rejects empty input");
         batch.header.base_offset = self.log_end;
         match self.check_producer(&batch, batches.origin, options)? {
             ProducerCheck::Append | ProducerCheck::Duplicate(_) => Ok(()),
@@ -125,7 +125,7 @@ impl Log {
         batches: ValidatedBatches,
         options: LeaderAppendOptions,
     ) -> std::result::Result<AppendInfo, AppendError> {
-        let mut batch = *batches.batches.first().expect("validation lets nothing empty through");
+        let mut batch = *batches.batches.first().expect("validation rejects empty input");
         batch.header.base_offset = self.log_end;
         batch.header.partition_leader_epoch = options.leader_epoch.0;
         let bytes = batches.bytes.len();

@@ -10,7 +10,7 @@ use crate::epochs::{EpochStart, epochs_within};
 use crate::error::{Error, Result};
 use crate::producers::Producers;
 
-/// The producer state of a log at an offset, which can be read without the log's lock.
+/// A log's producer state at a given offset. It can be read without the log's lock.
 #[derive(Debug)]
 pub struct ProducersAt(ProducerSource);
 

@@ -11,8 +11,8 @@ use super::read::Range;
 use super::{FileSlice, Log};
 
 impl Log {
-    /// Wraps in-memory records of this log in a slice. The slice has no file descriptor, and
-    /// reading it never fails.
+    /// Wraps this log's in-memory records in a slice. The slice has no file descriptor, and reading
+    /// it never fails.
     pub fn slice_of(&self, records: Bytes) -> FileSlice {
         let name = self.active().records().name().clone();
         let len = records.len();

@@ -1,4 +1,4 @@
-//! The log of one partition.
+//! A partition's log.
 //!
 //! # Layout
 //! - `state`: fields and simple accessors

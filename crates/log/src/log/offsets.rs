@@ -11,16 +11,16 @@ use crate::epochs::EpochEnd;
 use crate::error::{AppendError, Result};
 use crate::segment::TimestampedRecord;
 
-/// The four offsets of a log.
+/// A log's four offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offsets {
     /// First offset a consumer may read.
     pub log_start: i64,
-    /// First offset that is not committed.
+    /// First uncommitted offset.
     pub high_watermark: i64,
     /// The first offset of the earliest open transaction, capped at the high watermark.
     pub last_stable: i64,
-    /// Offset that the next record will get.
+    /// The offset to be assigned to the next record.
     pub log_end: i64,
 }
 
@@ -58,7 +58,7 @@ impl Log {
         self.remote.tiering.and(self.remote.start).unwrap_or(self.log_start)
     }
 
-    /// Returns the offset that the next record will get.
+    /// Returns the offset to be assigned to the next record.
     pub fn log_end_offset(&self) -> i64 {
         self.log_end
     }

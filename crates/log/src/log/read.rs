@@ -47,7 +47,7 @@ pub struct LogRead {
 /// A transaction that a reader must skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Producer id.
+    /// Producer ID.
     pub producer_id: i64,
     /// First offset of the transaction.
     pub first_offset: i64,

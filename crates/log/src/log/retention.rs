@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::names::{DELETED_SUFFIX, SWAP_SUFFIX, with_suffix};
 use crate::segment::Segment;
 
-/// Files that will be removed.
+/// Files scheduled for removal.
 #[derive(Debug)]
 pub(super) struct RetiredFiles {
     paths: Vec<PathBuf>,
@@ -31,7 +31,7 @@ pub(super) enum DeletionReason {
 
 impl Log {
     /// Deletes segments that exceed the time or size limit or are below the log start offset, and
-    /// returns their number. The files are renamed now and removed later by
+    /// returns how many were deleted. The files are renamed now and removed later by
     /// [`Log::remove_deleted_files`].
     ///
     /// A log that is copied to remote storage uses `local.retention.*`, deletes only segments that
@@ -85,7 +85,7 @@ impl Log {
         }
         let Some(last) = deletable.last().copied() else { return Ok(0) };
         let next = self.segments.range(last + 1..).next().map(|(base_offset, _)| *base_offset);
-        let new_start = next.expect("a segment was left or made after the deletable ones");
+        let new_start = next.expect("a segment always follows the deletable ones");
         self.warn_if_table_is_overtaken("retention", new_start);
         self.move_log_start(new_start)?;
         if self.remote.tiering.is_some() {

@@ -20,12 +20,12 @@ use crate::epochs::LeaderEpochs;
 use crate::producers::{ActiveProducer, Producers};
 use crate::segment::{Segment, SegmentLocation};
 
-/// The log of one partition. Callers guard it with a mutex.
+/// A partition's log. Callers guard it with a mutex.
 #[derive(Debug)]
 pub struct Log {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,
-    /// Location of the segments' files.
+    /// Location of the segment files.
     pub(super) location: Arc<SegmentLocation>,
     pub(super) partition: TopicPartition,
     /// The partition's name, for messages.
@@ -58,7 +58,7 @@ pub struct Log {
     /// Set by [`Log::enable_prefix_guarantee`].
     pub(super) has_prefix_guarantee: bool,
     pub(super) wal_state: Option<WalState>,
-    /// The inventory of the directory, until this log is listed there.
+    /// The directory's inventory, held until this log is added to it.
     pub(super) inventory: Option<Arc<Inventory>>,
     pub(super) recovery_marker: RecoveryMarker,
     /// Keeps the `ottla-doubt` marker in place until the topic ID and leader epoch files have been

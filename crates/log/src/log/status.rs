@@ -25,7 +25,7 @@ pub(super) enum LogStatus {
 pub(super) enum Requirement {
     /// Free space: appends.
     FreeSpace,
-    /// Intact records, and no more space than the log has: flushes, truncation, compaction.
+    /// Intact records, but no additional space: flushes, truncation, compaction.
     IntactRecords,
     /// Files that can be renamed and removed: retention, DeleteRecords.
     DirectoryEntries,

@@ -15,7 +15,7 @@ use crate::error::Result;
 pub struct TablePosition {
     /// The first offset that the table does not have.
     pub next_offset: i64,
-    /// The offset and the leader epoch of the last record that the table has read.
+    /// The offset and leader epoch of the last record the table has read.
     pub last_record: Option<(i64, LeaderEpoch)>,
 }
 
@@ -36,7 +36,8 @@ impl TableHold {
 }
 
 impl Log {
-    /// Sets the position of the topic's table. It may move backward, as when the table is written again from scratch.
+    /// Sets the position of the topic's table. It may move backward, for example when the table is
+    /// rebuilt from scratch.
     pub fn set_table_position(&mut self, position: TablePosition) {
         self.table_position = position;
     }

@@ -52,7 +52,7 @@ impl Log {
             self.remove_segment_now(base_offset)?;
         }
         if !is_whole {
-            // The removed segments must not come back after a crash that the truncation survives.
+            // If the truncation survives a crash, the removed segments must not reappear.
             let path = &self.directory;
             self.disk.sync_dir(path).map_err(Error::io("sync", path))?;
         }

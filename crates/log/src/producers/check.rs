@@ -12,7 +12,7 @@ use crate::append::{AppendOrigin, AppendRejection};
 pub(crate) struct ProducerAppend<'a> {
     /// The batch header, with the offset that the batch would get.
     pub(crate) header: &'a BatchHeader,
-    /// Marker of a control batch.
+    /// The marker, if this is a control batch.
     pub(crate) marker: Option<Marker>,
     pub(crate) origin: AppendOrigin,
     /// `transaction.version` of the coordinator that writes a marker.

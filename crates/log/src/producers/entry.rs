@@ -1,4 +1,4 @@
-//! The state of one producer.
+//! Per-producer state.
 use std::collections::VecDeque;
 
 use ottla_ids::{LeaderEpoch, ProducerEpoch};

@@ -108,7 +108,7 @@ impl Producers {
         snapshot::encode(&path, self.producers.values(), self.saves_earlier).map(Bytes::from)
     }
 
-    /// Makes future snapshots include all retained batches of each producer.
+    /// Makes future snapshots include every retained batch for each producer.
     pub(crate) fn save_earlier_batches(&mut self) {
         self.saves_earlier = true;
     }

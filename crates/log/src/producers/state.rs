@@ -1,4 +1,4 @@
-//! The producer state of a log, which every appended batch updates.
+//! A log's producer state, updated by every appended batch.
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::segment::AbortedRange;
 /// A producer in a DescribeProducers response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActiveProducer {
-    /// Producer id.
+    /// Producer ID.
     pub producer_id: i64,
     /// The producer's latest epoch.
     pub producer_epoch: ProducerEpoch,
@@ -38,7 +38,7 @@ pub(crate) struct Marker {
     pub(crate) timestamp: i64,
 }
 
-/// The producers of a log.
+/// A log's producers.
 #[derive(Debug)]
 pub(crate) struct Producers {
     pub(super) disk: Arc<dyn Disk>,
@@ -50,7 +50,8 @@ pub(crate) struct Producers {
     /// Completed transactions whose marker is above the high watermark, as a map from first offset
     /// to last offset.
     pub(super) unreplicated: BTreeMap<i64, i64>,
-    /// First offset of the transactions that ended since the last [`Producers::take_ended`].
+    /// The earliest start offset among transactions that ended since the last
+    /// [`Producers::take_ended`].
     pub(super) ended_from: Option<i64>,
     /// Markers before this offset are on disk.
     pub(super) synced_to: i64,
@@ -65,7 +66,7 @@ pub(crate) struct Producers {
     /// known.
     pub(super) ends_unread_before: i64,
     pub(super) expiration_ms: i64,
-    /// True if snapshots include all retained batches of a producer rather than only the last.
+    /// True if snapshots include all of a producer's retained batches rather than only the last.
     pub(super) saves_earlier: bool,
 }
 
@@ -198,7 +199,8 @@ impl Producers {
         if header.is_control() {
             return match marker {
                 Some(marker) => self.end_transaction(header, marker),
-                // The cleaner has emptied the marker and kept its epoch. No batch of the transaction is left.
+                // The cleaner has emptied the marker and kept its epoch. None of the transaction's
+                // batches remain.
                 None => {
                     producer.bump(header);
                     None
@@ -236,7 +238,8 @@ impl Producers {
         })
     }
 
-    /// Returns the first offset of the transactions completed since [`Producers::take_ended`].
+    /// Returns the earliest start offset among transactions completed since
+    /// [`Producers::take_ended`].
     pub(crate) fn ended_from(&self) -> Option<i64> {
         self.ended_from
     }
@@ -333,11 +336,11 @@ impl Producers {
     }
 }
 
-/// Last batch of a producer.
+/// A producer's last batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastBatch {
     pub(crate) producer_epoch: ProducerEpoch,
-    /// Last offset of its last data batch, if one is remembered.
+    /// Last offset of its last data batch, if known.
     pub(crate) last_offset: Option<i64>,
     /// True if the batch is on disk and committed, so that it survives any crash or truncation.
     pub(crate) is_safe: bool,

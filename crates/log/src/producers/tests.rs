@@ -1,4 +1,4 @@
-//! Tests of writing and reading producer snapshots, including torn files.
+//! Tests writing and reading producer snapshots, including torn files.
 use std::path::Path;
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ fn producers(disk: &MemoryDisk, snapshots: &[i64]) -> Producers {
 fn snapshot_has_everything_but_older_batches() {
     let disk = MemoryDisk::new(1);
     let mut written = producers(&disk, &[]);
-    assert_eq!(written.take_snapshot().unwrap(), None, "there is nothing to tell");
+    assert_eq!(written.take_snapshot().unwrap(), None, "there is no state to snapshot");
     for (producer_id, base_offset) in [(1, 0), (2, 5), (1, 10)] {
         written.apply(&header(producer_id, base_offset, base_offset as i32), None);
     }
@@ -45,7 +45,7 @@ fn snapshot_has_everything_but_older_batches() {
         written.take_snapshot().unwrap().unwrap(),
         Path::new("/00000000000000000015.snapshot")
     );
-    assert_eq!(written.take_snapshot().unwrap(), None, "nothing is new");
+    assert_eq!(written.take_snapshot().unwrap(), None, "nothing changed since the last snapshot");
 
     let mut read = producers(&disk, &[15]);
     read.reload(0, 20, NOW).unwrap();

@@ -13,14 +13,15 @@ use std::collections::HashMap;
 
 use ottla_ids::ProducerEpoch;
 
-/// Identifies one verification with the transaction coordinator.
+/// Identifies a verification with the transaction coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VerificationGuard(u64);
 
-/// Verification of the first batch of a transaction.
+/// Verification of a transaction's first batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verification {
-    /// `transaction.partition.verification.enable` is off, or the broker itself appends.
+    /// `transaction.partition.verification.enable` is off, or the append comes from the broker
+    /// itself.
     NotRequired,
     /// Verification is required. Contains the guard, if one was issued.
     Required(Option<VerificationGuard>),
@@ -29,7 +30,7 @@ pub enum Verification {
 /// A producer that may be about to begin a transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct VerificationRequest {
-    /// Producer id.
+    /// Producer ID.
     pub producer_id: i64,
     /// Producer epoch.
     pub producer_epoch: ProducerEpoch,

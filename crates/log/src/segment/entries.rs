@@ -14,7 +14,7 @@ use crate::error::Result;
 
 /// Number of entries buffered before they are written.
 const TAIL_ENTRIES_MAX: usize = 512;
-/// Number of entries read in one block in the last step of a search.
+/// Number of entries read as a single block in the final step of a search.
 const BLOCK_ENTRIES: usize = 256;
 
 /// A file of `N`-byte entries.
@@ -246,7 +246,7 @@ mod tests {
         assert!(entries.written().unwrap() > 1000 && !entries.tail.is_empty());
         let targets =
             [(0, 0), (9, 0), (10, 1), (2_560, 256), (10_235, 1023), (99_999, 1999), (5_119, 511)];
-        // Each search begins where the one before it ended.
+        // Each search starts where the previous one ended.
         for before in targets {
             for (target, expected) in [before].into_iter().chain(targets) {
                 let last_hit = entries.floor(|entry| u64::from_be_bytes(*entry) <= target).unwrap();

@@ -25,7 +25,7 @@ pub(crate) struct SegmentLocation {
     pub(crate) suffix: &'static str,
 }
 
-/// Identifies one file of a segment. Kept small because every segment file has one.
+/// Identifies one of a segment's files. Kept small because there is one per file.
 #[derive(Clone, Debug)]
 pub(crate) struct FileName {
     location: Arc<SegmentLocation>,
@@ -50,7 +50,7 @@ impl FileName {
 pub(crate) struct LazyFile {
     name: FileName,
     open: Mutex<Weak<OpenFile>>,
-    /// True when the file was changed through this value.
+    /// True if the file was modified through this handle.
     is_written: AtomicBool,
 }
 

@@ -55,7 +55,7 @@ impl<'a> Scan<'a> {
         Scan::new(file, start, end, BATCH_SCAN_BYTES)
     }
 
-    /// Sets the number of bytes read at once.
+    /// Sets the number of bytes to read at a time.
     pub(crate) fn with_chunk_size(self, chunk_bytes: usize) -> Scan<'a> {
         Scan { chunk_bytes, ..self }
     }

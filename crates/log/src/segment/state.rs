@@ -13,7 +13,7 @@ use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::names::FileKind;
 
-/// Metadata of a batch that is appended to a segment.
+/// Metadata for a batch appended to a segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AppendedBatch {
     pub(crate) last_offset: i64,
@@ -21,7 +21,7 @@ pub(crate) struct AppendedBatch {
     pub(crate) bytes: u64,
 }
 
-/// One `.log` file and its indexes.
+/// A `.log` file and its indexes.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(super) base_offset: i64,

@@ -11,7 +11,7 @@ use crate::error::Result;
 
 const ENTRY_BYTES: usize = 12;
 
-/// A timestamp and the last offset of the batch that has it.
+/// A timestamp and the last offset of the batch that contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimestampAt {
     pub(crate) timestamp: i64,
@@ -142,8 +142,8 @@ impl TimeIndex {
 
 pub(super) fn decode(base_offset: i64, entry: &[u8; ENTRY_BYTES]) -> TimestampAt {
     let (timestamp, relative) = entry.split_at(8);
-    let timestamp: [u8; 8] = timestamp.try_into().expect("split at eight");
-    let relative: [u8; 4] = relative.try_into().expect("four of twelve remain");
+    let timestamp: [u8; 8] = timestamp.try_into().expect("the timestamp field is 8 bytes");
+    let relative: [u8; 4] = relative.try_into().expect("the offset field is 4 bytes");
     TimestampAt {
         timestamp: i64::from_be_bytes(timestamp),
         offset: base_offset.saturating_add(i64::from(u32::from_be_bytes(relative))),

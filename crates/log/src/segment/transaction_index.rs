@@ -12,7 +12,7 @@ use ottla_wire::messages::AbortedTxn;
 use super::file::LazyFile;
 use crate::error::{Error, Result};
 
-/// Size of a version and an [`AbortedTxn`].
+/// Size of a version field plus an [`AbortedTxn`].
 const ENTRY_BYTES: usize = 34;
 const VERSION: i16 = 0;
 
@@ -30,7 +30,7 @@ pub(crate) struct AbortedRange {
 #[derive(Debug)]
 pub(super) struct TransactionIndex {
     file: LazyFile,
-    /// The file's size, read on demand; 0 without a file.
+    /// The file's size, read on demand; 0 if there is no file.
     bytes: OnceLock<u64>,
     /// True after a truncation that was not synced.
     is_truncated: bool,

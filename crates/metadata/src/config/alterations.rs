@@ -18,13 +18,13 @@ use ottla_wire::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 use super::broker as broker_keys;
 use crate::ResourceType;
 
-/// `AlterConfigOp.OpType` of a deletion, which needs no value.
+/// `AlterConfigOp.OpType` for a deletion, which needs no value.
 const DELETE: i8 = 1;
 
-/// `AlterConfigOp.OpType` of an addition to a list.
+/// `AlterConfigOp.OpType` for adding to a list.
 const APPEND: i8 = 2;
 
-/// `AlterConfigOp.OpType` of a removal from a list.
+/// `AlterConfigOp.OpType` for removing from a list.
 const SUBTRACT: i8 = 3;
 
 /// A change to one setting.

@@ -1,4 +1,4 @@
-//! A snapshot of one broker's layered configuration.
+//! A snapshot of a broker's layered configuration.
 //!
 //! Dynamic values are shared with the metadata image that they come from, so cloning is cheap.
 
@@ -81,7 +81,7 @@ impl BrokerValues {
         names.map(String::as_str).collect()
     }
 
-    /// Returns the configuration of one listener.
+    /// Returns a listener's configuration.
     #[must_use]
     pub fn listener(&self, name: &str) -> ListenerValues<'_> {
         ListenerValues::new(name, self.layers())

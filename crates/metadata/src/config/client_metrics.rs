@@ -15,7 +15,7 @@ const INTERVAL_MS_DEFAULT: i32 = 300_000;
 /// The prefix that matches every metric.
 const ALL: &str = "*";
 
-/// One subscription.
+/// A client metrics subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscription {
     pub name: String,

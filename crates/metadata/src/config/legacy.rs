@@ -39,7 +39,7 @@ pub(super) fn translate(originals: &mut Values, notices: &mut Vec<Notice>) {
     }
     if originals.contains_key("broker.id") && !originals.contains_key("node.id") {
         notices.push(Notice::Info("broker.id is the old name of node.id".to_owned()));
-        // -1 made old brokers generate an id.
+        // On old brokers, -1 meant "generate an ID".
         if originals.get("broker.id").is_some_and(|id| id.trim() == "-1") {
             originals.remove("broker.id");
         }

@@ -91,7 +91,7 @@ pub fn key_of(name: &str) -> Option<&'static BrokerKey> {
     broker::find(name).or_else(|| ListenerKey::parse(name).map(|key| key.entry))
 }
 
-/// The configuration of one listener.
+/// A listener's configuration.
 #[derive(Clone, Debug)]
 pub struct ListenerValues<'a> {
     /// `listener.name.NAME.`
@@ -119,7 +119,7 @@ impl<'a> ListenerValues<'a> {
         self.configured_value(&format!("{}{name}", self.prefix), name)
     }
 
-    /// Returns a setting's effective value for one SASL mechanism.
+    /// Returns a setting's effective value for a SASL mechanism.
     #[must_use]
     pub fn for_mechanism(&self, mechanism: &str, name: &str) -> Option<String> {
         let own = format!("{}{}.{name}", self.prefix, mechanism.to_lowercase());

@@ -9,5 +9,5 @@ pub use ottla_text_files::properties::Property;
 /// Panics if the string is malformed.
 #[must_use]
 pub fn parse(text: &str) -> Vec<Property> {
-    ottla_text_files::properties::parse(text).expect("a text in the source is well-formed")
+    ottla_text_files::properties::parse(text).expect("embedded properties are well-formed")
 }

@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn the_nearest_layer_wins_and_hours_become_milliseconds() {
-        let retention = find("retention.ms").expect("a topic key");
+        let retention = find("retention.ms").expect("a known topic setting");
         let none = values(&[]);
         let hours = values(&[("log.retention.hours", "2")]);
         let dynamic = values(&[("log.retention.ms", "5")]);
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn values_in_other_units_follow_one_in_the_keys_unit() {
-        let retention = find("retention.ms").expect("a topic key");
+        let retention = find("retention.ms").expect("a known topic setting");
         let described = |overrides: &[(&str, &str)], file: &[(&str, &str)]| {
             let overrides = values(overrides);
             let file = values(file);

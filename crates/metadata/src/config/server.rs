@@ -178,7 +178,7 @@ impl ServerConfig {
     /// Returns an integer setting, or `None` if it has neither a value nor a default.
     #[must_use]
     pub fn number(&self, name: &str) -> Option<i64> {
-        self.text(name).map(|value| value.parse().expect("values are checked when they are given"))
+        self.text(name).map(|value| value.parse().expect("values are validated when they are set"))
     }
 
     /// Returns the integer value of a setting that has a default.
@@ -193,7 +193,7 @@ impl ServerConfig {
         self.text(name) == Some("true")
     }
 
-    /// Returns the configuration of one listener.
+    /// Returns a listener's configuration.
     #[must_use]
     pub fn listener(&self, name: &str) -> ListenerValues<'_> {
         ListenerValues::new(name, Layers { broker: None, cluster: None, file: &self.originals })
@@ -328,7 +328,7 @@ mod tests {
         let rejected = ServerConfig::new(parse("listener.name.a.ssl.client.auth=maybe"));
         let expected = "Invalid value maybe for configuration listener.name.a.ssl.client.auth: String must \
                         be one of: required, requested, none";
-        assert_eq!(rejected.expect_err("a wrong value")[0].to_string(), expected);
+        assert_eq!(rejected.expect_err("an invalid value")[0].to_string(), expected);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::{ConfigResource, MetadataImage, ResourceType};
 /// The `share.version` level that adds dead-letter queues (KIP-1191).
 const DEAD_LETTERS_LEVEL: i16 = 2;
 
-/// Where a share group begins to read a partition (`share.auto.offset.reset`).
+/// Where a share group starts reading a partition (`share.auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShareOffsetReset {
     Latest,
@@ -28,7 +28,7 @@ pub struct DeadLetterConfig {
     pub copies_records: bool,
 }
 
-/// Settings of one share group.
+/// A share group's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShareGroupConfig {
     /// Maximum number of delivery attempts for a record.
@@ -54,7 +54,7 @@ impl ShareGroupConfig {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
         let own = image.configs.get(&resource);
         let text = |name| {
-            let entry = super::group::find(name).expect("a group key");
+            let entry = super::group::find(name).expect("a known group setting");
             let layers = resolve::group(entry, own.map(AsRef::as_ref), layers);
             let valid = resolve::effective_value(&entry.key, &layers)
                 .filter(|value| entry.key.validate(value).is_ok());
@@ -119,7 +119,7 @@ mod tests {
                 value: Some(value.to_owned()),
                 ..ConfigRecord::default()
             };
-            delta.apply(&MetadataRecord::Config(record)).expect("a record that fits");
+            delta.apply(&MetadataRecord::Config(record)).expect("the record applies cleanly");
         }
         let image = delta.image(Provenance { offset: 1, epoch: LeaderEpoch(1), timestamp_ms: 0 });
         let file = Values::from([

@@ -12,7 +12,7 @@ pub const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 /// The broker setting that holds the object storage URL.
 pub const STORE_URL: &str = "ottla.remote.storage.url";
 
-/// The cluster-wide setting in which the active controller records the identity of the bucket.
+/// The cluster-wide setting in which the active controller records the bucket's identity.
 pub const STORE_ID: &str = "ottla.remote.storage.id";
 
 /// The setting that holds the prefix of the storage plugin's settings.
@@ -24,7 +24,8 @@ pub const METADATA_PREFIX: &str = "remote.log.metadata.manager.impl.prefix";
 /// The topic setting that delays acknowledgments until records are in object storage.
 pub const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
-/// The broker setting for the minimum time between the starts of two journal uploads.
+/// The broker setting for the minimum interval between journal uploads, measured from start to
+/// start.
 pub const UPLOAD_INTERVAL: &str = "ottla.diskless.upload.interval.ms";
 
 /// The topic setting that enables or disables snapshots, overriding the default rule in
@@ -89,8 +90,8 @@ fn flag(overrides: &Values, name: &str) -> Option<bool> {
     overrides.get(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// Returns true for a setting of Kafka's tiered storage plugins. These settings are not defined in
-/// any table; the node reads them at startup.
+/// Returns true if the setting belongs to one of Kafka's tiered storage plugins. These settings are
+/// not defined in any table; the node reads them at startup.
 pub(super) fn is_plugin_setting(originals: &Values, name: &str) -> bool {
     [STORAGE_PREFIX, METADATA_PREFIX].into_iter().any(|key| {
         let prefix =

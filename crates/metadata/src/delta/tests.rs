@@ -12,7 +12,7 @@ fn at(offset: i64) -> Provenance {
 fn delta_of(base: &MetadataImage, records: &[MetadataRecord]) -> MetadataDelta {
     let mut delta = MetadataDelta::new(base.clone());
     for record in records {
-        delta.apply(record).expect("the record fits");
+        delta.apply(record).expect("the record applies cleanly");
     }
     delta
 }
@@ -123,14 +123,14 @@ fn metadata_transactions_become_visible_as_a_whole_or_not_at_all() {
         replayer.image().topics.iter().map(|topic| topic.name.to_string()).collect()
     };
     let feed = |replayer: &mut Replayer, records: &[&MetadataRecord], offset: i64| {
-        replayer.apply_batch(records.iter().copied(), at(offset)).expect("the records fit")
+        replayer.apply_batch(records.iter().copied(), at(offset)).expect("the records apply cleanly")
     };
     let a = topic("a", TOPIC);
     let b = topic("b", new);
     let c = topic("c", Uuid::from_halves(7, 7));
 
     let mut replayer = Replayer::default();
-    let delta = feed(&mut replayer, &[&a, &begin, &b], 2).expect("a came before the transaction");
+    let delta = feed(&mut replayer, &[&a, &begin, &b], 2).expect("record `a` precedes the transaction");
     assert_eq!(delta.changes().topics.len(), 1);
     assert_eq!(names(&replayer), ["a"]);
     assert!(feed(&mut replayer, &[&c], 3).is_none());
@@ -151,7 +151,7 @@ fn metadata_transactions_become_visible_as_a_whole_or_not_at_all() {
 fn snapshots_replace_the_image() {
     let mut replayer = Replayer::new(image_of(&everything()));
     let records = [topic("z", Uuid::from_halves(8, 8))];
-    let delta = replayer.load_snapshot(&records, at(99)).expect("the records fit");
+    let delta = replayer.load_snapshot(&records, at(99)).expect("the records apply cleanly");
     assert_eq!(replayer.image().provenance, at(99));
     assert_eq!(replayer.image().topics.len(), 1);
     let kinds: Vec<TopicChangeKind> =

@@ -33,7 +33,7 @@ impl VersionRange {
     }
 }
 
-/// One registered broker.
+/// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerImage {
     pub id: NodeId,
@@ -45,7 +45,7 @@ pub struct BrokerImage {
     pub rack: Option<String>,
     pub fenced: bool,
     pub in_controlled_shutdown: bool,
-    /// Log directories that are online, sorted.
+    /// Online log directories, sorted.
     pub directories: Vec<Uuid>,
     /// Log directories that do not accept new replicas (KIP-1066). `None` until the broker first
     /// reports them.

@@ -1,4 +1,4 @@
-//! The explicitly set configuration values of each resource, excluding defaults.
+//! Each resource's explicitly set configuration values, excluding defaults.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use ottla_wire::messages::ConfigRecord;
 
 use crate::config::Values;
 
-/// The type of a resource that has a configuration.
+/// The type of a configurable resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourceType {
     Topic,

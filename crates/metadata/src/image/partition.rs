@@ -19,7 +19,7 @@ pub mod directory {
     pub const MIGRATING: Uuid = Uuid::from_halves(0, 0);
     /// The broker has not chosen a directory yet.
     pub const UNASSIGNED: Uuid = Uuid::from_halves(0, 1);
-    /// The directory is offline and its id unknown.
+    /// The directory is offline and its ID is unknown.
     pub const LOST: Uuid = Uuid::from_halves(0, 2);
 
     /// Returns true for the first 100 IDs, which Kafka reserves.
@@ -58,10 +58,10 @@ impl LeaderRecovery {
     }
 }
 
-/// One partition.
+/// A partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionImage {
-    /// Broker ids, preferred leader first.
+    /// Broker IDs, preferred leader first.
     pub replicas: Vec<NodeId>,
     /// The log directory of each replica, in the order of `replicas`.
     pub directories: Vec<Uuid>,
@@ -71,7 +71,7 @@ pub struct PartitionImage {
     /// Eligible leader replicas (KIP-966).
     pub elr: Vec<NodeId>,
     pub last_known_elr: Vec<NodeId>,
-    /// Broker id, or [`NO_LEADER`].
+    /// Broker ID, or [`NO_LEADER`].
     pub leader: NodeId,
     pub leader_recovery: LeaderRecovery,
     pub leader_epoch: LeaderEpoch,

@@ -14,7 +14,7 @@ use ottla_wire::messages::{
 /// A quota entity, which maps entity types to names. `None` is the type's default entity.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
-/// The security metadata of an image.
+/// An image's security metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Security {
     pub acls: OrdMap<Uuid, Arc<AccessControlEntryRecord>>,

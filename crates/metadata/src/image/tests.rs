@@ -83,7 +83,7 @@ fn quota(user: Option<&str>, key: &str, value: f64, remove: bool) -> MetadataRec
 pub(crate) fn image_of(records: &[MetadataRecord]) -> MetadataImage {
     let mut image = MetadataImage::empty();
     for record in records {
-        image.apply(record).expect("the record fits");
+        image.apply(record).expect("the record applies cleanly");
     }
     image
 }
@@ -179,8 +179,8 @@ fn images_round_trip_through_bytes() {
     let version = image.metadata_version().expect("finalized above");
     let records = image.to_records();
     let read = records.iter().map(|record| {
-        let bytes = record.encode(version.record_version(record)).expect("the version fits");
-        MetadataRecord::decode(&bytes).expect("what was written can be read").0
+        let bytes = record.encode(version.record_version(record)).expect("the record can be encoded at this version");
+        MetadataRecord::decode(&bytes).expect("an encoded record decodes").0
     });
     assert_eq!(image_of(&read.collect::<Vec<_>>()), image);
 }
@@ -210,7 +210,7 @@ fn removals_leave_an_empty_image() {
         RemoveDelegationTokenRecord { token_id: "t".to_owned(), ..Default::default() }.into(),
     ];
     for record in &removals {
-        image.apply(record).expect("what was added can be removed");
+        image.apply(record).expect("the removal applies cleanly");
     }
     // Producer IDs are never reused.
     assert_eq!(image.next_producer_id, 1000);
@@ -319,7 +319,7 @@ fn records_that_do_not_fit_leave_the_image_unchanged() {
 fn clones_are_independent() {
     let before = image_of(&everything());
     let mut after = before.clone();
-    after.apply(&config(2, "b", "retention.ms", Some("7"))).expect("any value fits");
+    after.apply(&config(2, "b", "retention.ms", Some("7"))).expect("any value is accepted");
     after.apply(&partition(TOPIC, 2, &[1])).expect("the topic exists");
     let value = |image: &MetadataImage| {
         image.configs.topic("b").and_then(|values| values.get("retention.ms").cloned())

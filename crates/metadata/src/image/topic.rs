@@ -7,7 +7,7 @@ use ottla_wire::Uuid;
 
 use super::partition::PartitionImage;
 
-/// One topic.
+/// A topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicImage {
     pub id: Uuid,

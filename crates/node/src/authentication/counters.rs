@@ -41,7 +41,7 @@ const ALL: [(AuthOutcome, &str, &str); 5] = [
     ),
 ];
 
-/// Authentication counters for one listener.
+/// Per-listener authentication counters.
 #[derive(Debug, Default)]
 pub(crate) struct AuthCounters([AtomicU64; ALL.len()]);
 
@@ -51,7 +51,7 @@ impl AuthCounters {
         self.0[outcome as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Writes the counters of the listeners that use TLS or SASL.
+    /// Writes the counters for listeners that use TLS or SASL.
     pub(crate) fn write(
         metrics: &mut MetricsWriter<'_>,
         listeners: &[Arc<ListenerAuthentication>],

@@ -1,4 +1,4 @@
-//! Authentication on one listener: TLS, SASL, both, or neither.
+//! A listener's authentication: TLS, SASL, both, or neither.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::network::Endpoint;
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
-/// The TLS and SASL state of one listener.
+/// A listener's TLS and SASL state.
 pub(crate) struct ListenerAuthentication {
     /// Listener name, in uppercase.
     pub(crate) name: String,

@@ -1,4 +1,4 @@
-//! Sets up authentication for all listeners of a node at startup and keeps it up to date.
+//! Sets up authentication for all of a node's listeners at startup and keeps it up to date.
 
 use std::sync::{Arc, OnceLock};
 
@@ -42,7 +42,7 @@ pub(crate) struct PeerSecurity {
     pub stores: Vec<PeerStores>,
 }
 
-/// The authentication state of all listeners of a node.
+/// The authentication state for all of a node's listeners.
 pub(crate) struct NodeAuthentication {
     node_id: NodeId,
     jaas_file: Option<Arc<LoginFile>>,
@@ -229,7 +229,7 @@ impl NodeAuthentication {
                 .listeners
                 .iter()
                 .find(|security| security.name == bound.endpoint.name)
-                .expect("every endpoint of the configuration has one");
+                .expect("every configured endpoint has authentication state");
             (bound, Arc::clone(own))
         });
         secured.collect()

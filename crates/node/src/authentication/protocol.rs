@@ -8,7 +8,7 @@ use crate::error::StartError;
 
 const MAP: &str = "listener.security.protocol.map";
 
-/// The security protocol of a listener. The discriminants are Kafka's protocol IDs.
+/// A listener's security protocol. The discriminants are Kafka's protocol IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i16)]
 pub enum SecurityProtocol {
@@ -63,7 +63,7 @@ impl fmt::Display for SecurityProtocol {
     }
 }
 
-/// The protocol of each listener name.
+/// The protocol for each listener name.
 #[derive(Clone, Debug)]
 pub struct ProtocolMap {
     mapped: Vec<(String, SecurityProtocol)>,

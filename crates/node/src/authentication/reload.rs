@@ -21,7 +21,7 @@ const RELOAD: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// All users of key stores and trust stores.
+/// Everything that uses a key store or trust store.
 pub(crate) struct StoreUsers {
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub peers: Vec<PeerStores>,
@@ -59,7 +59,7 @@ pub(crate) fn spawn_reload_task(
     let job = jobs.job(&RELOAD);
     tokio::spawn(async move {
         loop {
-            // Check after a notification and after a timeout alike.
+            // Run the check on either a notification or a timeout.
             let _ = tokio::time::timeout(FILE_CHECK_INTERVAL, changed.notified()).await;
             let users = Arc::clone(&users);
             let values = Arc::clone(&values);

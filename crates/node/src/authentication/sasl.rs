@@ -1,5 +1,5 @@
-//! The SASL configuration of a listener: its mechanisms, their users, and the lookup of tokens and
-//! stored credentials.
+//! A listener's SASL configuration: its mechanisms, their users, and how tokens and stored
+//! credentials are looked up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::counters::AuthCounters;
 use super::token_keys::TokenValidator;
 use crate::error::StartError;
 
-/// Maximum number of characters logged of the reason for rejecting a token.
+/// Maximum number of characters to log from a token rejection reason.
 const REASON_CHARS_MAX: usize = 200;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -40,7 +40,7 @@ pub(crate) struct SaslParts {
     pub file: Option<Arc<LoginFile>>,
 }
 
-/// The SASL configuration of one listener.
+/// A listener's SASL configuration.
 pub(crate) struct SaslListener {
     pub(crate) settings: SessionSettings,
     /// `sasl.server.max.receive.size`
@@ -62,7 +62,7 @@ impl std::fmt::Debug for SaslListener {
 }
 
 impl SaslListener {
-    /// Reads the settings of a listener.
+    /// Reads a listener's settings.
     ///
     /// # Errors
     /// A mechanism is not supported, or its login module is absent or malformed.

@@ -19,11 +19,11 @@ pub(super) const DYNAMIC_TLS_SETTINGS: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// Tracks the stores of a listener, or the stores used for connections to other nodes.
+/// Tracks a listener's stores, or the stores used for connections to other nodes.
 pub(super) struct StoreWatch(Mutex<LastLoad>);
 
 struct LastLoad {
-    /// The settings of the last load attempt, whether or not it succeeded.
+    /// The settings used for the last load attempt, whether or not it succeeded.
     values: Vec<Option<String>>,
     error: Option<String>,
 }
@@ -40,8 +40,8 @@ impl StoreWatch {
     }
 
     /// Reloads the stores if their settings or files have changed. `purpose` describes their use in
-    /// log messages. Returns the error of the last reload for as long as the previous certificates
-    /// stay in use.
+    /// log messages. Returns the last reload error for as long as the previous certificates stay in
+    /// use.
     pub(super) fn reload_if_changed(
         &self,
         listener: &str,

@@ -40,12 +40,12 @@ const SIGNED_TOKENS_HANDLER: &str = "OAuthBearerValidatorCallbackHandler";
 /// token.
 const UNKNOWN_KEY_FETCH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Timeout for one fetch.
+/// Timeout for each fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The token validator of a listener.
+/// A listener's token validator.
 pub(super) enum TokenValidator {
     /// Unsigned tokens, which Kafka accepts if no handler is configured.
     Unsecured(UnsecuredSettings),
@@ -143,7 +143,7 @@ impl Keys {
                         drop(keys);
                         backoff.reset();
                         sleep(UNKNOWN_KEY_FETCH_INTERVAL).await;
-                        // Fetch again after a notification and after a timeout alike.
+                        // Fetch again on either a notification or a timeout.
                         let _ = timeout(source.refresh_interval, refresh_requested.notified()).await;
                     }
                     Err(error) => {
@@ -158,7 +158,7 @@ impl Keys {
                 }
             }
         });
-        // Set once, here.
+        // This is the only place it is set.
         let _ = keys.task.set(task.abort_handle());
         keys
     }

@@ -38,7 +38,7 @@ const PARKED_MAX: usize = 100_000;
 /// The channel that receives the response to a request.
 pub(crate) type Responder = oneshot::Sender<Result<Response, ErrorCode>>;
 
-/// The active controller of an epoch.
+/// The active controller for an epoch.
 pub(crate) struct ActiveController {
     runner: Runner<Controller>,
     epoch: LeaderEpoch,
@@ -112,7 +112,7 @@ impl ActiveController {
         }
     }
 
-    /// Records a stall of this thread or of the disks of a majority of voters.
+    /// Records a stall in this thread, or a disk stall on a majority of voters.
     pub fn record_stall(&mut self, now: Now) {
         self.stalls = Some(Stalls::extend_or_start(self.stalls, now.monotonic_ms));
     }
@@ -293,14 +293,14 @@ mod tests {
         let header = |batch: ottla_wire::records::BatchView<'_>| {
             (batch.header().partition_leader_epoch, batch.header().base_offset)
         };
-        BatchViews::new(batches).map(|batch| header(batch.expect("whole"))).collect()
+        BatchViews::new(batches).map(|batch| header(batch.expect("complete, valid data"))).collect()
     }
 
     #[test]
     fn publication_and_response_wait_for_the_commit() {
         let mut active = controller(1);
         active.activate([1, 2], NOW).expect("encoded");
-        let first = active.take_batches().expect("the first records of a log");
+        let first = active.take_batches().expect("the bootstrap records");
         assert_eq!(offsets(&first), [(4, 1)]);
         let end = active.end;
         // Raft appends a control record for a new voter.
@@ -311,13 +311,13 @@ mod tests {
         active.decide(Request::call(request, 7, [3, 4]), responder, NOW).expect("encoded");
         assert_eq!(active.take_batches(), None, "there is no broker for the topic");
         let mut publisher = Publisher::new(MetadataImage::empty());
-        let published = active.publish_before(end, &mut publisher).expect("records that fit");
+        let published = active.publish_before(end, &mut publisher).expect("the records apply cleanly");
         assert_eq!(published, first.len() as u64);
         assert_eq!(publisher.image().provenance.offset, end - 1);
         active.respond_before(end);
-        assert!(active.is_active(end) && receiver.try_recv().is_err(), "it saw a later record");
+        assert!(active.is_active(end) && receiver.try_recv().is_err(), "the response depends on a later record");
         active.respond_before(end + 1);
-        let response = receiver.try_recv().expect("answered").expect("decided").into_body();
+        let response = receiver.try_recv().expect("a response").expect("the request succeeds").into_body();
         assert!(matches!(response, Some(ResponseBody::CreateTopics(_))));
     }
 
@@ -325,7 +325,7 @@ mod tests {
     fn nothing_expires_while_commits_are_stalled() {
         let mut active = controller(1);
         active.activate([1, 2], NOW).expect("encoded");
-        let no_op = active.next_deadline().expect("an idle record");
+        let no_op = active.next_deadline().expect("a no-op record is scheduled");
         let late = Now { monotonic_ms: no_op + 10_000, ..NOW };
         active.take_batches();
         active.expire(late).expect("encoded");

@@ -31,10 +31,10 @@ use crate::membership::Liveness;
 use crate::membership::envelope::{EnvelopeError, unwrap_request};
 use crate::quorum::QuorumHandle;
 
-/// Memory limit for the decoded array elements of one request.
+/// Per-request memory limit for decoded array elements.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
-/// `EndpointType` code of controllers.
+/// The `EndpointType` code for controllers.
 const CONTROLLERS: i8 = 2;
 
 /// Handles requests on the controller listeners.

@@ -15,7 +15,7 @@ use ottla_security::quota::{Limits, MutationQuotas, QuotaKey, Windows};
 use ottla_wire::ApiKey;
 use ottla_world::SteadyClock;
 
-/// The quotas of all clients.
+/// The quotas for all clients.
 pub(crate) struct ControllerMutationQuotas {
     clients: Arc<Mutex<MutationQuotas>>,
     limits: Mutex<KnownLimits>,

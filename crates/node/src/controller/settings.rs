@@ -166,7 +166,7 @@ mod tests {
             .channel()
             .send(request.into(), version, Requester::BROKER)
             .await
-            .expect("an answer")
+            .expect("a response")
     }
 
     #[tokio::test]
@@ -192,7 +192,7 @@ mod tests {
         };
         let ResponseBody::BrokerRegistration(registered) = send(&controller, registration, 4).await
         else {
-            panic!("another response");
+            panic!("unexpected response type");
         };
         assert_eq!(registered.error_code, 0);
         let heartbeat = BrokerHeartbeatRequest {
@@ -243,7 +243,7 @@ mod tests {
     async fn newer_formatted_levels_are_rejected_before_the_log_is_written() {
         let levels = bootstrap::bootstrap_checkpoint([(METADATA_VERSION, 1000)], &[], 0).expect("records");
         let environment = formatted(&levels);
-        let error = run(&environment).await.expect_err("a level of the future");
+        let error = run(&environment).await.expect_err("an unsupported feature level");
         assert!(error.detail.contains("metadata.version is 1000"), "{error}");
         let log = Path::new("/data").join(METADATA_LOG);
         let segment = environment.disk.metadata(&log.join("00000000000000000000.log"));

@@ -113,14 +113,14 @@ mod tests {
             (MetadataRecord::FeatureLevel(level), Some("metadata.version is 1000")),
         ] {
             let mut image = MetadataImage::empty();
-            image.apply(&record).expect("a record that fits");
+            image.apply(&record).expect("the record applies cleanly");
             let error =
                 check_cluster(&image, false).and(check_listeners(&image, NodeId(1), &own)).err();
             let detail = error.map(|error| error.detail);
             match (detail, reason) {
                 (None, None) => {}
                 (Some(detail), Some(reason)) => assert!(detail.contains(reason), "{detail}"),
-                (found, reason) => panic!("{found:?}, not {reason:?}"),
+                (found, reason) => panic!("got {found:?}, expected {reason:?}"),
             }
         }
     }
@@ -129,7 +129,7 @@ mod tests {
     fn nodes_with_an_authorizer_join_clusters_with_acls() {
         let mut image = MetadataImage::empty();
         let acl = MetadataRecord::AccessControlEntry(AccessControlEntryRecord::default());
-        image.apply(&acl).expect("a record that fits");
+        image.apply(&acl).expect("the record applies cleanly");
         assert!(check_cluster(&image, true).is_ok());
     }
 }

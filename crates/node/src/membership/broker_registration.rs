@@ -23,7 +23,7 @@ use tokio::runtime::Handle;
 
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 
-/// Versions of the requests to the controller.
+/// Request versions used with the controller.
 const REGISTRATION_VERSION: i16 = 4;
 const HEARTBEAT_VERSION: i16 = 2;
 const ASSIGNMENT_VERSION: i16 = 0;
@@ -61,7 +61,7 @@ impl RetryTimeouts {
     /// Returns how long a starting broker retries a request that fails with `code`.
     fn for_error(self, code: ErrorCode) -> Duration {
         match code {
-            // Even the controller in this process can time out, when the disk of the metadata log is slow.
+            // Even the in-process controller can time out if the metadata log's disk is slow.
             ErrorCode::DuplicateBrokerRegistration | ErrorCode::RequestTimedOut => self.for_id,
             ErrorCode::NotController => self.for_controller,
             _ => Duration::ZERO,

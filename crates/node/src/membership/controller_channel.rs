@@ -345,7 +345,7 @@ async fn send_direct(
     if code == ErrorCode::NotController.code() { Err(not_active(controller)) } else { Ok(response) }
 }
 
-/// Sends a request in the newest version up to `version` that the controller supports.
+/// Sends a request using the highest version the controller supports, up to `version`.
 async fn call<R: Request>(
     connection: &Connection,
     request: &R,

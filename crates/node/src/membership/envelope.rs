@@ -15,7 +15,7 @@ use ottla_wire::header::{
 use ottla_wire::messages::{DefaultPrincipalData, EnvelopeRequest, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 
-/// Memory limit for the decoded array elements of one request.
+/// Per-request memory limit for decoded array elements.
 const ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 /// Version of `DefaultPrincipalData`, written as a prefix.
@@ -102,7 +102,7 @@ pub(crate) fn unwrap_response(
     ResponseBody::decode(api, &mut reader, version)
 }
 
-/// A request that came in an envelope.
+/// A request received in an envelope.
 pub(crate) struct EnvelopedRequest {
     pub body: RequestBody,
     pub version: i16,
@@ -110,7 +110,7 @@ pub(crate) struct EnvelopedRequest {
     correlation_id: i32,
 }
 
-/// The reason why an envelope can't be opened.
+/// The reason an envelope cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EnvelopeError {
     #[error(transparent)]

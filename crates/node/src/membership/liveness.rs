@@ -343,7 +343,7 @@ mod tests {
         }
         assert_eq!(silence(contact), 4 * second);
         contact = contact.next(BrokerEpoch(1), started_at + 30 * second);
-        assert_eq!(silence(contact), 4 * second, "one heartbeat came late");
+        assert_eq!(silence(contact), 4 * second, "a single late heartbeat should not extend the allowed silence");
         assert_eq!(contact.stuck_at(), Some(contact.seen_at + 8 * second));
     }
 }

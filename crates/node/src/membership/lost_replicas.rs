@@ -14,13 +14,14 @@ use crate::waits::log_while_waiting;
 
 const FAILED: &str = "cannot report lost replicas to the controller";
 
-/// Interval at which the metadata is checked for the controller's decision.
+/// How often to check the metadata for the controller's decision.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum number of partitions listed in a message.
 const LISTED_MAX: usize = 5;
 
-/// Returns once the metadata marks every lost replica. This needs the active controller and no other broker.
+/// Returns once every lost replica is marked in the metadata. This requires the active controller,
+/// but no other broker.
 ///
 /// # Errors
 /// The controller rejects the report, or the metadata does not change for `timeout`.

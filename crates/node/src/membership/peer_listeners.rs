@@ -1,8 +1,9 @@
 //! Waits until the other brokers have the same inter-broker listener as this one.
 //!
-//! After an outage of the whole cluster, the metadata still lists every broker as unfenced, with the listeners of its last run.
-//! Those registrations end only when an active controller has missed their heartbeats for a whole session. A combined node
-//! that exited earlier would take its controller away, and the sessions would never expire.
+//! After a cluster-wide outage, the metadata still lists every broker as unfenced, with the
+//! listeners from its last run. Those registrations lapse only after an active controller has gone
+//! a whole session without their heartbeats. If a combined node exited before then, its controller
+//! would go down with it, and the sessions would never expire.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use crate::error::StartError;
 use crate::network::Endpoint;
 use crate::quorum::QuorumHandle;
 
-/// Interval at which the registrations are checked again.
+/// How often to recheck the registrations.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the first image in which no unfenced broker conflicts with `own`.

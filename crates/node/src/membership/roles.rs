@@ -1,4 +1,4 @@
-//! The roles of a node and its relation to the other configured nodes.
+//! A node's roles and its relationship to the other configured nodes.
 
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 
@@ -117,7 +117,7 @@ fn is_same_host(name: &str, bound: &str) -> bool {
     };
     let named = addresses(name);
     match bound {
-        // Only an address of this machine can be bound.
+        // Only a local address can be bound.
         "" | "0.0.0.0" | "::" => named.iter().any(|address| UdpSocket::bind((*address, 0)).is_ok()),
         bound => addresses(bound).iter().any(|address| named.contains(address)),
     }

@@ -1,4 +1,5 @@
-//! Checks that this version supports the feature levels of a metadata log, before anything is written to it.
+//! Checks that this version supports a metadata log's feature levels before anything is written to
+//! the log.
 
 use std::fmt;
 

@@ -34,13 +34,13 @@ const QUORUM_STATE: &str = "quorum-state";
 /// Far more than the line of JSON that the file holds.
 const QUORUM_STATE_BYTES_MAX: u64 = 64 * 1024;
 
-/// Bytes read at a time while loading.
+/// Number of bytes to read at a time while loading.
 const READ_BYTES: usize = 1024 * 1024;
 
 /// Maximum decompressed size of a batch.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Largest batch of metadata records, as in Kafka.
+/// Maximum size of a metadata batch, as in Kafka.
 const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
 
 /// The current wall-clock time, for timestamps, and monotonic time, for deadlines.
@@ -50,7 +50,7 @@ pub struct Now {
     pub monotonic_ms: MonotonicMillis,
 }
 
-/// A failure of the metadata log.
+/// A metadata log error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
@@ -58,7 +58,7 @@ pub enum LogError {
     Read { offset: i64, detail: String },
     #[error("cannot write the metadata log: {0}")]
     Write(String),
-    /// The disk is broken or the log has lost records, so that another attempt cannot succeed.
+    /// The disk has failed or the log has lost records, so retrying cannot succeed.
     #[error("the directory of the metadata log failed: {0}")]
     Broken(String),
     /// A committed record that this version can't apply.
@@ -86,7 +86,7 @@ pub struct MetadataLog {
     disk: Arc<dyn Disk>,
 }
 
-/// The image that the log is replayed on.
+/// The base image for replaying the log.
 #[derive(Debug)]
 pub struct StartingImage {
     /// From the newest snapshot; empty if there is none.
@@ -179,7 +179,7 @@ impl MetadataLog {
         self.log.log_start_offset()
     }
 
-    /// Waits for the snapshot that is being written.
+    /// Waits for any snapshot write in progress.
     #[cfg(test)]
     pub(super) fn finish_snapshot(&mut self) {
         self.snapshots.finish();
@@ -216,7 +216,7 @@ impl MetadataLog {
     /// Syncs all appended records.
     ///
     /// # Errors
-    /// The disk fails; the log must then be closed and opened again.
+    /// The disk fails. The log must then be closed and reopened.
     pub fn flush(&mut self, now_ms: i64) -> Result<(), LogError> {
         self.log.flush(now_ms).map_err(|error| LogError::from_write_error(&error))
     }
@@ -442,7 +442,7 @@ impl MetadataLog {
     }
 }
 
-/// Encodes the records of one decision as a single batch at `position`.
+/// Encodes the records from a controller decision as a single batch at `position`.
 ///
 /// # Errors
 /// A record cannot be encoded in the version that `version_of` selects.
@@ -519,7 +519,7 @@ pub(crate) fn unsupported(level: &UnsupportedLevel) -> StartError {
     ))
 }
 
-/// Decodes the known records of a batch, skipping any that a newer version of Kafka introduced.
+/// Decodes the known records in a batch, skipping any introduced by a newer version of Kafka.
 pub(super) fn decode_known(batch: &ottla_wire::records::Batch) -> Vec<MetadataRecord> {
     let records = batch.records(BATCH_BYTES_MAX);
     let values = records.iter().flat_map(|records| records.iter().flatten());
@@ -527,7 +527,7 @@ pub(super) fn decode_known(batch: &ottla_wire::records::Batch) -> Vec<MetadataRe
     decoded.map(|(record, _)| record).collect()
 }
 
-/// Decodes the records of a batch, with their offsets.
+/// Decodes a batch's records, with their offsets.
 pub(crate) fn decode(
     batch: &ottla_wire::records::Batch,
 ) -> Result<Vec<(i64, MetadataRecord)>, String> {

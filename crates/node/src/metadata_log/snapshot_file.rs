@@ -251,7 +251,7 @@ pub(super) fn complete(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io:
     disk.sync_dir(directory)
 }
 
-/// Removes the unfinished file of a snapshot.
+/// Removes a snapshot's partial file.
 pub(super) fn remove_part(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
     match disk.remove_file(&id.path(directory, PART_SUFFIX)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
@@ -272,7 +272,7 @@ pub(super) fn read_header(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> 
     Ok(start.into())
 }
 
-/// Reads a part of a snapshot file.
+/// Reads part of a snapshot file.
 pub(super) fn read_chunk(
     disk: &dyn Disk,
     directory: &Path,
@@ -382,7 +382,7 @@ pub(super) fn mark_deleted(disk: &dyn Disk, directory: &Path, id: SnapshotId) ->
     disk.rename(&id.path(directory, SUFFIX), &id.path(directory, DELETED_SUFFIX))
 }
 
-/// Removes the renamed file of a deleted snapshot.
+/// Removes a deleted snapshot's renamed file.
 pub(super) fn remove_deleted(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> io::Result<()> {
     match disk.remove_file(&id.path(directory, DELETED_SUFFIX)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),

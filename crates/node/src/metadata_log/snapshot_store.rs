@@ -24,7 +24,7 @@ use super::snapshot_file::{self, QuorumRecords, Snapshot, SnapshotId};
 /// Both match Kafka.
 const CLEAN_INTERVAL_MS: i64 = 60_000;
 
-/// Interval at which the controller checks if the thread has finished a snapshot.
+/// How often the controller checks whether the writer thread has finished a snapshot.
 const COLLECT_INTERVAL_MS: i64 = 100;
 
 const SNAPSHOTS: JobKind = JobKind {
@@ -39,16 +39,16 @@ const SNAPSHOTS: JobKind = JobKind {
 const WRITING: &str = "writing";
 const DELETING: &str = "deleting";
 
-/// Configuration of snapshots.
+/// Snapshot settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotPolicy {
     /// `metadata.log.max.record.bytes.between.snapshots`.
     pub record_bytes_max: u64,
     /// `metadata.log.max.snapshot.interval.ms`; `None` disables time-based snapshots.
     pub interval_ms: Option<i64>,
-    /// `metadata.max.retention.bytes`; `None`: no limit.
+    /// `metadata.max.retention.bytes`; `None` means no limit.
     pub retention_bytes: Option<u64>,
-    /// `metadata.max.retention.ms`; `None`: no limit.
+    /// `metadata.max.retention.ms`; `None` means no limit.
     pub retention_ms: Option<i64>,
 }
 
@@ -76,7 +76,7 @@ struct SnapshotSummary {
 
 type WriteResult = Result<(SnapshotId, SnapshotSummary), LogError>;
 
-/// The snapshots of the metadata log.
+/// The metadata log's snapshots.
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
     disk: Arc<dyn Disk>,
@@ -85,7 +85,7 @@ pub(super) struct SnapshotStore {
     retained: BTreeMap<SnapshotId, SnapshotSummary>,
     /// Deleted snapshots whose renamed files remain, with the time to remove them.
     deleted: Vec<(MonotonicMillis, SnapshotId)>,
-    /// The snapshot that is being fetched from another replica.
+    /// The snapshot being fetched from another replica.
     fetching: Option<SnapshotId>,
     bytes_since: u64,
     last_ms: MonotonicMillis,
@@ -288,7 +288,7 @@ impl SnapshotStore {
         }
     }
 
-    /// Waits for any snapshot that is being written.
+    /// Waits for any snapshot write in progress.
     pub(super) fn finish(&mut self) {
         let Some(thread) = self.writing.take() else { return };
         match thread.join() {

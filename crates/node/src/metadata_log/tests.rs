@@ -28,7 +28,7 @@ fn at(time_ms: i64) -> Now {
 }
 
 fn config(lines: &str) -> ServerConfig {
-    let (config, _) = ServerConfig::new(parse(lines)).expect("good values");
+    let (config, _) = ServerConfig::new(parse(lines)).expect("valid config");
     config
 }
 
@@ -93,7 +93,7 @@ impl LoadedLog {
         self.log.flush(self.now_ms).expect("synced");
         self.log.commit_before(end).expect("committed");
         let provenance = Provenance { offset: end - 1, epoch: EPOCH, timestamp_ms: self.now_ms };
-        self.replayer.apply_batch(&records, provenance).expect("a record that fits");
+        self.replayer.apply_batch(&records, provenance).expect("the record applies cleanly");
         let bytes = self.log.bytes().saturating_sub(before);
         let index = LogIndex::new(VoterSet::default());
         self.log.committed(bytes, self.replayer.image(), &index, MonotonicMillis(self.now_ms));
@@ -142,7 +142,7 @@ fn log_before_the_oldest_snapshot_is_deleted() {
     }
     let error = LoadedLog::open(&disk, &config, now_ms)
         .map(|_| ())
-        .expect_err("a log that lacks its start");
+        .expect_err("the start of the log is missing");
     assert!(error.contains("cannot open the metadata log"), "{error}");
 }
 
@@ -177,10 +177,10 @@ fn snapshots_are_written_and_deleted_by_time() {
     for number in 0..9 {
         loaded.commit(topic(number));
     }
-    assert_eq!(loaded.snapshots().len(), 1, "one in ten minutes");
+    assert_eq!(loaded.snapshots().len(), 1, "one snapshot per ten minutes");
     loaded.now_ms += 2 * DAY;
     loaded.commit(topic(100));
-    assert_eq!(loaded.snapshots().len(), 1, "the first one is too old once there is another");
+    assert_eq!(loaded.snapshots().len(), 1, "the first snapshot expires once a newer one exists");
     let never = "metadata.log.max.snapshot.interval.ms=0\n";
     let mut loaded = LoadedLog::open(&self::disk(), &config(never), NOW).expect("a new log");
     loaded.now_ms += 30 * DAY;
@@ -201,7 +201,7 @@ fn log_that_ends_before_its_snapshot_continues_after_it() {
     let newest = *loaded.snapshots().last().expect("a snapshot");
     drop(loaded);
     let segment = Path::new("/data").join(DIRECTORY).join("00000000000000000000.log");
-    disk.open(&segment, OpenMode::Write).expect("a segment").set_len(0).expect("cut");
+    disk.open(&segment, OpenMode::Write).expect("a segment").set_len(0).expect("truncated");
     let again = LoadedLog::open(&disk, &config, now_ms).expect("a log behind its snapshot");
     assert_eq!(again.metadata(), metadata);
     assert_eq!(again.log.start(), newest.offset);
@@ -221,8 +221,8 @@ fn damaged_snapshot_is_an_error_and_unfinished_one_is_removed() {
     assert!(!disk.exists(&part).expect("a directory"));
     let path = directory.join(format!("{id}.checkpoint"));
     let file = disk.open(&path, OpenMode::Write).expect("the snapshot");
-    let whole = file.len().expect("its size");
-    file.set_len(whole - 90).expect("cut");
+    let whole = file.len().expect("the file size");
+    file.set_len(whole - 90).expect("truncated");
     let read = snapshot_file::read(disk.as_ref(), &directory, id).expect_err("no footer");
     assert!(read.to_string().contains("snapshot 0000000000000000000"), "{read}");
 }
@@ -238,7 +238,7 @@ fn corrupt_fetched_snapshot_does_not_prevent_a_restart() {
     let metadata = loaded.metadata();
     let newer = LogPosition { epoch: EPOCH, offset: 1_000 };
     loaded.log.write_snapshot(newer, 0, &vec![7; 500].into()).expect("written");
-    let error = loaded.log.install_snapshot(newer, at(NOW)).expect_err("it is damaged");
+    let error = loaded.log.install_snapshot(newer, at(NOW)).expect_err("the snapshot is corrupt");
     assert!(error.to_string().contains("0000001000"), "{error}");
     assert_eq!(loaded.snapshots(), known);
     drop(loaded);
@@ -278,7 +278,7 @@ fn kafka_snapshot_round_trips() {
     let provenance =
         Provenance { offset: 348, epoch: LeaderEpoch(1), timestamp_ms: original.timestamp_ms };
     let mut replayer = Replayer::default();
-    replayer.load_snapshot(&original.records, provenance).expect("records that fit");
+    replayer.load_snapshot(&original.records, provenance).expect("the records apply cleanly");
     let image = replayer.image();
     assert_eq!(image.topics.by_name("golden").expect("a topic").partitions.len(), 3);
     let is_retention = |record: &MetadataRecord| matches!(record, MetadataRecord::Config(ConfigRecord { value: Some(value), .. }) if value == "12345");
@@ -287,12 +287,12 @@ fn kafka_snapshot_round_trips() {
     snapshot_file::write(disk.as_ref(), directory, image, &original.quorum).expect("written");
     let ours = snapshot_file::read(disk.as_ref(), directory, id).expect("our snapshot");
     let mut again = Replayer::default();
-    again.load_snapshot(&ours.records, provenance).expect("records that fit");
-    assert_eq!(again.image(), image, "the order is Kafka's where Kafka has one");
+    again.load_snapshot(&ours.records, provenance).expect("the records apply cleanly");
+    assert_eq!(again.image(), image, "the order matches Kafka's wherever Kafka defines one");
     assert_eq!(ours.quorum, original.quorum, "the voters are kept");
     assert_eq!(ours.timestamp_ms, original.timestamp_ms);
     let size = disk.metadata(&path).expect("a file").len;
-    assert_eq!(size, bytes.len() as u64, "not a byte more or less");
+    assert_eq!(size, bytes.len() as u64, "the sizes match exactly");
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn snapshot_with_newer_levels_is_rejected_with_the_downgrade() {
     };
     loaded.commit(MetadataRecord::FeatureLevel(newer));
     loaded.log.close(NOW).expect("closed");
-    let error = LoadedLog::open(&disk, &config, NOW).map(|_| ()).expect_err("a newer log");
+    let error = LoadedLog::open(&disk, &config, NOW).map(|_| ()).expect_err("the log was written by a newer version");
     let downgrade = format!("downgrade --feature metadata.version={}", MetadataVersion::LATEST.0);
     assert!(error.contains("and this version supports 7 to"), "{error}");
     assert!(error.contains(&downgrade), "{error}");

@@ -45,12 +45,12 @@ const PRODUCE: [u8; 2] = ApiKey::Produce.number().to_be_bytes();
 const FETCHES: [[u8; 2]; 2] =
     [ApiKey::Fetch.number().to_be_bytes(), ApiKey::ShareFetch.number().to_be_bytes()];
 
-/// Limits and the stop signal, shared by all connections of a listener.
+/// Limits and the stop signal, shared by all connections on a listener.
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionLimits {
     pub request_bytes_max: usize,
     pub idle_timeout: Duration,
-    /// The first file descriptor that is reserved for logs.
+    /// The first file descriptor reserved for logs.
     pub first_reserved: u64,
     pub budget: MemoryBudget,
     /// Becomes true at shutdown. Connections then finish their in-flight requests.
@@ -253,7 +253,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             let last_sent_at = self.pipeline.take_last_sent_at();
             match next {
                 ReadEvent::Bytes => return Ok(()),
-                // A client that waits for a response is not idle.
+                // A client waiting for a response is not idle.
                 ReadEvent::Idle if !self.pipeline.is_drained() => self.read_buffer.reset_idle(Instant::now()),
                 ReadEvent::Idle if let Some(at) = last_sent_at => self.read_buffer.reset_idle(at),
                 next => return Err(incomplete_request(next, 0)),
@@ -298,7 +298,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         sasl.serve(&frame, self.pipeline.stream(), self.limits.idle_timeout).await
     }
 
-    /// Waits until the request of this length has arrived, and reserves memory for it.
+    /// Waits until a request of this length has arrived, and reserves memory for it.
     async fn fill(&mut self, length: usize) -> Result<Option<Reservation>, Disconnect> {
         // Requests that fit in the read buffer are not counted, so large requests never block small
         // ones. Memory for a large request is reserved once its first bytes have arrived.
@@ -330,7 +330,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         filled.map_err(|next| incomplete_request(next, length))
     }
 
-    /// Reserves memory for a request. Ready responses are written before it waits.
+    /// Reserves memory for a request, writing any ready responses before waiting.
     async fn reserve_memory(&mut self, length: usize) -> Result<Reservation, Disconnect> {
         let budget = self.limits.budget.clone();
         let mut reserving = pin!(budget.reserve(length));

@@ -18,7 +18,7 @@ use super::limits::ListenerNames;
 /// Can be set for the node or for an individual listener.
 const RATE: &str = "max.connection.creation.rate";
 
-/// Limits and counters of new connections.
+/// Limits and counters for new connections.
 #[derive(Debug)]
 pub(crate) struct ConnectionRates {
     is_set: AtomicBool,
@@ -40,7 +40,7 @@ struct State {
     hosts: HashMap<String, Vec<IpAddr>>,
 }
 
-/// Total time that connections on one listener were throttled.
+/// Total connection throttle time for a listener.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ThrottleTimes {
     /// Throttle time due to the node and listener limits.
@@ -236,7 +236,7 @@ mod tests {
                 remove,
                 ..ClientQuotaRecord::default()
             };
-            image.apply(&MetadataRecord::ClientQuota(record)).expect("a record that fits");
+            image.apply(&MetadataRecord::ClientQuota(record)).expect("the record applies cleanly");
             rates.publish(&image);
         };
         set(None, 1.0, false);
@@ -275,7 +275,7 @@ mod tests {
         let rates = rates(&limited, &names);
         assert_eq!(count_served(&rates, "BROKERS", A), 20);
         assert_eq!(count_served(&rates, "SLOW", A), 10);
-        assert_eq!(count_served(&rates, "FAST", A), 9, "with those of the other listener");
+        assert_eq!(count_served(&rates, "FAST", A), 9, "the other listener's connections count too");
         rates.configure(&values(&[]), &names);
         assert_eq!(count_served(&rates, "SLOW", A), 100);
     }

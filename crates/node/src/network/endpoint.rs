@@ -210,7 +210,7 @@ fn parse_all(
     parsed.collect()
 }
 
-/// Reads `NAME://host:port`; the host may be empty or a bracketed IPv6 address.
+/// Parses `NAME://host:port`; the host may be empty or a bracketed IPv6 address.
 fn parse(entry: &str) -> Option<(String, String, u16)> {
     let (name, address) = entry.trim().split_once("://")?;
     let (host, port) = address.rsplit_once(':')?;

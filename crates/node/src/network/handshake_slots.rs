@@ -171,7 +171,7 @@ mod tests {
         let next = next.await;
         let started_at = Instant::now();
         drop(slots.acquire(address(1)).await);
-        assert!(started_at.elapsed() <= IDLE_MAX_PER_NETWORK, "silent ones give way here too");
+        assert!(started_at.elapsed() <= IDLE_MAX_PER_NETWORK, "silent connections are evicted here too");
         drop(next);
         drop(taken);
         assert!(slots.state.lock().by_network.is_empty(), "idle addresses are forgotten");
@@ -190,7 +190,7 @@ mod tests {
         tokio::time::advance(IDLE_MAX / 2).await;
         taken[0].record_activity();
         let mut next = pin!(slots.acquire(address(5)));
-        assert!(poll_once(next.as_mut()).await.is_pending(), "they may be about to log in");
+        assert!(poll_once(next.as_mut()).await.is_pending(), "the slot holders may be about to authenticate");
         let next = timeout(IDLE_MAX, next).await.expect("a slot");
         let mut evicted = Vec::new();
         for (index, slot) in taken.iter().enumerate() {

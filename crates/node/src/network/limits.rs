@@ -260,9 +260,9 @@ mod tests {
         let settings =
             [("max.connections.per.ip", "1"), ("max.connections.per.ip.overrides", "127.0.0.2:2")];
         let limits = limits(&settings, &["L"]);
-        let first = limits.try_acquire("L", A).expect("the first");
+        let first = limits.try_acquire("L", A).expect("the first connection is allowed");
         assert!(limits.try_acquire("L", A).is_none());
-        let _others = [limits.try_acquire("L", B).expect("one"), limits.try_acquire("L", B).expect("two")];
+        let _others = [limits.try_acquire("L", B).expect("should succeed"), limits.try_acquire("L", B).expect("a second connection is allowed")];
         assert!(limits.try_acquire("L", B).is_none());
         drop(first);
         assert!(limits.try_acquire("L", A).is_some());
@@ -271,14 +271,14 @@ mod tests {
     #[test]
     fn accepting_waits_at_max_connections() {
         let limits = limits(&[("max.connections", "1")], &["L"]);
-        let permit = limits.try_acquire("L", A).expect("fits");
+        let permit = limits.try_acquire("L", A).expect("should fit within the limit");
         let mut room = pin!(limits.wait_for_capacity("L"));
         let mut context = Context::from_waker(Waker::noop());
         assert!(room.as_mut().poll(&mut context).is_pending());
         drop(permit);
         assert!(room.as_mut().poll(&mut context).is_ready());
         assert_eq!(limits.count(), 0);
-        let _permit = limits.try_acquire("L", A).expect("fits");
+        let _permit = limits.try_acquire("L", A).expect("should fit within the limit");
         limits.configure(&values(&[("max.connections", "2")]));
         assert!(has_room(&limits, "L"));
     }
@@ -288,10 +288,10 @@ mod tests {
         let settings = [("max.connections", "2"), ("listener.name.slow.max.connections", "1")];
         let limits = limits(&settings, &["BROKERS", "SLOW", "FAST"]);
         let room = || ["BROKERS", "SLOW", "FAST"].map(|listener| has_room(&limits, listener));
-        let slow = limits.try_acquire("SLOW", A).expect("fits");
+        let slow = limits.try_acquire("SLOW", A).expect("should fit within the limit");
         assert_eq!(room(), [true, false, true]);
-        let _fast = limits.try_acquire("FAST", A).expect("fits");
-        assert_eq!(room(), [true, false, false], "the broker is full, but for other brokers");
+        let _fast = limits.try_acquire("FAST", A).expect("should fit within the limit");
+        assert_eq!(room(), [true, false, false], "a full broker still accepts other brokers");
         drop(slow);
         assert_eq!(room(), [true, true, true]);
     }

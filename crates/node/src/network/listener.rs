@@ -63,7 +63,7 @@ pub struct BoundListener {
 }
 
 impl BoundListener {
-    /// Binds one endpoint.
+    /// Binds an endpoint.
     ///
     /// # Errors
     /// The address can't be resolved, or the port is taken.
@@ -156,7 +156,7 @@ fn open(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> 
     Ok(socket)
 }
 
-/// Serves the connections of a listener.
+/// Serves a listener's connections.
 pub(super) trait Service: Clone + Send + Sync + 'static {
     /// Returns this node's broker, if it has one.
     fn broker(&self) -> Option<&Broker>;
@@ -233,7 +233,7 @@ pub struct Network {
     stop: watch::Sender<bool>,
 }
 
-/// Configuration of the network.
+/// Network settings.
 #[derive(Clone, Debug)]
 pub struct NetworkOptions {
     pub request_bytes_max: usize,
@@ -282,7 +282,7 @@ impl Network {
         Self { accepting, stop }
     }
 
-    /// Serves the listeners of a broker.
+    /// Serves a broker's listeners.
     #[must_use]
     pub(crate) fn for_broker(
         bound: SecuredListeners,
@@ -293,7 +293,7 @@ impl Network {
         Self::serve(bound, broker, limits, options)
     }
 
-    /// Serves the listeners of a controller.
+    /// Serves a controller's listeners.
     #[must_use]
     pub(crate) fn for_controller(
         bound: SecuredListeners,
@@ -556,7 +556,7 @@ mod tests {
         let address = listener.local_addr().expect("bound").as_socket().expect("an address");
         let _client = std::net::TcpStream::connect(address).expect("a connection");
         let (accepted, _) = listener.accept().expect("a connection");
-        assert!(accepted.keepalive().expect("an option"));
+        assert!(accepted.keepalive().expect("a readable socket option"));
     }
 
     #[test]
@@ -568,7 +568,7 @@ mod tests {
             let sizes = (socket.send_buffer_size(), socket.recv_buffer_size());
             (sizes.0.expect("a size"), sizes.1.expect("a size"))
         };
-        let untouched = Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP)).expect("one");
+        let untouched = Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP)).expect("should succeed");
         let system = (untouched.send_buffer_size(), untouched.recv_buffer_size());
         assert_eq!(sizes(None, None), (system.0.expect("a size"), system.1.expect("a size")));
         // Linux doubles the requested size to account for its overhead.

@@ -1,4 +1,4 @@
-//! The network layer of a node.
+//! A node's network layer.
 //!
 //! # Layout
 //! - [`endpoint`]: the configured listeners

@@ -1,4 +1,4 @@
-//! The connection limits of a node. Broker and controller connections are counted separately, so
+//! A node's connection limits. Broker and controller connections are counted separately, so
 //! controllers can reach each other no matter how many clients connect.
 
 use std::fmt;
@@ -14,7 +14,7 @@ use super::endpoint::{Endpoint, Endpoints};
 use super::limits::{Limits, ListenerNames};
 use crate::metadata_log::Publish;
 
-/// The limits of all listeners of a node.
+/// The limits for all of a node's listeners.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLimits {
     pub broker: Arc<Limits>,

@@ -1,6 +1,6 @@
-//! The in-flight requests of one connection.
+//! A connection's in-flight requests.
 //!
-//! A produce request is accepted while the previous produce request still waits for a disk or for
+//! A produce request is accepted while the previous one is still waiting for a disk or for
 //! replicas, so that their waits overlap. Responses are sent in request order, so only the oldest
 //! incomplete response needs to be awaited.
 
@@ -23,7 +23,7 @@ const IN_FLIGHT_MAX: usize = 64;
 /// No further request is accepted once the in-flight requests reach this total size.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
-/// The in-flight requests and the write buffer of one connection.
+/// A connection's in-flight requests and write buffer.
 pub(super) struct Pipeline<'a, O> {
     broker: &'a Broker,
     stream: O,
@@ -32,7 +32,7 @@ pub(super) struct Pipeline<'a, O> {
     pending: VecDeque<PendingResponse>,
     /// Total size of the pending requests.
     pending_bytes: usize,
-    /// Time at which a response was sent while the connection waited for the peer.
+    /// When a response was last sent while the connection was waiting for the peer.
     last_sent_at: Option<Instant>,
 }
 
@@ -45,11 +45,11 @@ struct PendingResponse {
     _reservation: Option<Reservation>,
 }
 
-/// A request that is being handled.
+/// A request being handled.
 pub(super) struct InFlight {
     pub(super) api: i16,
     pub(super) bytes: usize,
-    /// Memory that is reserved for the request until it is answered.
+    /// Memory reserved for the request until it completes.
     pub(super) reservation: Option<Reservation>,
 }
 
@@ -59,7 +59,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         Pipeline { broker, stream, write_buffer, pending, pending_bytes: 0, last_sent_at: None }
     }
 
-    /// Returns the number of bytes that are ready to be written.
+    /// Returns the number of bytes ready to be written.
     pub(super) fn len(&self) -> usize {
         self.write_buffer.len()
     }
@@ -132,7 +132,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
 
     /// Moves the first response to the write buffer.
     fn pop(&mut self, outcome: RequestOutcome) -> Result<(), Disconnect> {
-        let first = self.pending.pop_front().expect("the outcome is that of the first response");
+        let first = self.pending.pop_front().expect("the outcome belongs to the first pending response");
         self.pending_bytes -= first.request_bytes;
         self.push(first.api, outcome)
     }

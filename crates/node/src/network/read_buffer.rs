@@ -1,4 +1,4 @@
-//! The read buffer of a connection. A single read picks up all requests that have arrived.
+//! A connection's read buffer. A single read picks up all requests that have arrived.
 //!
 //! An idle connection holds no buffer, and connections on the same thread reuse a spare buffer. The
 //! idle timer and the shutdown signal are registered once per connection and polled only after a
@@ -19,7 +19,7 @@ use super::budget::MemoryBudget;
 use super::connection::{Disconnect, RequestLimit, incomplete_request, oversized};
 use super::halves::Incoming;
 
-/// Size of a read when no large request is expected.
+/// Read size when no large request is expected.
 pub(super) const READ_BYTES: usize = 16 * 1024;
 
 /// Maximum size of one allocation for a request whose length is known but whose bytes have not
@@ -274,7 +274,7 @@ mod tests {
         let sending = async {
             let mut bytes = Vec::new();
             for frame in sent {
-                bytes.extend_from_slice(&u32::try_from(frame.len()).expect("small").to_be_bytes());
+                bytes.extend_from_slice(&u32::try_from(frame.len()).expect("the length fits").to_be_bytes());
                 bytes.extend_from_slice(frame);
             }
             for chunk in bytes.chunks(7_777) {
@@ -289,7 +289,7 @@ mod tests {
                     Some(length) => {
                         let length = usize::try_from(length).expect("a length");
                         let filled = read_buffer.fill(&mut stream, 4 + length, None).await;
-                        filled.expect("readable").expect("more comes");
+                        filled.expect("readable").expect("more bytes arrive");
                         frames.push(read_buffer.take(length));
                     }
                     None => {
@@ -354,7 +354,7 @@ mod tests {
         let idle_timeout = Duration::from_secs(600);
         let mut read_buffer = ReadBuffer::new(idle_timeout, stopping);
         assert!(poll_once(pin!(read_buffer.read(&mut stream))).await.is_pending());
-        // The time that a request took does not count as idle.
+        // Time spent handling a request does not count as idle.
         tokio::time::advance(2 * idle_timeout).await;
         read_buffer.idle_since = None;
         let started_at = Instant::now();

@@ -1,4 +1,4 @@
-//! SASL authentication and reauthentication (KIP-368) on one connection.
+//! SASL authentication and reauthentication (KIP-368) for a connection.
 //!
 //! Until the client has authenticated, only ApiVersions and SASL requests are served, with tight
 //! size limits. After a failure, the response is delayed and the connection is closed.
@@ -25,10 +25,10 @@ use crate::authentication::{AuthOutcome, SaslListener};
 const HANDSHAKE: i16 = ApiKey::SaslHandshake.number();
 const AUTHENTICATE: i16 = ApiKey::SaslAuthenticate.number();
 
-/// Memory limit for the decoded array elements of one request.
+/// Per-request memory limit for decoded array elements.
 const ELEMENT_BYTES_MAX: usize = 64 * 1024;
 
-/// The SASL state of a connection.
+/// A connection's SASL state.
 pub(super) struct SaslAuthenticator {
     listener: Arc<SaslListener>,
     session: SaslSession,

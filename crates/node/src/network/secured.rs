@@ -21,7 +21,7 @@ use crate::authentication::{ListenerAuthentication, AuthOutcome};
 /// Combined timeout for the TLS handshake and SASL authentication.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The stream of a connection, with or without TLS.
+/// A connection's stream, with or without TLS.
 pub(super) enum Channel {
     Tcp(TcpStream),
     Tls(Box<TlsStream>),
@@ -30,7 +30,7 @@ pub(super) enum Channel {
 /// An authenticated connection.
 pub(super) struct AuthenticatedConnection {
     pub(super) channel: Channel,
-    /// Bytes that have arrived already.
+    /// Bytes already received.
     pub(super) read_buffer: ReadBuffer,
     pub(super) connection: Arc<Connection>,
     pub(super) sasl: Option<Box<SaslAuthenticator>>,

@@ -35,7 +35,7 @@ thread_local! {
     static SPARE: Cell<Option<Box<[u8]>>> = const { Cell::new(None) };
 }
 
-/// Takes this thread's spare buffer, or allocates a new buffer.
+/// Takes this thread's spare buffer, or allocates a new one.
 fn take_buffer() -> Box<[u8]> {
     SPARE.take().unwrap_or_else(|| vec![0; BUFFER_BYTES].into_boxed_slice())
 }
@@ -56,7 +56,7 @@ struct SendState {
     records: Range<usize>,
 }
 
-/// Bytes that have arrived and are not in the read buffer yet.
+/// Bytes received but not yet moved to the read buffer.
 #[derive(Default)]
 struct ReceiveBuffer {
     /// Empty unless bytes are left.
@@ -108,7 +108,7 @@ impl Drop for TlsStream {
     fn drop(&mut self) {
         let sending = self.sending.get_mut();
         let mut last = [0; RECORD_EXTRA_MAX + 2];
-        // The peer may be gone already.
+        // The peer may already be gone.
         if sending.send(&self.socket).is_ok()
             && let Ok(length) = sending.session.seal_end(&mut last)
         {
@@ -226,7 +226,7 @@ impl ReceiveBuffer {
     }
 }
 
-const _: () = assert!(BUFFER_BYTES > RECORD_MAX, "a record fits a buffer");
+const _: () = assert!(BUFFER_BYTES > RECORD_MAX, "a record fits in a buffer");
 
 impl Incoming for TlsIncoming<'_> {
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -336,7 +336,7 @@ impl TlsOutgoing<'_> {
         Ok(taken)
     }
 
-    /// Sends the beginning of a range of a file.
+    /// Sends the first part of a file range.
     fn try_send_file(&self, file: &dyn File, mut range: Range<u64>) -> io::Result<usize> {
         self.encrypt(|space| {
             let left = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
@@ -453,10 +453,10 @@ mod tests {
     #[tokio::test]
     async fn bytes_and_files_go_out_while_the_peer_reads_slowly() {
         let directory = std::env::temp_dir().join(format!("ottla-tls-stream-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("a writable folder");
+        std::fs::create_dir_all(&directory).expect("a writable directory");
         let path = directory.join("segment");
         let contents = numbers(5 << 20);
-        std::fs::write(&path, &contents).expect("a writable folder");
+        std::fs::write(&path, &contents).expect("a writable directory");
         let file = RealDisk.open(Path::new(&path), OpenMode::Read).expect("a file");
         let (mut server, mut client) = pair("TLSv1.3").await;
         let (_reader, writer) = server.split();
@@ -470,7 +470,7 @@ mod tests {
         let mut received = vec![0; expected.len()];
         let (_, read) = tokio::join!(sending, client.read_exact(&mut received));
         read.expect("received");
-        std::fs::remove_dir_all(&directory).expect("a writable folder");
-        assert!(received == expected, "not what was sent");
+        std::fs::remove_dir_all(&directory).expect("a writable directory");
+        assert!(received == expected, "received bytes differ from those sent");
     }
 }

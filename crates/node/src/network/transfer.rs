@@ -18,7 +18,7 @@ use tokio::time::timeout;
 /// connections.
 pub(super) const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Bytes that are copied at a time where `sendfile` is not used.
+/// Number of bytes to copy at a time when `sendfile` is not used.
 const COPY_BYTES: usize = 64 * 1024;
 
 /// Sends a byte range of a file that has a descriptor.
@@ -53,7 +53,7 @@ pub(super) async fn send(
     Ok(())
 }
 
-/// Sends the beginning of a piece, and returns the number of bytes sent.
+/// Sends the first part of a chunk, and returns the number of bytes sent.
 fn send_chunk(stream: &TcpStream, file: &dyn File, chunk: &Range<u64>) -> io::Result<usize> {
     let len = usize::try_from(chunk.end - chunk.start).unwrap_or(usize::MAX);
     #[cfg(target_os = "linux")]
@@ -71,7 +71,7 @@ fn send_chunk(stream: &TcpStream, file: &dyn File, chunk: &Range<u64>) -> io::Re
     copy_chunk(stream, file, chunk.start, len)
 }
 
-/// Sends the beginning of a piece by copying it through a buffer.
+/// Sends the first part of a chunk by copying it through a buffer.
 fn copy_chunk(stream: &TcpStream, file: &dyn File, position: u64, len: usize) -> io::Result<usize> {
     let mut buffer = vec![0; len.min(COPY_BYTES)];
     match file.read_at(&mut buffer, position)? {
@@ -80,7 +80,7 @@ fn copy_chunk(stream: &TcpStream, file: &dyn File, position: u64, len: usize) ->
     }
 }
 
-/// Runs work that may wait for the disk, without blocking the other tasks of this thread.
+/// Runs work that may block on disk I/O without stalling this thread's other tasks.
 pub(super) fn run_blocking<Outcome>(work: impl FnOnce() -> Outcome) -> Outcome {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
@@ -183,7 +183,7 @@ mod tests {
         let (disk, waiting) = std::sync::mpsc::channel();
         let reader = tokio::spawn(async move { run_blocking(|| waiting.recv()) });
         let other = tokio::spawn(async move { disk.send("read") });
-        assert!(other.await.expect("it runs on the only thread").is_ok());
-        assert_eq!(reader.await.expect("it has received"), Ok("read"));
+        assert!(other.await.expect("the other task runs despite the single worker thread").is_ok());
+        assert_eq!(reader.await.expect("the reader task completes"), Ok("read"));
     }
 }

@@ -1,5 +1,5 @@
-//! The write buffer of a connection. Encoded bytes are coalesced into one write, and file slices
-//! are sent with `sendfile`.
+//! A connection's write buffer. Encoded bytes are coalesced into one write, and file slices are
+//! sent with `sendfile`.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -22,7 +22,7 @@ const COPY_BYTES_MAX: usize = 4 * 1024;
 /// An idle connection keeps a buffer of at most this size for its next response.
 const IDLE_CAPACITY_MAX: usize = 512;
 
-/// Number of buffers in one vectored write.
+/// Maximum number of buffers per vectored write.
 const SLICES_MAX: usize = 32;
 
 /// Responses to write, in order.

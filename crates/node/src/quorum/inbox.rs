@@ -1,4 +1,4 @@
-//! The input queue of the quorum thread.
+//! The quorum thread's input queue.
 //!
 //! Raft messages take priority over controller requests, so that a busy leader does not lose its
 //! followers. Broker heartbeats take priority over other controller requests, so that a session
@@ -128,7 +128,7 @@ impl Inbox {
         *queues = Queues { is_closed: true, ..Queues::default() };
     }
 
-    /// Waits until something arrives, at most for `wait_max`, and returns all messages.
+    /// Waits up to `wait_max` for something to arrive, and returns all messages.
     pub fn wait(&self, wait_max: Duration) -> Wakeup {
         let mut queues = self.queues.lock();
         let is_idle = |queues: &Queues| {
@@ -171,12 +171,12 @@ mod tests {
         let mut receivers = Vec::new();
         for _ in 0..REQUESTS_MAX {
             let (request, receiver) = request();
-            inbox.send_request(request).expect("room");
+            inbox.send_request(request).expect("the queue has space");
             receivers.push(receiver);
         }
         assert_eq!(inbox.send_request(request().0), Err(ErrorCode::RequestTimedOut));
         let failed = Message::Response { correlation: 1, outcome: Err(SendError::ConnectionRefused) };
-        inbox.send(failed).expect("messages have room of their own");
+        inbox.send(failed).expect("messages have their own queue limit");
         let wakeup = inbox.wait(Duration::from_secs(60));
         assert_eq!((wakeup.messages.len(), wakeup.is_stop_requested), (1, false));
         assert!(inbox.next_request().is_some());
@@ -195,10 +195,10 @@ mod tests {
         let heartbeat = BrokerHeartbeatRequest::default();
         for request in [Request::activate([0, 0]), Request::call(heartbeat, 1, [0, 0])] {
             let (responder, _) = oneshot::channel();
-            inbox.send_request(ControllerRequest { request, responder }).expect("room");
+            inbox.send_request(ControllerRequest { request, responder }).expect("the queue has space");
         }
         let is_call = || {
-            let next = inbox.next_request().expect("two were asked");
+            let next = inbox.next_request().expect("two requests were queued");
             matches!(next.request.body, ControllerCall::Call { .. })
         };
         assert_eq!([is_call(), is_call()], [true, false]);

@@ -41,7 +41,7 @@ use crate::metadata_log::log::unsupported;
 use crate::metadata_log::snapshot_file::SnapshotId;
 use crate::metadata_log::{LogError, MetadataLog, Now, Publish, Publisher, StartingImage};
 
-/// Longest sleep of the thread.
+/// Maximum time the thread sleeps.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
 
 /// Limits on the number of controller requests that share one sync and on the time spent processing
@@ -84,7 +84,7 @@ pub(super) struct QuorumChannels {
 
 /// State carried over to the reopened replica after a log failure.
 pub(super) struct Handover {
-    /// The image that was published last.
+    /// The most recently published image.
     pub image: MetadataImage,
     pub publish: Option<Publish>,
     /// The other controllers, one of which may be active.
@@ -98,12 +98,12 @@ pub(super) struct Replica {
     quorum: Quorum,
     log: MetadataLog,
     publisher: Publisher,
-    /// Offset before which all records are applied.
+    /// All records below this offset have been applied.
     applied: i64,
     /// The newest snapshot that the quorum knows of.
     known_snapshot: Option<SnapshotId>,
     active: Option<ActiveController>,
-    /// Response channels of pending Raft requests.
+    /// Response channels for pending Raft requests.
     responders: HashMap<Token, oneshot::Sender<ResponseBody>>,
     next_token: u64,
     has_stopped: bool,
@@ -111,10 +111,10 @@ pub(super) struct Replica {
     stop_by: MonotonicMillis,
 }
 
-/// First effects of a loaded replica.
+/// The initial effects of a newly loaded replica.
 pub(super) struct FirstStep {
     effects: Vec<Effect>,
-    /// Size of the records that were read from the log.
+    /// Size of the records read from the log.
     replayed_bytes: u64,
 }
 
@@ -638,7 +638,7 @@ impl Replica {
     }
 }
 
-/// Applies the committed records of the log between two offsets, and returns their size.
+/// Applies the log's committed records between two offsets, and returns their size.
 fn replay(
     log: &MetadataLog,
     publisher: &mut Publisher,

@@ -9,7 +9,7 @@ use crate::error::StartError;
 use crate::membership::Membership;
 use crate::network::Endpoint;
 
-/// Levels of kraft.version that this version supports.
+/// The supported kraft.version levels.
 const KRAFT_VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 /// Maximum delay before an election after the active controller's process exits, unless the fetch
@@ -127,7 +127,7 @@ fn timeouts(config: &ServerConfig) -> Timeouts {
     }
 }
 
-/// Reads `host:port`; the host may be a bracketed IPv6 address.
+/// Parses `host:port`; the host may be a bracketed IPv6 address.
 fn address(text: &str) -> Option<Address> {
     let (host, port) = text.trim().rsplit_once(':')?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);

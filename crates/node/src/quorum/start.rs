@@ -24,7 +24,7 @@ use crate::controller::mutation_quotas::ControllerMutationQuotas;
 use crate::error::StartError;
 use crate::metadata_log::LogError;
 
-/// Pause before a failed log is opened again.
+/// Delay before reopening a failed log.
 const REOPEN_BACKOFF: Duration = Duration::from_secs(2);
 
 /// How long each of the other controllers is assumed to be active before the next is tried.
@@ -95,7 +95,7 @@ impl Drop for CloseOnDrop<'_> {
     }
 }
 
-/// Runs a replica until the process stops, and opens it again when its log can't be written.
+/// Runs a replica until the process stops, reopening it whenever its log cannot be written.
 fn run(
     mut replica: Replica,
     parts: &Arc<ReplicaParts>,

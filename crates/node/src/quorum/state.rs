@@ -6,7 +6,7 @@ use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_wire::ErrorCode;
 
-/// The ID, epoch and address of a controller.
+/// A controller's ID, epoch and address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerAddress {
     pub id: NodeId,
@@ -23,9 +23,9 @@ pub struct QuorumState {
     pub controller: Option<ControllerAddress>,
     /// The metadata at the time this replica first caught up.
     pub first_image: Option<Arc<MetadataImage>>,
-    /// The other voters that the metadata log named when it was opened. The list is empty for a static quorum.
+    /// The other voters listed in the metadata log when it was opened. Empty for a static quorum.
     pub recorded_voters: Vec<ControllerAddress>,
-    /// The error with which the controllers reject this node.
+    /// The error the controllers return when rejecting this node.
     pub rejection: Option<ErrorCode>,
     /// Metadata offset of the last change to the controller registrations.
     pub controllers_changed_at: i64,

@@ -1,5 +1,5 @@
-//! An object store with a key prefix that need not be a directory, as the `key.prefix` of Aiven's
-//! plugin allows.
+//! An object store whose key prefix need not be a directory, as allowed by `key.prefix` in Aiven's
+//! plugin.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use crate::quorum::QuorumHandle;
 /// Interval at which the metadata is polled for changes.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Pause after a failed request.
+/// Backoff after a failed request.
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Timeout for one request or listing.

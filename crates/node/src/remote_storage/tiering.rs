@@ -70,7 +70,7 @@ impl Tiering {
         }
         let layers = Layers { broker: None, cluster: None, file: config.values() };
         let effective = |name: &str| {
-            resolve::topic_value(topic::find(name).expect("a key of topics"), None, layers)
+            resolve::topic_value(topic::find(name).expect("a known topic setting"), None, layers)
         };
         for unit in ["bytes", "ms"] {
             Retention::from_config(unit, "log.", effective).check_local().map_err(config_error)?;

@@ -1,4 +1,4 @@
-//! The lag, the bad records and the gaps of Iceberg tables, for the partitions that this broker leads.
+//! Iceberg table lag, bad records and gaps for the partitions that this broker leads.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,7 +44,7 @@ const GAPS: JobKind = JobKind {
     grace: Duration::ZERO,
 };
 
-/// The state of a table for one partition.
+/// A table's state for one partition.
 pub(super) struct Observation<'a> {
     pub topic: &'a str,
     pub partition: i32,
@@ -79,7 +79,7 @@ pub(super) struct Reporter {
     listed: BTreeMap<(&'static str, String), u64>,
 }
 
-/// An end offset that the table has yet to reach, and the time at which the partition had it.
+/// An end offset that the table has yet to reach, and when the partition was at that offset.
 #[derive(Clone, Copy)]
 struct Target {
     offset: i64,

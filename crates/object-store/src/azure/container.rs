@@ -8,12 +8,12 @@ const FORM: &str =
 pub(crate) struct Container {
     pub name: String,
     pub account: String,
-    /// The domain of the cloud, such as `core.windows.net`.
+    /// The cloud's domain, such as `core.windows.net`.
     suffix: String,
 }
 
 impl Container {
-    /// Reads `CONTAINER@ACCOUNT.dfs.SUFFIX` or `CONTAINER@ACCOUNT.blob.SUFFIX`.
+    /// Parses `CONTAINER@ACCOUNT.dfs.SUFFIX` or `CONTAINER@ACCOUNT.blob.SUFFIX`.
     pub(crate) fn parse(authority: &str) -> Result<Self, String> {
         let (name, host) = authority.split_once('@').ok_or(FORM)?;
         let (account, domain) = host.split_once('.').ok_or(FORM)?;

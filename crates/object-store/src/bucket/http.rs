@@ -43,7 +43,7 @@ pub(crate) fn failure(source: impl Into<Box<dyn Error + Send + Sync>>) -> object
     object_store::Error::Generic { store: "HTTP", source: source.into() }
 }
 
-/// Converts an error response to a custom request into a library error.
+/// Converts a custom request's error response into a library error.
 pub(crate) fn unexpected(status: u16, body: &str) -> object_store::Error {
     failure(format!("status code: {status}: {body}"))
 }

@@ -20,7 +20,7 @@ pub(crate) fn retry_config() -> RetryConfig {
     RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() }
 }
 
-/// The library's client for one bucket.
+/// The library's client for a bucket.
 pub(crate) trait Client:
     object_store::ObjectStore + MultipartStore + PaginatedListStore
 {
@@ -35,7 +35,7 @@ pub(crate) struct Listing {
     pub next: Option<String>,
 }
 
-/// One bucket in one cloud.
+/// A bucket at a specific cloud provider.
 #[async_trait]
 pub(crate) trait Service: Send + Sync + 'static {
     /// Returns the bucket URL for use by other programs, without a trailing slash.

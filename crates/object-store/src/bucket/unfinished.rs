@@ -23,10 +23,10 @@ struct ListedUpload {
     upload_id: String,
 }
 
-/// Lists the unfinished uploads of one bucket.
+/// Lists a bucket's incomplete uploads.
 pub(crate) struct UnfinishedUploads {
     connections: Connections,
-    /// HTTP URL of the bucket.
+    /// The bucket's HTTP URL.
     address: String,
     /// Name of the permission that the listing needs.
     permission: &'static str,

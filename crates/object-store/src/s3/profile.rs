@@ -18,7 +18,7 @@ use crate::Environment;
 /// How long an access key is cached before the file is reloaded.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// One profile of a credentials file.
+/// A profile in a credentials file.
 #[derive(Debug)]
 pub(super) struct Profile {
     path: String,
@@ -68,7 +68,7 @@ impl CredentialProvider for Profile {
             let path = self.path.clone();
             let name = self.name.clone();
             // A tool may be rewriting the file. Keep the previous key until the file contains a
-            // complete key.
+            // complete one.
             if let Ok(Ok(Some(renewed))) =
                 tokio::task::spawn_blocking(move || read(&path, &name)).await
             {

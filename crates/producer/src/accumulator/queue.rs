@@ -1,4 +1,4 @@
-//! The batches and sequence numbers of one partition. Performs no I/O.
+//! A partition's batches and sequence numbers. Performs no I/O.
 //!
 //! A broker detects a retried batch by its epoch and sequence numbers, and remembers only the last
 //! five batches of each producer. Two rules therefore prevent duplicates. A batch that may have
@@ -24,7 +24,7 @@ use crate::config::IDEMPOTENT_IN_FLIGHT_MAX;
 use crate::delivery::{BatchedRecord, BatchCompletion, PendingDelivery};
 use crate::sequences::{ProducerIdentity, Sequences};
 
-/// Batches of one partition.
+/// A partition's batches.
 #[derive(Debug, Default)]
 pub(super) struct PartitionQueue {
     /// Batches awaiting a retry, in order. They are sent before the open batches.
@@ -124,7 +124,8 @@ impl PartitionQueue {
             return None;
         }
         if let Some(front) = self.retries.front() {
-            // Batches in flight with lower sequences come first, or the broker sees a gap.
+            // In-flight batches with lower sequence numbers must go first, or the broker sees a
+            // gap.
             let overtakes = self.in_flight.iter().any(|batch| batch.order < front.order);
             let ordered = front.base_sequence.is_some() || config.one_at_a_time;
             return if overtakes && ordered { None } else { Some(front.not_before) };

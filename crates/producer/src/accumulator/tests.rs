@@ -169,7 +169,7 @@ fn batches_in_flight_stay_within_the_number_that_a_broker_remembers() {
         let mut sent: Vec<SealedBatch> = (0..5).filter_map(&mut send).collect();
         assert_eq!(sent.len(), 5);
         assert_eq!(send(5).is_none(), identity.is_some());
-        // The first is returned and sent again before the others are returned.
+        // The first batch is requeued and resent before the others are requeued.
         let first = sent.remove(0);
         let order = first.order.clone();
         accumulator.requeue(&order, vec![first]);

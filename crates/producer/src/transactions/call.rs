@@ -19,7 +19,7 @@ pub(crate) struct TransactionalCall {
 impl TransactionalCall {
     /// Sets the result and wakes all waiters. The first result wins.
     pub(super) fn complete(&self, result: Result<(), Error>) {
-        // A call that was failed by a fatal producer error may still get a response.
+        // A response may still arrive after a fatal producer error has failed the call.
         let _ = self.result.set(result);
         self.completed.notify_waiters();
     }

@@ -35,7 +35,7 @@ pub(super) fn classify_code(request: &Request, code: ErrorCode) -> ErrorAction {
     match (request, code) {
         (_, code) if code.is_retriable() => ErrorAction::Retry,
         (_, InvalidProducerEpoch | ProducerFenced) => ErrorAction::Fatal,
-        // The transaction is being aborted already, so another abort does not help.
+        // The transaction is already being aborted, so another abort would not help.
         (Request::End { committed: false }, TransactionAbortable | UnknownProducerId) => {
             ErrorAction::Fatal
         }
@@ -65,7 +65,7 @@ pub(super) fn classify_code(request: &Request, code: ErrorCode) -> ErrorAction {
     }
 }
 
-/// Gives the error the message that the Java client uses.
+/// Attaches the Java client's message to the error.
 pub(super) fn with_java_message(request: &Request, error: Error) -> Error {
     use ErrorCode::*;
     let Error::Api(ApiError { code, message }) = error else { return error };

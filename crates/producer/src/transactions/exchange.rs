@@ -27,7 +27,7 @@ const ADD_PARTITIONS_MAX_VERSION: i16 = 3;
 /// The first versions that imply `transaction.version` 2 (KIP-890).
 const IMPLICIT_END_MIN_VERSION: i16 = 5;
 const IMPLICIT_OFFSETS_MIN_VERSION: i16 = 5;
-/// The first version of TxnOffsetCommit with topic ids.
+/// The first version of TxnOffsetCommit with topic IDs.
 const OFFSET_TOPIC_IDS_MIN_VERSION: i16 = 6;
 /// The first version of InitProducerId that takes the current epoch.
 const EPOCH_BUMP_MIN_VERSION: i16 = 3;

@@ -28,7 +28,7 @@ use crate::sequences::ProducerIdentity;
 /// has its own epoch.
 const IMPLICIT_MIN_VERSION: i16 = 2;
 
-/// Transactions of one producer.
+/// A producer's transaction state.
 #[derive(Debug)]
 pub(crate) struct TransactionManager {
     transactional_id: Arc<str>,
@@ -42,9 +42,9 @@ pub(crate) struct TransactionManager {
     is_implicit: bool,
     /// Sequences have a gap, so the next transaction needs a new epoch.
     needs_new_epoch: bool,
-    /// The coordinator knows of the open transaction.
+    /// The coordinator knows about the open transaction.
     has_started: bool,
-    /// Partitions with records of the open transaction.
+    /// Partitions with records in the open transaction.
     partitions: BTreeSet<TopicPartition>,
     /// The subset of `partitions` that may be written to.
     added_partitions: BTreeSet<TopicPartition>,
@@ -98,7 +98,8 @@ impl TransactionManager {
         }
     }
 
-    /// `init_transactions`: asks for a producer id, which fences producers with the same transactional id.
+    /// `init_transactions`: requests a producer ID, which fences other producers with the same
+    /// transactional ID.
     pub(crate) fn init(&mut self) -> Result<Arc<TransactionalCall>, Error> {
         self.check_state()?;
         if let Some(call) = self.retried_call(INIT)? {
@@ -213,7 +214,7 @@ impl TransactionManager {
         true
     }
 
-    /// Returns true if batches of `partition` may go to its leader.
+    /// Returns true if batches for `partition` may be sent to its leader.
     pub(crate) fn may_write(&self, partition: &TopicPartition) -> bool {
         self.state != TransactionState::FatalError && self.added_partitions.contains(partition)
     }

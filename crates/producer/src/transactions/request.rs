@@ -15,7 +15,7 @@ use crate::sequences::ProducerIdentity;
 /// A request to a coordinator.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Request {
-    /// InitProducerId: a producer id, or the next epoch of `current`.
+    /// InitProducerId: requests a producer ID, or the next epoch for `current`.
     InitProducerId { current: Option<ProducerIdentity> },
     /// AddPartitionsToTxn.
     AddPartitions { partitions: Vec<TopicPartition> },
@@ -45,8 +45,8 @@ impl Request {
         }
     }
 
-    /// Returns the send priority, lowest first, so that EndTxn follows all other requests of the
-    /// transaction.
+    /// Returns the send priority, lowest first, so that EndTxn follows all of the transaction's
+    /// other requests.
     pub(super) fn priority(&self) -> u8 {
         match self {
             Request::InitProducerId { current: None } => 0,

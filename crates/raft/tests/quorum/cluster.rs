@@ -53,7 +53,7 @@ enum SimEvent {
 /// Network state.
 #[derive(Debug, Default)]
 pub struct Links {
-    /// Pairs of sender and receiver whose messages are lost.
+    /// Sender and receiver pairs whose messages are dropped.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// One in this many messages is lost; 0 disables loss.
     pub loss: u64,
@@ -365,7 +365,7 @@ impl Cluster {
                         ResponseBody::decode(api, reader, version).expect("an encoded response")
                     },
                 )
-                .expect("a response fits the version of its request")
+                .expect("a response can be encoded at its request's version")
             });
             encoded.unwrap_or(body)
         });

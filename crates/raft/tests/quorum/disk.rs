@@ -14,14 +14,14 @@ pub struct Disk {
     pub quorum_state: Option<String>,
     batches: Vec<StoredBatch>,
     synced: usize,
-    /// The log before a truncation that is not synced.
+    /// The log as it was before an unsynced truncation.
     before_truncation: Option<Vec<StoredBatch>>,
     start: i64,
     snapshots: BTreeMap<LogPosition, Bytes>,
     unfinished: BytesMut,
 }
 
-/// A batch of the log.
+/// A batch in the log.
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
     pub epoch: LeaderEpoch,
@@ -35,7 +35,7 @@ impl Disk {
         for batch in BatchViews::new(batches) {
             let batch = batch.expect("whole batches are appended");
             let header = batch.header();
-            assert_eq!(header.base_offset, self.end(), "no gap, and nothing twice");
+            assert_eq!(header.base_offset, self.end(), "no gaps or duplicates");
             self.batches.push(StoredBatch {
                 epoch: LeaderEpoch(header.partition_leader_epoch),
                 base: header.base_offset,
@@ -50,7 +50,7 @@ impl Disk {
         self.before_truncation.get_or_insert_with(|| self.batches.clone());
         self.batches.truncate(kept);
         self.synced = self.synced.min(kept);
-        assert_eq!(self.end(), offset.max(self.start), "logs part between batches");
+        assert_eq!(self.end(), offset.max(self.start), "logs diverge at batch boundaries");
     }
 
     pub fn flush(&mut self) {
@@ -108,7 +108,7 @@ impl Disk {
         if position == 0 {
             self.unfinished.clear();
         }
-        assert_eq!(self.unfinished.len() as i64, position, "pieces follow each other");
+        assert_eq!(self.unfinished.len() as i64, position, "snapshot chunks are contiguous");
         self.unfinished.extend_from_slice(bytes);
     }
 
@@ -151,11 +151,11 @@ impl Disk {
         let mut next = self.start;
         if let Some((id, bytes)) = newest {
             let first = BatchView::first(&bytes).expect("a snapshot begins with a batch");
-            index.load_snapshot(id, bytes.len() as u64, &first).expect("a sound snapshot");
+            index.load_snapshot(id, bytes.len() as u64, &first).expect("a valid snapshot");
             next = id.offset;
         }
         for batch in self.batches_from(next) {
-            index.append(&BatchView::first(&batch.bytes).expect("whole")).expect("a sound log");
+            index.append(&BatchView::first(&batch.bytes).expect("a complete batch")).expect("a valid log");
         }
         index
     }

@@ -1,4 +1,4 @@
-//! Invariants of a quorum, which hold under all faults.
+//! Quorum invariants, which hold under all faults.
 
 use std::collections::BTreeMap;
 

@@ -24,7 +24,7 @@ fn is_elected(
         replicas
             .insert(address_of(NodeId(*host)), Replica::start_with(config, log(voters), None).0);
     }
-    let mut candidate = replicas.remove(&address_of(NodeId(running[0].1))).expect("replica 1 runs");
+    let mut candidate = replicas.remove(&address_of(NodeId(running[0].1))).expect("replica 1 is running");
     let mut effects = VecDeque::new();
     let end = candidate.now + 60_000;
     while candidate.now < end && candidate.quorum.role() != Role::Leader {

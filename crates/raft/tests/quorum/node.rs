@@ -1,4 +1,4 @@
-//! A replica's process: a driver of the quorum on a simulated disk.
+//! A replica's process, which drives the quorum on a simulated disk.
 
 use std::collections::BTreeMap;
 
@@ -46,11 +46,11 @@ pub struct Node {
     pub static_voters: VoterSet,
     pub disk: Disk,
     pub quorum: Option<Quorum>,
-    /// Number of starts.
+    /// Number of times the process has started.
     pub incarnation: u64,
     pub applied: Applied,
     pub leadership: Leadership,
-    /// Requests that wait for a response.
+    /// Requests awaiting a response.
     pub callers: BTreeMap<Token, Caller>,
     next_token: u64,
     /// Number of effects until the process is killed.
@@ -165,7 +165,7 @@ impl Node {
             Effect::LeaderChange(leadership) => self.leadership = leadership,
             Effect::Send { correlation_id, to, request } => {
                 let host = to.address.host.strip_prefix('n').and_then(|id| id.parse().ok());
-                let to = host.expect("an address of the simulation");
+                let to = host.expect("a simulated address");
                 return Ok(Some(Outgoing::Request { to, correlation: correlation_id, body: request }));
             }
             Effect::Respond { token, mut response, payload } => {
@@ -180,7 +180,7 @@ impl Node {
             }
             Effect::InstallSnapshot(id) => {
                 self.disk.install_snapshot(id);
-                let (_, snapshot) = self.disk.newest_snapshot().expect("it was installed");
+                let (_, snapshot) = self.disk.newest_snapshot().expect("the snapshot was installed");
                 let state = read_state(snapshot);
                 if state.end < self.applied.end {
                     return Err(format!("{} loses applied records by a snapshot", self.key()));

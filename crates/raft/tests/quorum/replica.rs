@@ -40,7 +40,7 @@ pub fn dynamic_log(ids: &[i32]) -> LogIndex {
     let bytes = snapshot(1, Some(&voters(ids)), Applied::default());
     let first = BatchView::first(&bytes).expect("a whole batch");
     log.load_snapshot(LogPosition::default(), bytes.len() as u64, &first)
-        .expect("a sound snapshot");
+        .expect("a valid snapshot");
     log
 }
 
@@ -130,7 +130,7 @@ impl Replica {
     /// Delivers a response to the matching request in `effects`.
     pub fn reply(&mut self, effects: &[Effect], response: impl Into<ResponseBody>) -> Vec<Effect> {
         let response = response.into();
-        let correlation_id = sent(effects, response.api_key()).expect("a request of this API");
+        let correlation_id = sent(effects, response.api_key()).expect("a request for this API was sent");
         self.step(Event::Response { correlation: correlation_id, outcome: Ok(response) })
     }
 
@@ -172,7 +172,7 @@ impl Replica {
                 }
             };
         }
-        panic!("never happened, {:?}", self.quorum.role());
+        panic!("the condition was never met: {:?}", self.quorum.role());
     }
 }
 

@@ -54,7 +54,7 @@ fn vote_holds_through_transitions_of_its_epoch() {
         ElectionState { epoch: LeaderEpoch(7), leader: Some(NodeId(3)), voted: Some(key(2)) }
     );
     let effects = replica.advance(2100);
-    assert!(state_files(&effects).is_empty(), "a prospective is a follower on disk");
+    assert!(state_files(&effects).is_empty(), "a prospective voter is persisted as a follower");
     assert_eq!(
         (replica.quorum.role(), replica.quorum.epoch()),
         (Role::Prospective, LeaderEpoch(7))
@@ -72,7 +72,7 @@ fn former_leader_restarts_resigned() {
         Effect::Send { request: RequestBody::EndQuorumEpoch(request), .. } => Some(request),
         _ => None,
     });
-    let ended = &ended.expect("the voters hear of it").topics[0].partitions[0];
+    let ended = &ended.expect("the voters are notified").topics[0].partitions[0];
     assert_eq!((ended.leader_epoch, ended.preferred_candidates.len()), (5, 0));
     let effects = replica.send_request(vote_request(5, key(2), at(0, 0), false));
     assert_eq!(vote(&effects), (0, false));
@@ -84,11 +84,11 @@ fn former_leader_restarts_resigned() {
 fn stopping_leader_waits_for_a_successor_only_if_there_can_be_one() {
     let (mut replica, _) = Replica::leader(dynamic_log(&[1, 2, 3]));
     let effects = replica.step(Event::Shutdown);
-    let correlation_id = sent(&effects, ApiKey::EndQuorumEpoch).expect("the voters hear of it");
+    let correlation_id = sent(&effects, ApiKey::EndQuorumEpoch).expect("the voters are notified");
     assert!(!effects.contains(&Effect::Stopped));
     assert!(!replica.clone().send_request(begin_epoch(1, 1)).contains(&Effect::Stopped));
     assert!(replica.clone().send_request(begin_epoch(2, 2)).contains(&Effect::Stopped));
-    // Without this node and the one that is gone there is no majority.
+    // Without this node and the one that is down, there is no majority.
     let outcome = Err(SendError::ConnectionRefused);
     let effects = replica.step(Event::Response { correlation: correlation_id, outcome });
     assert!(effects.contains(&Effect::Stopped));
@@ -112,7 +112,8 @@ fn follower_grants_pre_votes_until_its_first_fetch() {
     assert_eq!(replica.quorum.leadership().leader, Some(NodeId(2)));
 }
 
-/// A new node of Apache Kafka has no voters in its log: it exits if it hears of a leader without an address.
+/// A new Apache Kafka node has no voters in its log, and exits if it learns of a leader without an
+/// address.
 #[test]
 fn standby_names_no_leader_without_its_address() {
     for (leader, expected) in [(2, (2, 1)), (9, (-1, 0))] {
@@ -167,7 +168,7 @@ fn voters_count_from_their_append_until_a_truncation() {
     let changed = voters_batch(1, 1, &voters(&[2, 3]));
     let effects =
         replica.reply(&following, build_fetch_response(2, 1, records(&[batch(1, 0), changed], 1)));
-    assert!(!replica.quorum.is_voter(), "it is not committed, and counts");
+    assert!(!replica.quorum.is_voter(), "the voter set takes effect before it is committed");
     assert!(effects.contains(&Effect::Commit(1)));
     let diverging = EpochEndOffset { epoch: 1, end_offset: 1, ..EpochEndOffset::default() };
     let partition = PartitionData { diverging_epoch: diverging, ..PartitionData::default() };
@@ -336,7 +337,7 @@ fn voters_stand_for_election_in_the_order_of_their_logs() {
 fn voter_without_pre_votes_is_asked_for_its_vote() {
     let (mut replica, effects) = Replica::start(dynamic_log(&[1, 2]), None);
     let effects = replica.run(effects, |quorum| quorum.role() == Role::Prospective, |_| None);
-    let correlation_id = sent(&effects, ApiKey::Vote).expect("a question");
+    let correlation_id = sent(&effects, ApiKey::Vote).expect("a request was sent");
     let outcome = Err(SendError::UnsupportedVersion);
     replica.step(Event::Response { correlation: correlation_id, outcome });
     assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Candidate, LeaderEpoch(1)));
@@ -373,12 +374,12 @@ fn voters_that_still_had_a_leader_are_asked_again() {
         })
     };
     let response = |replica: &mut Replica, correlation_id: Option<u64>, is_granted| {
-        let correlation_id = correlation_id.expect("a question");
+        let correlation_id = correlation_id.expect("a request was sent");
         replica
             .step(Event::Response { correlation: correlation_id, outcome: Ok(build_vote_response(1, is_granted).into()) })
     };
     response(&mut replica, find_request(&effects), false);
-    assert_eq!(replica.quorum.role(), Role::Prospective, "the leader has not answered");
+    assert_eq!(replica.quorum.role(), Role::Prospective, "the leader has not responded");
     let effects = replica.advance(200);
     response(&mut replica, find_request(&effects), true);
     assert_eq!(replica.quorum.role(), Role::Candidate);
@@ -391,7 +392,7 @@ fn refused_connections_to_the_other_voters_leave_no_majority() {
     assert!(!replica.quorum.has_lost_majority());
     // Every voter is contacted, but none is running.
     for left in [2, 1] {
-        let correlation_id = sent(&effects, ApiKey::Vote).expect("a question");
+        let correlation_id = sent(&effects, ApiKey::Vote).expect("a request was sent");
         effects.retain(|effect| match effect {
             Effect::Send { correlation_id: other, .. } => *other != correlation_id,
             _ => true,
@@ -402,7 +403,7 @@ fn refused_connections_to_the_other_voters_leave_no_majority() {
     replica.send_request(begin_epoch(2, 1));
     replica.advance(3_000);
     replica.step(Event::Tick);
-    assert!(!replica.quorum.has_lost_majority(), "that was long ago");
+    assert!(!replica.quorum.has_lost_majority(), "old connection refusals no longer count");
 }
 
 #[test]
@@ -422,7 +423,7 @@ fn every_version_describes_the_quorum() {
         let ResponseBody::DescribeQuorum(response) = response(&effects) else {
             panic!("{effects:?}")
         };
-        ottla_wire::codec::Message::encode_to_bytes(response.as_ref(), version).expect("it fits");
+        ottla_wire::codec::Message::encode_to_bytes(response.as_ref(), version).expect("the message can be encoded at this version");
         let partition = &response.topics[0].partitions[0];
         let ends: Vec<i64> =
             partition.current_voters.iter().map(|voter| voter.log_end_offset).collect();

@@ -153,6 +153,6 @@ fn recover(cluster: &mut Cluster, mut value: u64) -> Result<(), String> {
         .nodes
         .values()
         .find(|node| node.applied.end < committed)
-        .expect("one of them is late");
+        .expect("at least one replica is behind");
     Err(format!("{} has applied {} of {committed}", late.key(), late.applied.end))
 }

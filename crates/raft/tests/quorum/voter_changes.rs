@@ -99,13 +99,13 @@ fn new_voter_joins_once_caught_up() {
     let mut replica = active(&[1]);
     let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(1));
-    assert_eq!(code(&effects), ErrorCode::RequestTimedOut, "it has never fetched");
+    assert_eq!(code(&effects), ErrorCode::RequestTimedOut, "the new voter has never fetched");
     replica.send_request(fetch(key(2), 1, at(1, 3)));
     let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(0));
-    assert_eq!(code(&effects), ErrorCode::InvalidRequest, "it knows no voter changes");
+    assert_eq!(code(&effects), ErrorCode::InvalidRequest, "the new voter does not support voter changes");
     let effects = replica.send_request(add(2));
-    let correlation_id = sent(&effects, ApiKey::ApiVersions).expect("a question");
+    let correlation_id = sent(&effects, ApiKey::ApiVersions).expect("a request was sent");
     let effects = replica.step(Event::Response { correlation: correlation_id, outcome: Err(SendError::ConnectionRefused) });
     assert_eq!(code(&effects), ErrorCode::RequestTimedOut);
     replica.advance(20);
@@ -134,7 +134,7 @@ fn add_voter_without_commit_ack_responds_immediately() {
     let effects = replica.send_request(AddRaftVoterRequest { ack_when_committed: false, ..add(2) });
     assert_eq!(code(&replica.reply(&effects, versions(1))), ErrorCode::None);
     assert_eq!(replica.quorum.high_watermark(), Some(3));
-    assert_eq!(code(&replica.send_request(remove(2))), ErrorCode::RequestTimedOut, "it is not committed");
+    assert_eq!(code(&replica.send_request(remove(2))), ErrorCode::RequestTimedOut, "the previous change is not committed yet");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn removed_leader_leads_until_the_change_is_committed() {
     let effects = replica.send_request(fetch(key(3), 1, at(1, 4)));
     assert_eq!((&effects[0], replica.quorum.role()), (&Effect::Commit(4), Role::Resigned));
     replica.advance(60_000);
-    assert_eq!(replica.quorum.role(), Role::Unattached, "an observer stands for no election");
+    assert_eq!(replica.quorum.role(), Role::Unattached, "an observer does not stand for election");
 }
 
 #[test]

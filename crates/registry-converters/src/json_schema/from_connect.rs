@@ -149,7 +149,7 @@ impl SchemaGenerator<'_> {
                 Shape { head, own: None, inner }
             }
             Kind::String => Shape { head: text(schema), own: None, inner: None },
-            // Only for booleans does the `type` keyword come last.
+            // The `type` keyword comes last only for booleans.
             Kind::Boolean => {
                 Shape { head: Vec::new(), own: None, inner: Some(member("type", "boolean")) }
             }

@@ -1,4 +1,4 @@
-//! Converts the model of a JSON Schema to a Connect schema.
+//! Converts a JSON Schema model to a Connect schema.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::struct_cache::StructCache;
 /// Maximum nesting depth of schemas.
 const DEPTH_MAX: usize = 64;
 
-/// The name of a string that holds a JSON value of any type.
+/// The schema name for a string that holds a JSON value of any type.
 const JSON_TEXT: &str = "io.debezium.data.Json";
 
 /// Returns the Connect schema for a model. Fields and branches keep the model's order.
@@ -67,7 +67,7 @@ impl Mapper<'_> {
         schema
     }
 
-    /// Maps a struct once, and refers to it where it occurs inside itself.
+    /// Maps a struct once, using a reference wherever it occurs inside itself.
     fn shared_struct(&mut self, id: TypeId, is_optional: bool) -> Result<Schema, ConnectError> {
         let struct_id = format!("#id{}", id.index() + 1);
         if let Some(position) = self.open.iter().position(|open| *open == id) {
@@ -149,7 +149,7 @@ impl Mapper<'_> {
     }
 }
 
-/// Returns the types of the key and the value in an entry of a map.
+/// Returns the key and value types of a map entry.
 pub fn entry_types(model: &Model, entry: TypeId) -> Result<[TypeId; 2], ConnectError> {
     let field = |name: &str| match model.kind(model.unwrap_nullable(entry).0) {
         Kind::Record(record) => record.fields.iter().find(|field| field.name == name),

@@ -8,7 +8,7 @@ use ottla_connect_api::data::{Schema, SchemaType as Type, logical};
 
 use super::{ENUM, KIND, PRECISION, Protobuf, TAG, UNION, WRAPPERS, has_wrapper, wrapper};
 
-/// Options of Google's `wrappers.proto`, which is the schema for non-struct values.
+/// The options in Google's `wrappers.proto`, which is the schema for non-struct values.
 const WRAPPERS_OPTIONS: &str = r#"option java_package = "com.google.protobuf";
 option java_outer_classname = "WrappersProto";
 option java_multiple_files = true;
@@ -59,7 +59,7 @@ pub fn text(format: &Protobuf, schema: &Schema, style: SchemaStyle) -> Result<St
     Ok(format!("syntax = \"proto3\";\n{package}{imports}{message}"))
 }
 
-/// A `.proto` file that is being generated.
+/// A `.proto` file being generated.
 struct File<'a> {
     format: &'a Protobuf,
     style: SchemaStyle,

@@ -1,9 +1,9 @@
-//! The messages of the election group, compatible with Confluent Schema Registry. Pure.
+//! The election group's messages, compatible with Confluent Schema Registry. Performs no I/O.
 
 use ottla_http_client::authority;
 use serde::{Deserialize, Serialize};
 
-/// Protocol type of the group.
+/// The group's protocol type.
 pub(super) const PROTOCOL_TYPE: &str = "sr";
 /// The only protocol of that type.
 pub(super) const PROTOCOL: &str = "v0";
@@ -73,7 +73,7 @@ impl Identity {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Returns the URL by which elections order the instances, as in Confluent Schema Registry.
+    /// Returns the URL used to rank instances in an election, as in Confluent Schema Registry.
     fn url(&self) -> String {
         format!("{}://{}", self.scheme, self.authority())
     }
@@ -84,7 +84,7 @@ impl Identity {
     }
 }
 
-/// The election result that is sent to the members.
+/// The election result sent to the members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Assignment {
     version: i32,

@@ -10,7 +10,7 @@ use ottla_http_server::{AccessError, Gate, HttpConfig};
 use super::reply::typed;
 use crate::error::RestError;
 
-/// The access rules of a listener.
+/// A listener's access rules.
 #[derive(Clone)]
 pub(super) struct AccessControl {
     pub gate: Gate,

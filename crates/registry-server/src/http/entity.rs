@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::request_context::RequestContext;
 use crate::error::RestError;
 
-/// A schema in the body of a request.
+/// A schema in a request body.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SchemaBody {

@@ -121,7 +121,7 @@ impl RequestContext {
         .await
     }
 
-    /// Decides and commits a write.
+    /// Evaluates and commits a write.
     pub(super) async fn change<T: Send + 'static>(
         &self,
         decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,

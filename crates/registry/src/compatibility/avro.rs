@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::schema::avro::{AvroSchema, Field, Kind, Named, Primitive, Record, Symbols, TypeId};
 
-/// The reason why data cannot be read.
+/// The reason data cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IncompatibilityType {
     NameMismatch,

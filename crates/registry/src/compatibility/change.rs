@@ -103,7 +103,7 @@ impl Differences {
         self.push(Difference { change, path: path.into() });
     }
 
-    /// Adds the differences of another comparison of the same schemas.
+    /// Adds the differences from another comparison of the same schemas.
     pub fn extend(&mut self, found: &Self) {
         self.add_nested("", found);
     }

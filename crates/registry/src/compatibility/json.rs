@@ -51,7 +51,7 @@ pub fn differences(original: &JsonSchema, update: &JsonSchema, policy: Policy) -
     }
 }
 
-/// A node of one of the two schemas.
+/// A node in either schema.
 #[derive(Clone, Copy)]
 struct Side<'a> {
     schema: &'a JsonSchema,
@@ -106,11 +106,11 @@ const DEPTH_MAX: usize = 60;
 
 struct Comparison<'a> {
     policy: Policy,
-    /// Differences of the pairs that were compared.
+    /// Differences for the pairs already compared.
     cache: HashMap<Pair, Rc<Differences>>,
-    /// Pairs that are being compared.
+    /// Pairs currently being compared.
     in_progress: HashSet<Pair>,
-    /// Differences of the pairs that an earlier round found incompatible.
+    /// Differences for the pairs that an earlier round found incompatible.
     incompatible: HashMap<Pair, Rc<Differences>>,
     /// True if a pair was assumed to be compatible while it was still being compared.
     has_assumed: bool,

@@ -67,7 +67,7 @@ struct Pair<'s> {
 
 struct Comparison<'s> {
     names: (&'s Names<'s>, &'s Names<'s>),
-    /// Addresses of the original messages that are being compared. Recursive occurrences are
+    /// Addresses of the original messages currently being compared. Recursive occurrences are
     /// assumed to be equal.
     in_progress: HashSet<usize>,
     /// Cached differences between imported messages, keyed by the addresses of both messages.

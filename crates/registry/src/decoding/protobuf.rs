@@ -14,16 +14,17 @@ const DEPTH_MAX: usize = 128;
 
 const ANY: &str = "google.protobuf.Any";
 
-/// Decodes a message, unless its fields with their names and default values would exceed the [`Budget`] of `bytes`.
+/// Decodes a message, unless its fields, including their names and default values, would exceed the
+/// [`Budget`] for `bytes`.
 ///
 /// # Errors
-/// The bytes are not such a message, or they exceed the budget.
+/// Fails if the bytes are not a valid message of this type, or exceed the budget.
 pub fn decode_message(message: MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage, String> {
     let mut meter = Meter { budget: Budget::for_input(bytes.len()), sizes: HashMap::new() };
     match meter.message(Some(&message), &mut &*bytes, 0) {
         Err(MeasureError::TooLarge(error)) => Err(error.into()),
         Err(MeasureError::TooDeep) => Err("the Protobuf data is nested too deeply".to_owned()),
-        // The decoder stops at malformed data too, and describes it better.
+        // The decoder also stops at malformed data, and gives a better error message.
         Ok(()) | Err(MeasureError::Malformed) => {
             DynamicMessage::decode(message, bytes).map_err(|error| error.to_string())
         }
@@ -44,12 +45,12 @@ impl From<TooLarge> for MeasureError {
 
 struct Meter {
     budget: Budget,
-    /// The size of each nested message type when it has no data, by its full name.
+    /// The size of each nested message type when empty, keyed by full name.
     sizes: HashMap<String, usize>,
 }
 
 impl Meter {
-    /// Measures a message or a group, up to the end of either. `message` is `None` for an unknown group.
+    /// Measures a message or group up to its end. `message` is `None` for an unknown group.
     fn message(
         &mut self,
         message: Option<&MessageDescriptor>,
@@ -99,7 +100,7 @@ impl Meter {
 
     fn varint(&mut self, kind: Option<&Kind>, bytes: &mut &[u8]) -> Result<(), MeasureError> {
         let number = decode_varint(bytes).map_err(|_| MeasureError::Malformed)?;
-        // The decoder truncates the number of a symbol in the same way.
+        // The decoder truncates enum numbers in the same way.
         let symbol = kind.and_then(Kind::as_enum).and_then(|descriptor| descriptor.get_value(number as i32));
         Ok(self.budget.spend(symbol.map_or(0, |symbol| symbol.name().len()))?)
     }

@@ -33,12 +33,12 @@ pub trait JsonTarget: Copy {
 /// The JSON values that a type holds.
 #[derive(Debug)]
 pub enum JsonShape<'a, T> {
-    /// Holds strings, and every other value as its text.
+    /// Holds strings, and any other value as text.
     Text,
     Boolean,
     Integer,
     Double,
-    /// Holds numbers, and strings in Base64.
+    /// Holds numbers and Base64 strings.
     Decimal,
     String,
     Base64,
@@ -49,8 +49,8 @@ pub enum JsonShape<'a, T> {
     Union(Vec<T>),
 }
 
-/// Returns the indexes of the branches that hold `json`, the best branch first. The result is empty if no branch holds values of
-/// that JSON type.
+/// Returns the indexes of the branches that can hold `json`, best first. The result is empty if no
+/// branch holds values of that JSON type.
 ///
 /// # Errors
 /// The comparisons exceed the budget.
@@ -65,7 +65,7 @@ pub fn select_branches<T: JsonTarget>(
             fits.push((index, fit));
         }
     }
-    // The sort is stable, so the first of equal branches wins.
+    // The sort is stable, so the first branch wins a tie.
     fits.sort_by_key(|(_, fit)| fit.rank());
     let mut fits = fits.into_iter();
     let Some((best, fit)) = fits.next() else { return Ok(Vec::new()) };
@@ -83,8 +83,8 @@ pub fn select_branches<T: JsonTarget>(
     Ok(selected)
 }
 
-/// Adds the value of one branch to that of the others, which reverses [`select_branches`]. The first value that is not null wins,
-/// at every level.
+/// Merges a branch's value into those of the other branches, reversing [`select_branches`]. At
+/// every level, the first non-null value wins.
 pub fn merge_branch(merged: &mut Json, branch: Json) {
     match (merged, branch) {
         (merged @ Json::Null, branch) => *merged = branch,
@@ -112,14 +112,15 @@ struct Fit {
     mismatches: usize,
     /// Values that the type holds only after a conversion.
     conversions: usize,
-    /// Values other than strings that the type holds only as their text.
+    /// Non-string values that the type can hold only as text.
     texts: usize,
-    /// True if that applies to the whole value. Every branch with a structure for the value is then preferred.
+    /// True if the whole value can be held only as text. Any branch that preserves the value's
+    /// structure is then preferred.
     is_text: bool,
 }
 
 impl Fit {
-    /// Returns a key by which the best fit sorts first.
+    /// Returns a sort key that puts the best fit first.
     fn rank(&self) -> (usize, bool, Reverse<usize>, usize, usize) {
         (self.mismatches, self.is_text, Reverse(self.kept.len()), self.texts, self.conversions)
     }
@@ -136,7 +137,8 @@ impl Fit {
         Ok(fit.compare(branch, json, unions, budget)?.then_some(fit))
     }
 
-    /// Adds the comparison of a value. Returns false if the target does not hold values of that JSON type.
+    /// Compares a value and accumulates the result. Returns false if the target does not hold
+    /// values of that JSON type.
     fn compare<T: JsonTarget>(
         &mut self,
         target: T,
@@ -224,7 +226,8 @@ impl Fit {
     }
 }
 
-/// Returns 0 if a scalar type holds the value as it is, 1 if it holds the value after a conversion, and `None` otherwise.
+/// Returns 0 if a scalar type holds the value as is, 1 if it needs a conversion, and `None`
+/// otherwise.
 fn scalar_conversions<T>(shape: &JsonShape<'_, T>, json: &Json) -> Option<usize> {
     let is_number = matches!(json, Json::Integer(_) | Json::Double(_) | Json::Number(_));
     match (shape, json) {

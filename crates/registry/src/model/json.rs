@@ -23,7 +23,7 @@ use super::{Annotations, Field, Kind, LogicalType, Model, Presence, Record, Type
 use crate::schema::json_schema::JsonSchema;
 use crate::schema::{InvalidSchema, SchemaType};
 
-/// The limit on visits of subschemas and members. Combinations of branches can grow exponentially.
+/// Maximum number of subschema and member visits. Branch combinations can grow exponentially.
 const STEPS_MAX: usize = 1_000_000;
 
 /// Maximum depth of directly nested unions. Deeper unions and recursive unions allow any value.
@@ -60,7 +60,7 @@ impl Model {
         Ok(model)
     }
 
-    /// Removes the duplicates from a union of the declarations of one member.
+    /// Removes duplicates from the union of a member's declarations.
     fn simplify(&mut self, id: TypeId) {
         let mut is_nullable = self.unwrap_nullable(id).1;
         let mut distinct: Vec<TypeId> = Vec::new();
@@ -100,9 +100,9 @@ impl Model {
 struct Key<'a> {
     /// Subschemas that always apply, with their references and `allOf` expanded.
     certain: Vec<Part<'a>>,
-    /// Declarations that apply to some values only, not expanded.
+    /// Declarations that apply only to some values. These are not expanded.
     conditional: Vec<Part<'a>>,
-    /// True if no subschema is certain, and all conditional declarations are objects.
+    /// True if no subschema applies unconditionally, and all conditional declarations are objects.
     is_merged_object: bool,
 }
 
@@ -129,7 +129,7 @@ impl<'a> Key<'a> {
     }
 }
 
-/// The declarations of one member of an object.
+/// An object member's declarations.
 #[derive(Default)]
 struct Member<'a> {
     certain: Vec<&'a Json>,
@@ -141,9 +141,9 @@ struct Resolver<'a> {
     linked: &'a [Json],
     types: Vec<Type>,
     ids: HashMap<Key<'a>, TypeId>,
-    /// Types that have an id but are not resolved yet.
+    /// Types that have an ID but are not resolved yet.
     pending: Vec<(TypeId, Key<'a>)>,
-    /// Unions of the declarations of one member in several branches.
+    /// Unions built from a member's declarations across several branches.
     merged: Vec<TypeId>,
     steps: usize,
 }
@@ -187,7 +187,7 @@ impl<'a> Resolver<'a> {
         Ok(key)
     }
 
-    /// Returns the id of a key's type, which is resolved later.
+    /// Returns the type ID for a key. The type is resolved later.
     fn intern(&mut self, mut key: Key<'a>) -> TypeId {
         key.certain.retain(|part| part.has_structure() || part.has_annotations());
         if let Some(id) = self.ids.get(&key) {
@@ -275,7 +275,8 @@ impl<'a> Resolver<'a> {
         Ok(resolved)
     }
 
-    /// Returns the union of the first `oneOf` or `anyOf`, unless its branches only add members to one object.
+    /// Returns the union for the first `oneOf` or `anyOf`, unless its branches only add members to
+    /// a single object.
     fn choice(&mut self, key: &Key<'a>) -> Result<Option<Type>> {
         let mut choices = key.certain.iter().enumerate().flat_map(|(index, part)| {
             part.open_choices().map(move |(branches, after)| (index, branches, after))
@@ -342,7 +343,7 @@ impl<'a> Resolver<'a> {
         Ok(Type { is_loose: true, ..resolved })
     }
 
-    /// Resolves the schema for values of the type with this name.
+    /// Resolves the schema for values of the named type.
     fn typed(&mut self, key: &Key<'a>, name: &str) -> Result<Type> {
         let connect_type = key.first("connect.type").and_then(Json::as_str).unwrap_or_default();
         let kind = match (name, connect_type) {
@@ -395,7 +396,7 @@ impl<'a> Resolver<'a> {
         resolved
     }
 
-    /// Returns the subschemas that apply to some of the key's values only, expanded.
+    /// Returns the expanded subschemas that apply to only some of the key's values.
     fn conditional_parts(&mut self, key: &Key<'a>) -> Result<Vec<Part<'a>>> {
         let mut parts = key.certain.clone();
         let mut schemas: Vec<&Json> = key.conditional.iter().map(|part| part.json).collect();
@@ -464,7 +465,7 @@ impl<'a> Resolver<'a> {
         Ok(Type { is_loose: !covers_all, ..Type::new(kind) })
     }
 
-    /// Returns the fields in the order of their `connect.index`, or else of their declaration.
+    /// Returns the fields in `connect.index` order, falling back to declaration order.
     fn fields(&mut self, key: &Key<'a>, members: IndexMap<&str, Member<'a>>) -> Result<Vec<Field>> {
         let required: HashSet<&str> = key
             .certain
@@ -506,7 +507,7 @@ fn enumeration(symbols: &[Json]) -> Type {
     Type::new(Kind::Enum(symbols.to_vec()))
 }
 
-/// Returns the schemas of the members that a part allows explicitly without naming them.
+/// Returns the schemas for members that a part explicitly allows without naming them.
 fn unnamed_members(part: Part<'_>) -> impl Iterator<Item = &Json> {
     let keywords = ["additionalProperties", "unevaluatedProperties"];
     let others = keywords.into_iter().filter_map(move |keyword| part.get(keyword));

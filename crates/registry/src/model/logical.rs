@@ -9,10 +9,10 @@ use crate::schema::protobuf::ProtobufSchema;
 /// The precision that Confluent's Avro converter writes for a decimal whose precision is not declared.
 const UNDECLARED_PRECISION: u32 = 64;
 
-/// The parameter of a Connect schema that declares the precision of a decimal.
+/// The Connect schema parameter that declares a decimal's precision.
 const PRECISION_PARAMETER: &str = "connect.decimal.precision";
 
-/// A meaning that a schema gives to the values of a type.
+/// The meaning that a schema assigns to a type's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogicalType {
     pub meaning: Meaning,
@@ -55,7 +55,7 @@ pub enum TimeUnit {
 }
 
 impl TimeUnit {
-    /// Converts a number of this unit to microseconds, rounding down. Returns `None` on overflow.
+    /// Converts a value in this unit to microseconds, rounding down. Returns `None` on overflow.
     #[must_use]
     pub fn to_micros(self, number: i64) -> Option<i64> {
         match self {
@@ -66,7 +66,7 @@ impl TimeUnit {
     }
 }
 
-/// Looks up the name of a logical type.
+/// Looks up a logical type by name.
 ///
 /// Debezium's `MicroTime` and `NanoTime` are plain numbers: MySQL's times are durations, which can exceed a day.
 fn named(name: &str) -> Option<LogicalType> {
@@ -113,7 +113,7 @@ fn named(name: &str) -> Option<LogicalType> {
 }
 
 impl LogicalType {
-    /// Returns the logical type that the attribute `logicalType` of an Avro type names.
+    /// Returns the logical type named by an Avro type's `logicalType` attribute.
     #[must_use]
     pub fn from_avro(attributes: &Members) -> Option<Self> {
         let name = attributes.get("logicalType")?.as_text()?;
@@ -128,7 +128,7 @@ impl LogicalType {
         }))
     }
 
-    /// Returns the logical type that Connect's converter has left in the attributes of an Avro type.
+    /// Returns the logical type that Connect's converter recorded in an Avro type's attributes.
     pub(super) fn from_avro_connect_name(attributes: &Members) -> Option<Self> {
         let name = attributes.get("connect.name")?.as_text()?;
         Self::from_connect(name, |name| connect_parameter(attributes, name))
@@ -154,14 +154,15 @@ impl LogicalType {
     /// Returns the logical type of a message.
     #[must_use]
     pub fn from_message(message: &MessageDescriptor) -> Option<Self> {
-        // Connect's converter keeps the names of structs only, and without their namespace.
+        // Connect's converter keeps names only for structs, and drops their namespace.
         if message.name() == "VariableScaleDecimal" {
             return named("io.debezium.data.VariableScaleDecimal");
         }
         named(message.full_name()).filter(|logical| logical.vocabulary == Vocabulary::Protobuf)
     }
 
-    /// Returns the logical type of a field's message, with the precision and the scale in the field's options.
+    /// Returns the logical type of a field's message, taking the precision and scale from the
+    /// field's options.
     #[must_use]
     pub fn from_field(field: &FieldDescriptor, schema: Option<&ProtobufSchema>) -> Option<Self> {
         let logical = Self::from_message(field.kind().as_message()?)?;
@@ -172,7 +173,7 @@ impl LogicalType {
         }))
     }
 
-    /// Sets the precision and the scale if this is a decimal.
+    /// Sets the precision and scale if this is a decimal.
     fn with_digits(mut self, digits: impl FnOnce() -> (Option<u32>, Option<i32>)) -> Self {
         if let Meaning::Decimal { precision, scale } = &mut self.meaning {
             (*precision, *scale) = digits();

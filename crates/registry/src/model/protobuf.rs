@@ -12,7 +12,8 @@ use crate::schema::SchemaType;
 use crate::schema::protobuf::ProtobufSchema;
 
 impl Model {
-    /// Builds the model of a message. With its `schema`, options of fields are found even if they were not compiled.
+    /// Builds the model for a message. If `schema` is given, field options are found even if they
+    /// were not compiled.
     #[must_use]
     pub fn from_protobuf(message: &MessageDescriptor, schema: Option<&ProtobufSchema>) -> Self {
         let mut builder =
@@ -35,7 +36,7 @@ pub fn wrapped_field(message: &MessageDescriptor) -> Option<FieldDescriptor> {
     field.filter(|field| field.kind().as_message().is_none() && !field.is_list())
 }
 
-/// Returns a parameter that Connect's converter has left in the options of a field.
+/// Returns a parameter that Connect's converter recorded in a field's options.
 #[must_use]
 pub fn field_parameter(
     field: &FieldDescriptor,
@@ -61,7 +62,7 @@ struct Builder<'a> {
     types: Vec<Type>,
     /// Messages and enums by their full names.
     named: HashMap<String, TypeId>,
-    /// Messages whose fields are not added yet.
+    /// Messages whose fields have not been added yet.
     pending: VecDeque<(TypeId, MessageDescriptor)>,
 }
 
@@ -72,7 +73,7 @@ impl Builder<'_> {
     }
 
     fn message(&mut self, message: &MessageDescriptor, logical: Option<LogicalType>) -> TypeId {
-        // The precision and the scale of a decimal differ from field to field.
+        // A decimal's precision and scale vary from field to field.
         let has_digits = logical.is_some_and(|logical| {
             matches!(logical.meaning, Meaning::Decimal { scale: Some(_), .. })
         });
@@ -97,7 +98,8 @@ impl Builder<'_> {
     }
 
     fn record(&mut self, message: &MessageDescriptor) -> Kind {
-        // The copies of a decimal message share the fields of the first, so that their number is finite.
+        // Copies of a decimal message share the first one's fields, which keeps the number of
+        // copies finite.
         if let Some(origin) = self.named.get(message.full_name())
             && let Kind::Record(record) = &self.types[origin.index()].kind
         {
@@ -124,7 +126,7 @@ impl Builder<'_> {
         let presence = if is_optional { Presence::Optional } else { Presence::Required };
         let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic()).map(|oneof| {
             let index = field.parent_message().oneofs().position(|other| other == oneof);
-            (index.expect("a oneof belongs to the message of its fields"), oneof.name().to_owned())
+            (index.expect("a oneof belongs to the same message as its fields"), oneof.name().to_owned())
         });
         Field { oneof, ..Field::new(field.name(), id, presence) }
     }

@@ -1,4 +1,4 @@
-//! Avro schemas, parsed and printed as by Apache Avro's Java library.
+//! Avro schemas, parsed and printed the same way as in Apache Avro's Java library.
 //!
 //! Clients compare schema strings, so the output must match that library exactly: attributes appear
 //! in the same order, inherited namespaces are omitted, and unknown attributes are preserved.
@@ -218,7 +218,7 @@ impl AvroSchema {
         self.types.len()
     }
 
-    /// Returns true for a record that Connect's converter marks as an entry of a map.
+    /// Returns true for a record that Connect's converter marks as a map entry.
     #[must_use]
     pub fn is_map_entry(&self, id: TypeId) -> bool {
         let marker = self.attributes(id).get("connect.internal.type");

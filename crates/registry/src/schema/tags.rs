@@ -7,7 +7,7 @@ use super::{InvalidSchema, ParsedSchema};
 /// The attribute that lists tags in Avro and JSON Schema.
 pub(super) const ATTRIBUTE: &str = "confluent:tags";
 
-/// A record or a field of a schema.
+/// A record or field in a schema.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entity {
@@ -25,7 +25,7 @@ pub enum EntityKind {
     Field,
 }
 
-/// Tags of one record or field.
+/// The tags on a record or field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EntityTags {

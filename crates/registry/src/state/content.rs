@@ -85,7 +85,7 @@ pub struct Content {
     pub rule_set: Option<RuleSet>,
 }
 
-/// The digest of a schema's content, which is the same in every registry.
+/// A digest of a schema's content. The same schema has the same digest in every registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Guid([u8; 16]);
 

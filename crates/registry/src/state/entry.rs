@@ -1,4 +1,4 @@
-//! All record types of the `_schemas` topic: subjects and their settings, plus the newer context
+//! All record types in the `_schemas` topic: subjects and their settings, plus the newer context
 //! and association records.
 
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ use super::subject::DEFAULT_CONTEXT;
 /// The only tenant.
 pub(super) const TENANT: &str = "default";
 
-/// One record of the topic.
+/// A record in the topic.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Entry {
@@ -133,7 +133,7 @@ fn json(value: &impl Serialize) -> Vec<u8> {
 }
 
 impl Registry {
-    /// Applies one record of the topic.
+    /// Applies a record from the topic.
     pub fn apply_entry(&mut self, entry: &Entry) {
         match entry {
             Entry::Subjects(record) => self.apply(record),
@@ -147,7 +147,7 @@ impl Registry {
         }
     }
 
-    /// Decides a request. Returns the records to write, and the response to send once they are
+    /// Evaluates a request. Returns the records to write, and the response to send once they are
     /// committed.
     ///
     /// # Errors

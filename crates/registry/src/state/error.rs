@@ -37,8 +37,7 @@ pub struct RegistryError {
     pub message: String,
 }
 
-/// An error with a raw numeric code, for requests that can fail for reasons that [`ErrorCode`] does
-/// not cover.
+/// An error with a raw numeric code, for failures that [`ErrorCode`] does not cover.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct RequestError {

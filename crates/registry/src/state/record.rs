@@ -1,4 +1,4 @@
-//! Records of the `_schemas` topic, in the JSON format of Confluent Schema Registry.
+//! Records in the `_schemas` topic, in Confluent Schema Registry's JSON format.
 //!
 //! The topic is compacted, so a key must always be encoded as the same bytes. Other implementations
 //! may encode the same key differently; see [`written`](super::written).

@@ -599,7 +599,7 @@ impl Registry {
     }
 }
 
-/// Returns the incompatibilities caused by names that this schema or the previous version reserves.
+/// Returns the incompatibilities caused by names reserved in this schema or the previous version.
 fn reserved_differences(
     content: &Content,
     parsed: &ParsedSchema,

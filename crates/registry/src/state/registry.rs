@@ -1,4 +1,4 @@
-//! The registry state that is built from the topic's records, and queries on it.
+//! The registry state, built from the topic's records, and queries against it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -44,7 +44,7 @@ struct Context {
     /// The IDs of each schema. Imports can give a schema several IDs, in which case the lowest is
     /// used.
     ids: BTreeSet<(Guid, i32)>,
-    /// The highest ID that the records show was ever assigned.
+    /// The highest ID ever assigned, according to the records.
     last_id: i32,
     /// Versions whose records are so malformed that even the ID is unreadable.
     without_id: BTreeSet<(String, i32)>,
@@ -72,7 +72,7 @@ struct Schema {
     versions: Vec<(String, i32)>,
 }
 
-/// A version of a subject whose schema refers to another version.
+/// A subject version whose schema references another version.
 pub(super) struct Referrer {
     /// The referenced version number.
     pub(super) target: i32,
@@ -153,7 +153,7 @@ impl Registry {
         others.find(matches).unwrap_or_else(|| subject.clone())
     }
 
-    /// Returns the subjects that have a version. Soft-deleted versions are considered only if
+    /// Returns the subjects that have at least one version. Soft-deleted versions count only if
     /// `deleted` is set.
     pub fn subjects(&self, deleted: bool) -> impl Iterator<Item = Subject> + '_ {
         self.contexts.iter().flat_map(move |(context, in_context)| {
@@ -255,7 +255,7 @@ impl Registry {
         Ok((&schema.content, versions.collect()))
     }
 
-    /// Returns the ID of a schema in each context that has the schema.
+    /// Returns a schema's ID in each context that contains it.
     #[must_use]
     pub fn ids_of(&self, guid: Guid) -> BTreeMap<&str, i32> {
         let ids = self
@@ -319,7 +319,7 @@ impl Registry {
         next.ok_or_else(|| RegistryError::not_permitted("Schema IDs are exhausted"))
     }
 
-    /// Returns the next version number of a subject. It is higher than any soft-deleted or
+    /// Returns the next version number for a subject. It is higher than any soft-deleted or
     /// unreadable version.
     pub(super) fn next_version(&self, subject: &Subject) -> Result<i32, RegistryError> {
         let stored = self.stored(subject).and_then(BTreeMap::last_key_value);
@@ -336,8 +336,8 @@ impl Registry {
         self.contexts.get(context).map_or(0, Context::last_id)
     }
 
-    /// Returns a record that preserves the highest ID of each context, even after its schemas are
-    /// deleted.
+    /// Returns a record that preserves the highest ID in each context, even after the context's
+    /// schemas are deleted.
     pub(super) fn last_ids(&self) -> Record {
         let used = self.contexts.iter().filter(|(_, context)| context.last_id() > 0);
         Record::LastIds(used.map(|(name, context)| (name.clone(), context.last_id())).collect())
@@ -353,7 +353,7 @@ impl Registry {
         self.subjects(false).any(|found| subject.is_none_or(|subject| subject.covers(&found)))
     }
 
-    /// Applies one record of the topic.
+    /// Applies a record from the topic.
     pub fn apply(&mut self, record: &Record) {
         match record {
             Record::Schema { subject, version, value } => {
@@ -395,7 +395,7 @@ impl Registry {
         }
     }
 
-    /// Prevents reuse of the ID of a version whose record is unreadable.
+    /// Prevents a version's ID from being reused when its record is unreadable.
     pub(super) fn reserve_id(&mut self, subject: &Subject, number: i32, id: Option<i32>) {
         let context = self.contexts.entry(subject.context.clone()).or_default();
         match id {

@@ -1,4 +1,4 @@
-//! Write requests, and the state machine that decides them.
+//! Write requests, and the state machine that evaluates them.
 
 use ottla_state_machine::{Answer, Decision, Machine, Offset, Token};
 use ottla_time::MonotonicMillis;
@@ -12,7 +12,7 @@ use super::subject::Subject;
 use crate::schema::SchemaType;
 use crate::schema::tags::TagChanges;
 
-/// A schema as a client sends it.
+/// A schema as sent by a client.
 #[derive(Clone, Debug, Default)]
 pub struct SchemaRequest {
     pub schema_type: SchemaType,
@@ -83,14 +83,14 @@ pub enum Response {
     },
     SubjectDeleted(Vec<i32>),
     VersionDeleted(i32),
-    /// The settings that apply now, or that were deleted.
+    /// The settings now in effect, or the ones that were deleted.
     Config(Box<Config>),
     Mode(Mode),
     ContextDeleted,
 }
 
 impl Registry {
-    /// Decides a request. Returns the records to write, and the response to send once they are
+    /// Evaluates a request. Returns the records to write, and the response to send once they are
     /// committed.
     ///
     /// # Errors

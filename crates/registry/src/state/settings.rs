@@ -70,7 +70,7 @@ pub struct Config {
     /// Whether to normalize schemas if a request does not specify it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
-    /// Whether to check the field names that the metadata reserves.
+    /// Whether to check field names against those reserved in the metadata.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
     /// Whether to validate the names and default values of new schemas. Defaults to true.
@@ -263,7 +263,7 @@ impl Registry {
         }
     }
 
-    /// Changes the settings that `change` names, and keeps the others.
+    /// Updates the settings listed in `change`, leaving the rest unchanged.
     pub(super) fn update_config(
         &self,
         subject: Option<Subject>,

@@ -42,7 +42,7 @@ impl Subject {
         Self { context: context.to_owned(), name: String::new() }
     }
 
-    /// Returns true if this is a context and not one of its subjects.
+    /// Returns true if this denotes a context rather than a subject within it.
     #[must_use]
     pub fn is_context(&self) -> bool {
         self.name.is_empty()

@@ -1,7 +1,7 @@
-//! Random schemas in all three formats, with valid values whose leaves are all different.
+//! Random schemas in all three formats, with valid values in which every leaf is unique.
 //!
-//! The tests of SQL, Connect's converters and Iceberg tables include this module, and look for each leaf in what they decode.
-//! The data is encoded here, without the code under test.
+//! The tests for SQL, Connect's converters and Iceberg tables include this module and look for each
+//! leaf in the decoded output. The data is encoded here, independently of the code under test.
 
 mod avro;
 mod json;
@@ -13,11 +13,11 @@ use ottla_sim::{SimRng, SeedGuard, seeds};
 /// The scale of all decimals.
 const SCALE: u32 = 2;
 
-/// A schema and one value.
+/// A schema and a sample value.
 pub struct Case {
     pub format: SchemaType,
     pub schema: String,
-    /// The encoded value, without the schema's id and the index of a Protobuf message.
+    /// The encoded value, without the schema ID or the Protobuf message index.
     pub data: Vec<u8>,
     pub leaves: Vec<Leaf>,
 }
@@ -31,12 +31,12 @@ pub enum Leaf {
     Bytes(String),
     /// The unscaled value of a decimal with scale 2.
     Decimal(i64),
-    /// Milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     Timestamp(i64),
 }
 
-/// Calls `check`, which returns the decoded value as text, on the cases of many seeds. For each
-/// leaf, that text must contain one of the strings that `forms` returns.
+/// Calls `check` on cases generated from many seeds. It returns the decoded value as text, which
+/// must contain one of the strings from `forms` for each leaf.
 pub fn check_leaves(check: impl Fn(&Case) -> String, forms: impl Fn(&Leaf) -> Vec<String>) {
     for seed in seeds(150) {
         let _seed = SeedGuard(seed);
@@ -45,7 +45,7 @@ pub fn check_leaves(check: impl Fn(&Case) -> String, forms: impl Fn(&Leaf) -> Ve
             let decoded = check(&case);
             for leaf in &case.leaves {
                 let is_found = forms(leaf).iter().any(|form| decoded.contains(form));
-                assert!(is_found, "{leaf:?} is not in\n{decoded}\nof\n{}", case.schema);
+                assert!(is_found, "{leaf:?} is missing from\n{decoded}\nfor schema\n{}", case.schema);
             }
         }
     }

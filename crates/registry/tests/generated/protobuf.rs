@@ -43,7 +43,7 @@ fn type_name(kind: &Type, definitions: &mut Vec<String>) -> String {
                 .map(|(index, (name, kind))| field(index, name, kind, definitions));
             format!("message {name} {{ {} }}", fields.collect::<String>())
         }
-        Type::Union(_) => panic!("a union is a field"),
+        Type::Union(_) => panic!("a union can only appear as a field"),
     };
     name
 }

@@ -9,20 +9,20 @@ use parking_lot::Mutex;
 use super::schedule::{ScanSummary, UncleanableStats};
 use super::threads::Shared;
 
-/// The last run of each thread.
+/// Each thread's most recent run.
 #[derive(Debug, Default)]
 pub(super) struct CleanerMetrics {
     last: Mutex<BTreeMap<usize, CleanerRun>>,
 }
 
-/// The duration and statistics of one compaction.
+/// The duration and statistics of a compaction run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CleanerRun {
     pub(super) took: Duration,
     pub(super) stats: CleanerStats,
 }
 
-/// The state of the cleaner for metrics.
+/// A snapshot of the cleaner's state, for metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CleanerReport {
     /// The highest offset map utilization among the threads' last runs.

@@ -27,7 +27,7 @@ pub(super) struct Schedule {
     job: Job,
 }
 
-/// The name of a log, and its generation.
+/// A log's name and generation.
 type LogId = (TopicPartition, u64);
 
 #[derive(Debug, Default)]
@@ -45,10 +45,10 @@ struct Entry {
     cleaned_to: i64,
 }
 
-/// The result of the last check of all logs.
+/// The result of the most recent scan of all logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct ScanSummary {
-    /// The time of the check.
+    /// When the scan ran.
     pub at_ms: Option<i64>,
     /// The highest dirty ratio of any log.
     pub dirty_ratio_max: f64,
@@ -74,7 +74,7 @@ fn hosted(partitions: &ReplicaManager, id: &LogId) -> Option<Arc<Partition>> {
 }
 
 impl Schedule {
-    /// Reads the checkpoints of earlier runs.
+    /// Reads the checkpoints left by earlier runs.
     pub(super) fn load(partitions: &ReplicaManager) -> Self {
         let mut entries = BTreeMap::new();
         for (directory, open) in partitions.directories.iter().enumerate() {
@@ -208,7 +208,7 @@ impl Schedule {
         self.job.retain(|_| false);
     }
 
-    /// Removes the entries of deleted topics, and of older topics of the same name.
+    /// Removes the entries for deleted topics and for earlier topics with the same name.
     fn forget_unknown_partitions(&self, partitions: &ReplicaManager) {
         if !partitions.is_loaded() {
             return;
@@ -259,12 +259,12 @@ impl Schedule {
         });
     }
 
-    /// Returns the result of the last check of all logs.
+    /// Returns the result of the most recent scan of all logs.
     pub(super) fn scan_summary(&self) -> ScanSummary {
         self.state.lock().scan_summary
     }
 
-    /// Returns the totals of uncleanable logs for each directory.
+    /// Returns per-directory totals for uncleanable logs.
     pub(super) fn uncleanable(&self, partitions: &ReplicaManager) -> Vec<UncleanableStats> {
         let logs = self.state.lock().uncleanable.clone();
         let mut by_directory = vec![UncleanableStats::default(); partitions.directories.len()];

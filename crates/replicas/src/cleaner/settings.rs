@@ -1,4 +1,4 @@
-//! The settings of the log cleaner, `log.cleaner.*`.
+//! Log cleaner settings (`log.cleaner.*`).
 
 use std::time::Duration;
 

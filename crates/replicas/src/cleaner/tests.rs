@@ -1,4 +1,4 @@
-//! Tests of the cleaner's scheduling and checkpoints.
+//! Tests for the cleaner's scheduling and checkpoints.
 
 use std::io::IoSlice;
 use std::path::Path;
@@ -58,8 +58,8 @@ fn offsets(partition: &Partition) -> Vec<i64> {
         for batch in Batches::new(bytes) {
             let Ok(batch) = batch else { break };
             next = batch.view().last_offset() + 1;
-            let records = batch.records(1 << 20).expect("small");
-            found.extend(records.iter().map(|record| record.expect("whole").offset));
+            let records = batch.records(1 << 20).expect("within the size limit");
+            found.extend(records.iter().map(|record| record.expect("complete data").offset));
         }
     }
 }
@@ -94,7 +94,7 @@ async fn compaction_keeps_the_last_record_of_each_key_and_its_progress() {
     write(&fixture, "compacted", 3, 40);
     write(&fixture, "plain", 3, 40);
     assert!(fixture.broker.cleaner.clean_once());
-    assert!(!fixture.broker.cleaner.clean_once(), "once is enough");
+    assert!(!fixture.broker.cleaner.clean_once(), "one pass should be enough");
     let left = offsets(&fixture.partition("compacted", 0));
     assert!(left.len() < 12 && left.ends_with(&[37, 38, 39]), "{left:?}");
     assert_eq!(offsets(&fixture.partition("plain", 0)).len(), 40);
@@ -112,7 +112,7 @@ async fn compaction_keeps_the_last_record_of_each_key_and_its_progress() {
     drop(fixture);
     let mut fixture = Fixture::on(disk, clock, &["/data"], image);
     assert!(!fixture.broker.cleaner.clean_once());
-    // A new topic of the same name is cleaned from its start.
+    // A new topic with the same name is cleaned from the beginning.
     let id = fixture.partition("compacted", 0).topic_id();
     fixture.delete(id);
     fixture.create("compacted", 1, &COMPACT);
@@ -167,10 +167,10 @@ async fn damaged_logs_do_not_keep_others_from_being_compacted() {
     let (directory, uncleanable) = &report.uncleanable[0];
     assert_eq!((directory.as_str(), uncleanable.partitions), ("/data", 1));
     assert!(uncleanable.bytes > 0);
-    // A settings change retries the corrupt log.
+    // After a settings change, the corrupt log is retried.
     set_magic(&fixture, "damaged", 2);
     fixture.apply([broker_config("", "log.cleaner.backoff.ms", "7")]);
-    fixture.broker.cleaner.start().expect("threads");
+    fixture.broker.cleaner.start().expect("the threads should start");
     fixture.apply([broker_config("", "log.cleaner.backoff.ms", "8")]);
     while offsets(&fixture.partition("damaged", 0)).len() > 20 {
         std::thread::yield_now();
@@ -196,7 +196,7 @@ async fn compaction_on_full_disk_is_deferred_regardless_of_clock_steps() {
 #[tokio::test]
 async fn cleaner_threads_follow_the_settings() {
     let mut fixture = Fixture::new();
-    fixture.broker.cleaner.start().expect("threads");
+    fixture.broker.cleaner.start().expect("the threads should start");
     assert_eq!(fixture.broker.cleaner.thread_count(), 1);
     fixture.apply([broker_config("", "log.cleaner.threads", "3")]);
     assert_eq!(fixture.broker.cleaner.thread_count(), 3);
@@ -214,7 +214,7 @@ async fn deleted_topics_stop_their_compaction() {
     fixture.apply([broker_config("", "log.cleaner.io.max.bytes.per.second", "1")]);
     write(&fixture, "slow", 3, 40);
     let partition = fixture.partition("slow", 0);
-    fixture.broker.cleaner.start().expect("threads");
+    fixture.broker.cleaner.start().expect("the threads should start");
     while !partition.is_being_cleaned() {
         std::thread::yield_now();
     }

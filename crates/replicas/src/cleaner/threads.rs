@@ -1,4 +1,4 @@
-//! The threads of the log cleaner, and their shared state.
+//! The log cleaner threads and their shared state.
 
 use std::io;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct Cleaner {
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// The shared state of the threads.
+/// State shared by the threads.
 pub(crate) struct Shared {
     pub(super) partitions: Arc<ReplicaManager>,
     pub(super) clock: Arc<dyn Clock>,
@@ -38,7 +38,7 @@ pub(crate) struct Shared {
 pub(super) struct Control {
     pub(super) settings: CleanerSettings,
     is_started: bool,
-    /// The target number of threads. A thread exits if its index is not below this number.
+    /// The target number of threads. A thread exits if its index is at or above this number.
     pub(super) threads: usize,
 }
 

@@ -51,7 +51,7 @@ fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now
     let cleaned = match plan.run(&shared.settings().memory(), now_ms, run_control) {
         Ok(cleaned) => cleaned,
         Err(Error::Stopped { .. }) => return,
-        // The partition was deleted with its files.
+        // The partition was deleted along with its files.
         Err(_) if cleaning_guard.is_cancelled() => return,
         Err(error) => {
             partition.report(&error);

@@ -74,7 +74,7 @@ impl FetchSessions {
         Self { slots_max, slots: Mutex::default() }
     }
 
-    /// Returns the numbers of sessions, cached partitions and evictions.
+    /// Returns the session, cached partition and eviction counts.
     #[must_use]
     pub fn counts(&self) -> SessionCounts {
         let slots = self.slots.lock();
@@ -133,8 +133,8 @@ impl Slots {
         true
     }
 
-    /// Updates a session's last use and size. A session that has grown too large is dropped, and
-    /// its fetcher must create a new session.
+    /// Updates a session's last-used time and size. A session that has grown too large is dropped,
+    /// and its fetcher must create a new one.
     pub(super) fn touch(&mut self, id: i32, size: usize, now_ms: i64) {
         let Some(slot) = self.sessions.get_mut(&id) else { return };
         self.by_use.remove(&(slot.used_ms, id));

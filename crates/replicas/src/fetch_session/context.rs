@@ -1,4 +1,4 @@
-//! Handles one fetch request in the context of its session. This module performs no I/O.
+//! Handles a fetch request in the context of its session. This module performs no I/O.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ enum RequestKind {
 #[derive(Debug)]
 pub struct FetchContext {
     kind: RequestKind,
-    /// The partitions in the order in which they are served.
+    /// The partitions, in serving order.
     pub to_read: Vec<PartitionToRead>,
 }
 

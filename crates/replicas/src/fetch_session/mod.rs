@@ -18,7 +18,7 @@ pub use session::{PartitionKey, ReportedState, TopicKey};
 
 /// The session ID that means no session.
 pub const NO_SESSION: i32 = 0;
-/// The epoch of a request for a new session.
+/// The epoch used to request a new session.
 pub const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a request that uses no session or closes its session.
 pub const FINAL_EPOCH: i32 = -1;

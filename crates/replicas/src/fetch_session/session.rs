@@ -1,5 +1,4 @@
-//! The partitions of one fetch session, in the order in which they are served. This module performs
-//! no I/O.
+//! The partitions in a fetch session, in serving order. This module performs no I/O.
 //!
 //! A partition that returned records moves to the end, so that the response size limit does not
 //! starve the partitions after it.
@@ -51,8 +50,8 @@ struct CachedPartition {
 }
 
 impl CachedPartition {
-    /// Remembers the offsets of a response. The receiver ignores those that come with an error or a diverging epoch, so the
-    /// next response has to include the partition again.
+    /// Records the offsets sent in a response. The receiver ignores offsets that come with an error
+    /// or a diverging epoch, so in those cases the next response must include the partition again.
     fn remember(&mut self, state: &ReportedState) {
         let is_ignored = state.has_error || (self.request.is_from_follower() && state.is_urgent);
         self.high_watermark = if is_ignored { UNREPORTED } else { state.high_watermark };
@@ -60,7 +59,7 @@ impl CachedPartition {
     }
 }
 
-/// The partitions of one session.
+/// The partitions in a session.
 #[derive(Debug, Default)]
 pub struct Session {
     pub(super) epoch: i32,
@@ -138,14 +137,14 @@ impl Session {
         }
     }
 
-    /// Remembers the state of a partition in a full response.
+    /// Records the partition state sent in a full response.
     pub fn remember(&mut self, key: &PartitionKey, state: &ReportedState) {
         if let Some(cached) = self.positions.get(key).and_then(|position| self.queue.get_mut(position)) {
             cached.remember(state);
         }
     }
 
-    /// Returns true when an incremental response must include the partition, and remembers its state.
+    /// Records the partition's state, and returns true if an incremental response must include it.
     pub fn update(&mut self, key: &PartitionKey, state: &ReportedState) -> bool {
         let Some(position) = self.positions.get_mut(key) else { return false };
         let Some(cached) = self.queue.get_mut(position) else { return false };

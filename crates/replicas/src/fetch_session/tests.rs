@@ -1,4 +1,4 @@
-//! Tests of fetch session creation, updates and eviction.
+//! Tests for fetch session creation, updates and eviction.
 
 use std::sync::Arc;
 
@@ -306,7 +306,7 @@ fn full_caches_evict_stale_or_smaller_sessions() {
         let second = open(&sessions, next_size, now, next_follower);
         assert_eq!(second != NO_SESSION, works, "{what}");
         let partitions = if works { next_size } else { size };
-        let partitions = usize::try_from(partitions).expect("small");
+        let partitions = usize::try_from(partitions).expect("within the size limit");
         assert_eq!(counts(&sessions), (1, partitions, u64::from(works)), "{what}");
     }
 }
@@ -320,7 +320,7 @@ fn without_slots_there_are_no_sessions() {
 #[test]
 fn partitions_of_all_sessions_are_bounded() {
     let sessions = FetchSessions::new(10);
-    let half = i32::try_from(PARTITIONS_MAX / 2).expect("small");
+    let half = i32::try_from(PARTITIONS_MAX / 2).expect("within the size limit");
     let first = open(&sessions, half, 0, false);
     assert_ne!(first, NO_SESSION);
     assert_eq!(open(&sessions, half + 1, 0, false), NO_SESSION);

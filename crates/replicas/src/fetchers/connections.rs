@@ -32,7 +32,7 @@ pub struct BrokerConnections {
     shared: Mutex<HashMap<(NodeId, &'static str), (String, Connection)>>,
 }
 
-/// The reason why a broker can't be reached.
+/// Why a broker is unreachable.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BrokerConnectionError {

@@ -9,7 +9,7 @@ use ottla_wire::{TopicIdPartition, TopicPartition};
 
 use crate::partition::Partition;
 
-/// The failing partitions of one fetcher. Fetches that succeed do not take the monitor's lock.
+/// A fetcher's failing partitions. Successful fetches do not take the monitor's lock.
 pub(super) struct Failures {
     job: Job,
     failing: BTreeMap<TopicIdPartition, TopicPartition>,

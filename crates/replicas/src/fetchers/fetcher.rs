@@ -357,7 +357,7 @@ impl Fetcher {
     }
 }
 
-/// Waits until a fetcher has no partition left.
+/// Waits until a fetcher has no partitions left.
 async fn wait_until_empty(followed: &FollowedPartitions) {
     while !followed.is_empty() {
         followed.changed().await;

@@ -1,4 +1,4 @@
-//! The partitions assigned to one fetcher. Metadata updates modify the set, and the fetcher's task
+//! The partitions assigned to a fetcher. Metadata updates modify the set, and the fetcher's task
 //! reads it.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub(super) struct FollowedPartition {
     next: NextFetch,
 }
 
-/// When a partition is fetched next.
+/// When to fetch a partition next.
 #[derive(Clone, Copy, Debug)]
 enum NextFetch {
     Now,
@@ -31,7 +31,7 @@ enum NextFetch {
     Paused,
 }
 
-/// Partitions of one fetcher.
+/// A fetcher's partitions.
 #[derive(Debug, Default)]
 pub(super) struct FollowedPartitions {
     partitions: Mutex<BTreeMap<TopicIdPartition, FollowedPartition>>,

@@ -50,7 +50,8 @@ impl LeaderEndpoint<'_> {
         to_result(found.map(|found| (found.error_code, found.offset)))
     }
 
-    /// Requests the end of a leader epoch. Returns `None` if the leader does not know the epoch.
+    /// Requests the end offset for a leader epoch. Returns `None` if the leader does not know the
+    /// epoch.
     pub async fn epoch_end(&self, leader_epoch: LeaderEpoch) -> Result<Option<EpochEnd>, String> {
         let Self { shared, connection, followed } = self;
         let version =

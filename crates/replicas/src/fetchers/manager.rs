@@ -21,7 +21,7 @@ use crate::cluster::Cluster;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
-/// Configuration of the fetchers.
+/// Fetcher configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetcherConfig {
     /// `num.replica.fetchers`: the number of fetchers per leader. It can be changed dynamically.
@@ -45,7 +45,7 @@ pub struct FetcherConfig {
 const BACKOFF: Duration = Duration::from_millis(50);
 
 impl FetcherConfig {
-    /// Reads the settings of a broker's fetchers.
+    /// Reads the fetcher settings from the broker configuration.
     #[must_use]
     pub fn from_config(values: &BrokerValues) -> Self {
         let backoff = "replica.fetch.backoff.ms";
@@ -62,7 +62,7 @@ impl FetcherConfig {
     }
 }
 
-/// The parts that all fetchers share.
+/// State shared by all fetchers.
 pub(super) struct Shared {
     pub config: FetcherConfig,
     pub connections: Arc<BrokerConnections>,
@@ -74,7 +74,7 @@ pub(super) struct Shared {
 /// A leader's broker ID and the index of a fetcher for that leader.
 type FetcherId = (NodeId, usize);
 
-/// The fetchers of a broker.
+/// A broker's replica fetchers.
 pub(crate) struct ReplicaFetchers {
     shared: Arc<Shared>,
     runtime: Handle,
@@ -82,7 +82,7 @@ pub(crate) struct ReplicaFetchers {
 }
 
 struct State {
-    /// Number of fetchers for each leader.
+    /// Number of fetchers per leader.
     count: usize,
     fetchers: HashMap<FetcherId, (Arc<FollowedPartitions>, AbortHandle)>,
     by_partition: HashMap<TopicIdPartition, FetcherId>,
@@ -248,7 +248,7 @@ mod tests {
         let partitions = Arc::clone(fixture.partitions());
         partitions.follow_leaders(config, BrokerListener::default(), Arc::new(Tcp));
         let fetchers = || {
-            let fetchers = partitions.fetchers.get().expect("set");
+            let fetchers = partitions.fetchers.get().expect("initialized");
             fetchers.state.lock().fetchers.len()
         };
         let id = fixture.create_replicated("t", 1, &[], &[BROKER, 2], &[BROKER, 2]);

@@ -23,7 +23,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum retry backoff.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// The task that rebuilds one follower from remote storage.
+/// The task that rebuilds a follower from remote storage.
 pub(super) struct RemoteBootstrap {
     pub remote: Arc<RemoteLogManager>,
     pub shared: Arc<Shared>,

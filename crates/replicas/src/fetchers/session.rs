@@ -18,7 +18,7 @@ pub(super) struct RequestedPartition {
     pub position: FollowPosition,
 }
 
-/// The parts of a request that the session decides.
+/// The request fields determined by the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SessionRequest {
     pub id: i32,
@@ -33,7 +33,7 @@ pub(super) struct SessionRequest {
 pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
-    /// The partitions as they are cached by the leader.
+    /// The partitions as cached by the leader.
     sent: BTreeMap<TopicIdPartition, RequestedPartition>,
 }
 
@@ -59,7 +59,7 @@ impl FetchSession {
         request
     }
 
-    /// Records the session ID of a successful response. A leader whose cache is full returns no
+    /// Records the session ID from a successful response. A leader whose cache is full returns no
     /// session.
     pub(super) fn on_response(&mut self, id: i32) {
         self.epoch = match id {

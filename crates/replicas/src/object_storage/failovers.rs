@@ -1,8 +1,9 @@
 //! The diskless partitions that the controller has moved to this broker in a failover.
 //!
-//! The controller does that only after it has read the partition's claim in object storage. If this broker then finds no
-//! claim, it must not serve the partition as an empty one. The metadata shows such a failover as a single change that
-//! makes a broker both a replica and the recovering leader.
+//! The controller does this only after reading the partition's claim in object storage. If this
+//! broker then finds no claim, it must not serve the partition as empty. In the metadata, such a
+//! failover appears as a single change that makes a broker both a replica and the recovering
+//! leader.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
 use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 
-/// The failovers to this broker that it has not completed yet.
+/// Failovers to this broker that are still in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Failovers(Mutex<BTreeSet<TopicIdPartition>>);
 

@@ -50,7 +50,7 @@ pub(super) const JOURNAL_TRIM: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// The jobs of one partition's leader.
+/// A partition leader's jobs.
 #[derive(Debug)]
 pub(super) struct LeaderJobs {
     recovery: Job,
@@ -67,7 +67,7 @@ impl LeaderJobs {
         }
     }
 
-    /// Returns the job that a leader in this phase is doing.
+    /// Returns the job that a leader runs in this phase.
     pub fn for_phase(&self, phase: StoragePhase) -> &Job {
         match phase {
             StoragePhase::Recovering => &self.recovery,

@@ -1,4 +1,4 @@
-//! The task that uploads the records of a broker's diskless partitions, one object at a time.
+//! The task that uploads records from a broker's diskless partitions, one object at a time.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -14,7 +14,7 @@ use crate::partition::LeaderLogHandle;
 
 /// Maximum backoff between upload attempts. Producers are blocked until an attempt succeeds.
 const UPLOAD_BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// How often journal objects that are covered by snapshots are deleted.
+/// How often to delete journal objects covered by snapshots.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A handle through which a partition requests a journal upload.

@@ -1,4 +1,4 @@
-//! The task that keeps one partition in object storage during one leader epoch.
+//! The task that keeps a partition in object storage for the duration of a leader epoch.
 //!
 //! A new leader whose log may be missing acknowledged records starts in `TakingOver`. It fences the
 //! previous leader, recovers the missing records from object storage, and serves nothing until that
@@ -36,7 +36,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of attempts at the final snapshot.
 const FINAL_SNAPSHOT_ATTEMPTS_MAX: usize = 3;
 
-/// The object storage task of one partition leader.
+/// A partition leader's object storage task.
 pub(super) struct LeaderTask {
     manager: Arc<LogStoreManager>,
     leadership: Leadership,
@@ -48,8 +48,8 @@ pub(super) struct LeaderTask {
     jobs: Arc<LeaderJobs>,
     /// True if the controller has moved the partition here because it read a claim.
     is_failover: bool,
-    /// True until it is known that the bucket has no snapshot of records that a restore from a
-    /// backup discarded.
+    /// True as long as the bucket might still hold a snapshot of records discarded by a restore
+    /// from backup.
     may_have_discarded_snapshot: bool,
 }
 
@@ -242,7 +242,7 @@ impl LeaderTask {
         let committed_range = self.log.with_log(CommittedRange::from_log).ok_or(Error::Cancelled)?;
         let mut bytes = 0;
         let mut needs_remote_segments = false;
-        // A log that never had a record is restored without a snapshot.
+        // A log that has never held a record can be restored without a snapshot.
         if self.task_spec.is_diskless
             || committed_range != CommittedRange::default()
             || self.has_discarded_snapshot().await
@@ -269,10 +269,10 @@ impl LeaderTask {
         Ok(bytes)
     }
 
-    /// Returns true if the snapshot of this empty log has records that a restore from a backup
-    /// discarded. Such a snapshot either has this leader's epoch, or the controller has raised the
-    /// epoch well above it. Any other snapshot is kept, because it may be the last copy of a lost
-    /// log.
+    /// Returns true if this empty log's snapshot contains records discarded by a restore from
+    /// backup. Either such a snapshot has this leader's epoch, or the controller has raised the
+    /// epoch well above the snapshot's. Any other snapshot is kept, because it may be the last copy
+    /// of a lost log.
     async fn has_discarded_snapshot(&mut self) -> bool {
         if !self.may_have_discarded_snapshot {
             return false;

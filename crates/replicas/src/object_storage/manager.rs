@@ -19,12 +19,13 @@ use crate::partition::LeaderLogHandle;
 use crate::remote::{Pool, RemoteLogManager};
 use crate::{Partition, ReplicaManager};
 
-/// Maximum number of concurrent snapshots. Diskless and other partitions each have this limit.
+/// Maximum number of concurrent snapshots. The limit applies separately to diskless and other
+/// partitions.
 const SNAPSHOTS_MAX: usize = 16;
 /// Maximum number of concurrent failovers and claims. Clients wait for these, so they do not share
 /// a queue with snapshots.
 const CLAIMS_MAX: usize = 64;
-/// Snapshot interval of diskless partitions when snapshots for restore are disabled.
+/// Snapshot interval for diskless partitions when restore snapshots are disabled.
 const DISKLESS_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time that snapshots may delay leadership handover.
 const HANDOVER_SNAPSHOTS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -40,7 +41,7 @@ pub struct LogStoreParts {
     pub broker_epoch: BrokerEpoch,
 }
 
-/// Manages one broker's snapshots and journal.
+/// Manages a broker's snapshots and journal.
 pub(crate) struct LogStoreManager {
     /// Tiered storage, whose runtime and quota are shared.
     pub(super) remote: Arc<RemoteLogManager>,
@@ -97,8 +98,8 @@ impl ReplicaManager {
         manager.remote.spawn(Arc::clone(&manager).supervise(Arc::downgrade(self)));
     }
 
-    /// Brings outdated snapshots up to date, for at most three seconds. Snapshots that replace
-    /// remote segments get ten more seconds. Call this before handing over leadership: when a whole
+    /// Spends up to three seconds refreshing outdated snapshots. Snapshots that replace remote
+    /// segments get ten more seconds. Call this before handing over leadership: when a whole
     /// cluster shuts down, the next leader may exit before it learns which records are committed.
     pub async fn catch_up_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
@@ -114,9 +115,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Writes the final snapshots of the partitions that this broker was the last to lead, for at
-    /// most ten seconds. Call this after appends have stopped and before
-    /// [`ReplicaManager::stop_remote_storage`].
+    /// Spends up to ten seconds writing final snapshots for the partitions last led by this broker.
+    /// Call this after appends have stopped and before [`ReplicaManager::stop_remote_storage`].
     pub async fn write_last_snapshots(&self) {
         let Some(manager) = self.cluster.log_store.load_full() else { return };
         manager.reconcile(self);
@@ -141,7 +141,7 @@ impl LogStoreManager {
         self.intervals.send_if_modified(|known| std::mem::replace(known, intervals) != intervals);
     }
 
-    /// Makes the leader of a partition write a snapshot without waiting for the interval.
+    /// Makes a partition's leader write a snapshot without waiting for the interval.
     pub fn request_snapshot(&self, partition: &Partition) {
         self.partition_tasks.request_snapshot(partition);
     }

@@ -30,11 +30,11 @@ pub(super) enum StoragePhase {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StorageTaskProgress {
     pub phase: StoragePhase,
-    /// The last time that the snapshot was up to date, or else the task's start time.
+    /// When the snapshot was last up to date, or the task's start time if it never was.
     pub as_of: Instant,
     /// The committed records at that time.
     pub committed_range: CommittedRange,
-    /// True from a failure until the next snapshot.
+    /// Set by a failure and cleared by the next snapshot.
     pub is_failing: bool,
 }
 

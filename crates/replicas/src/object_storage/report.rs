@@ -32,7 +32,7 @@ pub struct LogStoreCounts {
     pub upload_errors: u64,
 }
 
-/// The partitions of a topic that this broker leads.
+/// Totals for the partitions that this broker leads in a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoredTopicReport {

@@ -10,7 +10,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// Interval between warnings while failures continue.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// Tracks consecutive failures of one operation.
+/// Tracks an operation's consecutive failures.
 #[derive(Debug)]
 pub(super) struct Retries {
     backoff: ExponentialBackoff,

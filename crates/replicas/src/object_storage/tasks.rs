@@ -1,5 +1,5 @@
-//! Runs one task for each partition that this broker leads and that uses snapshots or the journal.
-//! The task is replaced in every leader epoch.
+//! Runs a task for each partition led by this broker that uses snapshots or the journal. The task
+//! is replaced in every leader epoch.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -32,7 +32,7 @@ pub(super) struct PartitionTasks {
     tasks: Mutex<HashMap<TopicIdPartition, Task>>,
 }
 
-/// One partition's task, which is aborted on drop.
+/// A partition's task, aborted on drop.
 #[derive(Debug)]
 struct Task {
     log: Arc<LeaderLogHandle>,
@@ -76,9 +76,9 @@ impl PartitionTasks {
         }
     }
 
-    /// Requests the snapshots that replace the remote segments of topics whose tiering was
-    /// disabled, and waits until each has succeeded or failed. Without them, the next leader would
-    /// drop the records for which the last snapshot refers to those segments.
+    /// For topics whose tiering was disabled, requests snapshots to replace the remote segments,
+    /// and waits until each has succeeded or failed. Without them, the next leader would drop the
+    /// records that the last snapshot references in those segments.
     pub async fn replace_remote_segments(&self) {
         let is_due = |(partition, progress): &(Arc<Partition>, StorageTaskProgress)| {
             !progress.is_failing && partition.awaits_full_snapshot()
@@ -91,7 +91,7 @@ impl PartitionTasks {
         }
     }
 
-    /// Makes the task of a partition write a snapshot without waiting for the interval.
+    /// Makes a partition's task write a snapshot without waiting for the interval.
     pub fn request_snapshot(&self, partition: &Partition) {
         if let Some(task) = self.tasks.lock().get(&partition.key()) {
             task.log.request_snapshot();

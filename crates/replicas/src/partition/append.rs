@@ -30,11 +30,11 @@ pub struct AppendOptions {
     pub now_ms: i64,
     /// The `transaction.version` of the coordinator that writes a marker; 0 otherwise.
     pub transaction_version: i16,
-    /// The proof that the transaction coordinator knows of a transaction's first batch.
+    /// For a transaction's first batch, proof that the transaction coordinator knows about it.
     pub verification: Verification,
 }
 
-/// The reason why records were not appended.
+/// Why an append failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionAppendError {
     pub code: ErrorCode,
@@ -268,7 +268,7 @@ impl Partition {
         state.log.as_ref().is_some_and(Log::is_backlogged) || state.stored.is_backlogged()
     }
 
-    /// Records that the WAL has committed appended records.
+    /// Notes that the WAL has committed appended records.
     pub(crate) fn on_wal_commit(&self, committed: DurablePosition) {
         let _ = self.with_log(|log| log.on_wal_commit(committed));
         self.on_durable_end_moved(committed.bytes);
@@ -297,7 +297,7 @@ impl Partition {
     }
 }
 
-/// The progress of a partition after an append or a flush.
+/// A partition's progress after an append or a flush.
 struct AppendProgress {
     /// The high watermark, if it moved.
     high_watermark: Option<i64>,
@@ -368,7 +368,7 @@ impl PartitionState {
         })
     }
 
-    /// Returns the number of offsets that open transactions hold back.
+    /// Returns the number of offsets held back by open transactions.
     fn stable_gap(&self) -> i64 {
         self.log.as_ref().map_or(0, |log| log.high_watermark() - log.last_stable_offset())
     }

@@ -2,7 +2,7 @@
 
 use parking_lot::{Condvar, Mutex};
 
-/// The compaction lock of one log.
+/// A log's compaction lock.
 #[derive(Debug, Default)]
 pub(super) struct CleaningLock {
     state: Mutex<State>,
@@ -81,7 +81,7 @@ mod tests {
             while !cleaning_guard.is_cancelled() {
                 std::thread::yield_now();
             }
-            assert!(!ended.load(Ordering::Acquire), "the end waits for the turn");
+            assert!(!ended.load(Ordering::Acquire), "ending should wait for the running compaction");
             drop(cleaning_guard);
         });
         assert!(ended.load(Ordering::Acquire));

@@ -8,7 +8,7 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 
-/// An in-sync follower that has the records that a consumer requested.
+/// An in-sync follower that has the records requested by a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadableFollower {
     pub broker: NodeId,

@@ -43,7 +43,7 @@ counters! {
     bytes_out,
     /// `ReplicationBytesOutPerSec`: bytes sent to followers.
     replication_bytes_out,
-    /// `BytesRejectedPerSec`: bytes of batches that were too large.
+    /// `BytesRejectedPerSec`: bytes in oversized batches.
     bytes_rejected,
     /// `TotalProduceRequestsPerSec`.
     produce_requests,

@@ -32,9 +32,9 @@ use super::storage_state::{JournalProgress, StorageTaskSpec};
 use crate::object_storage::UploadHandle;
 use crate::waiters::{WakeCondition, Waiter};
 
-/// How long after the start of a failover produce requests wait instead of being rejected. Most
-/// failovers finish within this time, and a slow failover must not block the other partitions on a
-/// connection.
+/// How long produce requests wait instead of being rejected, measured from the start of a failover.
+/// Most failovers finish within this time, and a slow failover must not block the other partitions
+/// on a connection.
 const FAILOVER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Partition {
@@ -107,8 +107,8 @@ impl Partition {
         state.stored.task_spec().filter(|_| state.log.is_some() && !is_fenced)
     }
 
-    /// Returns and clears the flag that a failover may have replaced committed records with less
-    /// compacted records from object storage.
+    /// Returns and clears the flag indicating that a failover may have replaced committed records
+    /// with a less compacted copy from object storage.
     pub(crate) fn take_rebuilt(&self) -> bool {
         std::mem::take(&mut self.state.lock().stored.is_rebuilt)
     }
@@ -187,7 +187,7 @@ impl LeaderLogHandle {
         Ok(())
     }
 
-    /// Records that the snapshot which was just committed needs no remote segment.
+    /// Records that the newly committed snapshot depends on no remote segments.
     pub fn mark_snapshot_full(&self) {
         if let Ok(mut state) = self.state() {
             let is_untiered = state.log.as_ref().is_some_and(|log| log.tiering().is_none());

@@ -20,7 +20,7 @@ use super::Partition;
 /// How often padded logs are checked for trimming.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A task for the flushing thread.
+/// A task for the flush thread.
 #[derive(Debug)]
 enum Task {
     Flush(Weak<Partition>),
@@ -51,7 +51,7 @@ impl Flusher {
     }
 }
 
-/// The queued work of the thread.
+/// The thread's queued work.
 struct FlushThread {
     clock: Arc<dyn Clock>,
     receiver: Receiver<Task>,

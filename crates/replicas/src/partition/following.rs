@@ -30,7 +30,7 @@ pub(crate) struct FollowPosition {
     pub last_fetched_epoch: LeaderEpoch,
 }
 
-/// The part of a fetch response that concerns one partition.
+/// The per-partition part of a fetch response.
 #[derive(Clone, Debug)]
 pub(crate) struct FetchedRecords {
     /// The requested fetch offset.
@@ -40,7 +40,7 @@ pub(crate) struct FetchedRecords {
     pub log_start_offset: i64,
 }
 
-/// The reason that a follower cannot continue replicating a partition.
+/// Why a follower cannot continue replicating a partition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FollowerError {
     /// The leader has changed, or the log is closed.
@@ -71,7 +71,8 @@ impl Partition {
             log_start_offset: durable_start,
             last_fetched_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
         };
-        // After a truncation below the checkpointed offset, a recovery would discard the records before that offset.
+        // After a truncation below the checkpointed offset, recovery would discard the records
+        // before that offset.
         let is_outdated = durable_start < log_start || log_start < checkpointed_start;
         state.checkpointed_start = checkpointed_start.min(log_start);
         if !is_outdated {
@@ -149,8 +150,8 @@ impl Partition {
     }
 
     /// Truncates the records that diverge from the leader, and returns the number of offsets
-    /// removed. `leader` is the leader's end of this log's last epoch, or of the largest epoch
-    /// before it.
+    /// removed. `leader` is the leader's end offset for this log's last epoch, or for the largest
+    /// epoch before it.
     pub(crate) fn truncate_to_leader(
         &self,
         leader_epoch: LeaderEpoch,
@@ -241,7 +242,7 @@ impl Partition {
     }
 }
 
-/// A failure under the partition's lock.
+/// A failure that occurs while the partition's lock is held.
 enum LockedFollowerError {
     Follow(FollowerError),
     Storage(ottla_log::Error),
@@ -279,7 +280,7 @@ mod tests {
     use super::*;
     use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
 
-    /// A batch of one record, as a leader of `epoch` sends it.
+    /// A single-record batch, as sent by the leader in `epoch`.
     fn replicated(epoch: i32, offset: i64) -> Bytes {
         let options = BatchOptions {
             base_offset: offset,
@@ -295,17 +296,17 @@ mod tests {
         FetchedRecords { fetch_offset, records, high_watermark, log_start_offset: 0 }
     }
 
-    /// A partition that broker 2 leads in epoch 1, with two batches of epoch 0 and one of epoch 1.
+    /// A partition led by broker 2 in epoch 1, with two batches from epoch 0 and one from epoch 1.
     fn follower(fixture: &mut Fixture) -> Arc<Partition> {
         let id = fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         let partition = fixture.partition("a", 0);
         for value in ["1", "2"] {
-            partition.append(batch(&[value]), append(1)).expect("leads");
+            partition.append(batch(&[value]), append(1)).expect("the replica should be the leader");
         }
         fixture.move_leadership(id, 2);
         partition
             .append_fetched(LeaderEpoch(1), fetched(2, replicated(1, 2), 1), START_MS)
-            .expect("follows");
+            .expect("the replica should be a follower");
         partition
     }
 
@@ -319,18 +320,18 @@ mod tests {
             last_fetched_epoch: LeaderEpoch(1),
         };
         assert_eq!(partition.follow_position(LeaderEpoch(1)), Some(position));
-        assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(1), "the leader's");
+        assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(1), "expected the leader's high watermark");
         partition
             .append_fetched(LeaderEpoch(1), fetched(3, Bytes::new(), 9), START_MS)
-            .expect("follows");
-        assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(3), "its own end");
+            .expect("the replica should be a follower");
+        assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(3), "should be capped at the local log end offset");
         assert_eq!(partition.follow_position(LeaderEpoch(0)), None);
         let late =
             partition.append_fetched(LeaderEpoch(0), fetched(3, replicated(0, 3), 1), START_MS);
-        assert_eq!(late, Err(FollowerError::Cancelled), "from the leader before");
+        assert_eq!(late, Err(FollowerError::Cancelled), "a response from the previous leader should be rejected");
         partition
             .append(batch(&["3"]), append(1))
-            .expect_err("a follower takes no clients' records");
+            .expect_err("a follower should reject client appends");
     }
 
     #[tokio::test]
@@ -345,7 +346,7 @@ mod tests {
         let partition = fixture.partition("a", 0);
         partition
             .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 0), START_MS)
-            .expect("follows");
+            .expect("the replica should be a follower");
         assert_eq!(partition.follower_throttle_delay(), Some(THROTTLED_MAX));
     }
 
@@ -355,9 +356,9 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
-        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_start, 2);
-        let reported = || partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset;
+        let reported = || partition.follow_position(LeaderEpoch(1)).expect("the replica should be a follower").log_start_offset;
         assert_eq!(reported(), 0);
         fixture.partitions().log_start_raised().await;
         assert!(fixture.partitions().checkpoint_log_starts().is_empty());
@@ -376,14 +377,14 @@ mod tests {
     async fn log_start_inside_the_first_fetched_batch_requests_one_checkpoint() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.handle_out_of_range(LeaderEpoch(1), 11, 13, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 11, 13, START_MS).expect("the replica should be a follower");
         let options =
             BatchOptions { base_offset: 10, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(11, batch_with(options, &["10", "11", "12"]), 13);
         let around = FetchedRecords { log_start_offset: 11, ..around };
-        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("the replica should be a follower");
         let reported =
-            || partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset;
+            || partition.follow_position(LeaderEpoch(1)).expect("the replica should be a follower").log_start_offset;
         assert_eq!(reported(), 0);
         assert!(is_checkpoint_requested(&fixture).await);
         assert_eq!(reported(), 0);
@@ -397,11 +398,11 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
-        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("the replica should be a follower");
         fixture.partitions().checkpoint_log_starts();
         is_checkpoint_requested(&fixture).await;
-        partition.handle_out_of_range(LeaderEpoch(1), 0, 0, START_MS).expect("follows");
-        assert_eq!(partition.follow_position(LeaderEpoch(1)).expect("follows").log_start_offset, 0);
+        partition.handle_out_of_range(LeaderEpoch(1), 0, 0, START_MS).expect("the replica should be a follower");
+        assert_eq!(partition.follow_position(LeaderEpoch(1)).expect("the replica should be a follower").log_start_offset, 0);
         assert!(is_checkpoint_requested(&fixture).await);
     }
 
@@ -410,7 +411,7 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let late = fetched(2, replicated(1, 3), 1);
-        partition.append_fetched(LeaderEpoch(1), late, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), late, START_MS).expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_end, 3);
     }
 
@@ -420,14 +421,14 @@ mod tests {
         let mut fixture = Fixture::new();
         let id = fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         let partition = fixture.partition("a", 0);
-        let appended = partition.append(batch(&["lost"]), append(-1)).expect("leads");
+        let appended = partition.append(batch(&["lost"]), append(-1)).expect("the replica should be the leader");
         assert_eq!(partition.is_acknowledged(&appended, -1), Ok(false));
         fixture.move_leadership(id, 2);
         let empty = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 0 };
-        partition.truncate_to_leader(LeaderEpoch(1), empty, START_MS).expect("follows");
+        partition.truncate_to_leader(LeaderEpoch(1), empty, START_MS).expect("the replica should be a follower");
         partition
             .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 1), START_MS)
-            .expect("follows");
+            .expect("the replica should be a follower");
         fixture.move_leadership(id, BROKER);
         assert_eq!(partition.is_durable(1, 1), Ok(true), "there is a committed record");
         let rejected = Err(ErrorCode::NotLeaderOrFollower);
@@ -437,7 +438,7 @@ mod tests {
             Err(ErrorCode::NotLeaderOrFollower)
         );
         // Re-electing the same leader does not affect pending appends.
-        let appended = partition.append(batch(&["kept"]), append(1)).expect("leads");
+        let appended = partition.append(batch(&["kept"]), append(1)).expect("the replica should be the leader");
         fixture.move_leadership(id, BROKER);
         assert_eq!(partition.is_acknowledged(&appended, 1), Ok(true));
         assert!(partition.offsets_led_since(LeaderEpoch(2)).is_ok());
@@ -451,12 +452,12 @@ mod tests {
         let diverging = |leader_epoch, end_offset| EpochEnd { leader_epoch, end_offset };
         partition
             .truncate_to_leader(LeaderEpoch(1), diverging(LeaderEpoch(1), 9), START_MS)
-            .expect("follows");
-        assert_eq!(end(), 3, "the leader has more of the epoch");
+            .expect("the replica should be a follower");
+        assert_eq!(end(), 3, "the epoch ends later on the leader");
         partition
             .truncate_to_leader(LeaderEpoch(1), diverging(LeaderEpoch(0), 1), START_MS)
-            .expect("follows");
-        assert_eq!(end(), 1, "the leader has less of the epoch");
+            .expect("the replica should be a follower");
+        assert_eq!(end(), 1, "the epoch ends earlier on the leader");
     }
 
     #[tokio::test]
@@ -467,7 +468,7 @@ mod tests {
             BatchOptions { base_offset: 2, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(3, batch_with(options, &["2", "3", "4"]), 5);
         let around = FetchedRecords { log_start_offset: 3, ..around };
-        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("follows");
+        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("the replica should be a follower");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end), (3, 5));
     }
@@ -476,9 +477,9 @@ mod tests {
     async fn log_outside_the_leaders_range_is_fully_truncated() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.handle_out_of_range(LeaderEpoch(1), 0, 2, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 0, 2, START_MS).expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_end, 2);
-        partition.handle_out_of_range(LeaderEpoch(1), 50, 90, START_MS).expect("follows");
+        partition.handle_out_of_range(LeaderEpoch(1), 50, 90, START_MS).expect("the replica should be a follower");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end, offsets.high_watermark), (50, 50, 50));
     }

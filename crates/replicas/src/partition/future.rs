@@ -29,7 +29,7 @@ pub struct FutureUsage {
     pub offset_lag: i64,
 }
 
-/// The outcome of one step of copying.
+/// The outcome of a copy step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CopyOutcome {
     Bytes(u64),
@@ -39,7 +39,7 @@ pub(crate) enum CopyOutcome {
     Cancelled,
 }
 
-/// The reason that copying failed. Disk errors have already been reported.
+/// Why copying failed. Disk errors have already been reported.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CopyError {
     #[error("the log cannot be read: {0}")]
@@ -67,7 +67,7 @@ impl Partition {
         *self.future.lock() = Some(FutureReplica { log, slot });
     }
 
-    /// Returns the directory of the future log.
+    /// Returns the future log's directory.
     pub(crate) fn future_directory(&self) -> Option<usize> {
         self.future.lock().as_ref().map(|future| future.slot.directory())
     }

@@ -19,7 +19,7 @@ use ottla_time::MonotonicTime;
 
 use super::leadership::Assignment;
 
-/// Progress of a follower, from its fetches.
+/// A follower's progress, as reported by its fetches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Follower {
     pub log_end: i64,
@@ -303,7 +303,7 @@ mod tests {
         );
         assert!(leader_state.propose_expand(&alone, NodeId(2), 50, OWN_EPOCH));
         assert_eq!(end(&leader_state, &alone), Some(50));
-        let proposal = leader_state.proposal().expect("one is open").clone();
+        let proposal = leader_state.proposal().expect("a proposal should be pending").clone();
         assert_eq!(proposal.brokers, [(NodeId(1), OWN_EPOCH), (NodeId(2), BrokerEpoch(9))]);
         fetch(&mut leader_state, 3, 100, 100, at(0));
         assert!(
@@ -344,7 +344,7 @@ mod tests {
         let mut leader_state = LeaderState::new(Some(0), at(0));
         fetch(&mut leader_state, 2, 100, 100, at(1));
         let idle = leader_state.propose_shrink(&all, 100, at(1000), LAG_MAX, OWN_EPOCH);
-        assert!(idle.is_empty(), "it has everything");
+        assert!(idle.is_empty(), "the follower is fully caught up");
         // A follower stays in sync if each fetch reaches the leader's log end offset as of the
         // previous fetch.
         for second in 2..100 {
@@ -366,6 +366,6 @@ mod tests {
         fetch(&mut leader_state, 2, 100, 100, at(0));
         assert!(leader_state.propose_expand(&alone, NodeId(2), 100, OWN_EPOCH));
         leader_state.on_reassigned(&alone);
-        assert_eq!(leader_state.joining(), Some(NodeId(2)), "the controller may have agreed already");
+        assert_eq!(leader_state.joining(), Some(NodeId(2)), "the controller may have already accepted the proposal");
     }
 }

@@ -24,7 +24,7 @@ use super::state::PartitionState;
 use super::storage_state::Election;
 use crate::cluster::Cluster;
 
-/// The metadata's view of one partition.
+/// The metadata's view of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Assignment {
     /// The leader's broker ID, or -1 if there is no leader.
@@ -144,7 +144,7 @@ impl Leadership {
         self.is_leader(broker_id) && self.assignment.isr.len() < self.assignment.replicas.len()
     }
 
-    /// Compares the leader epoch of a request with the partition's.
+    /// Compares a request's leader epoch with the partition's.
     pub(super) fn check_epoch(&self, current: Option<LeaderEpoch>) -> Result<(), ErrorCode> {
         match current {
             Some(epoch) if epoch < self.leader_epoch() => Err(ErrorCode::FencedLeaderEpoch),
@@ -307,7 +307,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Counts the replicas of an assignment that a reassignment is still adding.
+    /// Counts the assigned replicas that a reassignment is still adding.
     fn count_adding(&self, assignment: &Assignment) -> usize {
         let image = self.cluster.image();
         let partition = image.partition(self.identity.topic_id, self.identity.index);

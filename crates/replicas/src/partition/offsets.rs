@@ -6,7 +6,7 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 
-/// Special timestamps of ListOffsets.
+/// Special ListOffsets timestamps.
 pub mod timestamp {
     /// The end of the readable records.
     pub const LATEST: i64 = -1;
@@ -25,7 +25,7 @@ pub mod timestamp {
 /// An offset lookup by timestamp.
 #[derive(Clone, Copy, Debug)]
 pub struct OffsetQuery {
-    /// A timestamp, or one of [`timestamp`].
+    /// A timestamp, or one of the [`timestamp`] constants.
     pub timestamp: i64,
     pub current_leader_epoch: Option<LeaderEpoch>,
     /// The client's isolation level, or `None` for followers and debugging clients.

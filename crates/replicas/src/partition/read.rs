@@ -32,14 +32,14 @@ impl PartitionRequest {
 /// The parameters and remaining limits shared by all partitions in a fetch request.
 #[derive(Clone, Copy, Debug)]
 pub struct Fetch {
-    /// The follower that fetches; `None` for a consumer.
+    /// The fetching follower, or `None` for a consumer.
     pub replica: Option<NodeId>,
     /// The follower's broker epoch, or -1 if it sent none.
     pub replica_epoch: BrokerEpoch,
     /// Consumers before version 11, and followers, read from the leader only.
     pub only_from_leader: bool,
     pub isolation: Isolation,
-    /// The bytes that the response can still hold.
+    /// Space left in the response, in bytes.
     pub bytes_left: usize,
     /// True until records are found: one whole batch may exceed the limits (KIP-74).
     pub min_one_batch: bool,
@@ -56,7 +56,7 @@ impl Fetch {
     }
 }
 
-/// The outcome of a fetch in one partition.
+/// The fetch result for a single partition.
 #[derive(Debug)]
 pub struct FetchResult {
     /// `None` when the epochs diverge.
@@ -126,7 +126,7 @@ impl Partition {
         Ok(fetched)
     }
 
-    /// Counts bytes that were sent to a follower.
+    /// Counts bytes sent to a follower.
     pub fn record_bytes_replicated(&self, bytes: usize) {
         Counters::add(&self.counters.replication_bytes_out, bytes as u64);
         let topic = self.topic();

@@ -1,4 +1,4 @@
-//! Tests of which replicas determine the high watermark and which may join the ISR.
+//! Tests which replicas determine the high watermark and which may join the ISR.
 
 use std::ops::Range;
 use std::sync::{Arc, mpsc};
@@ -73,7 +73,7 @@ fn fetch_in(partition: &Partition, log: Range<i64>, broker_epoch: i64) -> Leader
 }
 
 fn put(partition: &Arc<Partition>, value: &str) {
-    partition.append(batch(&[value]), append(1)).expect("leads");
+    partition.append(batch(&[value]), append(1)).expect("the replica should be the leader");
 }
 
 fn high_watermark(partition: &Partition) -> i64 {
@@ -113,12 +113,13 @@ async fn replica_joins_isr_only_with_its_registered_epoch() {
     let before = fetch(&partition, 0, 5);
     assert!(
         matches!(before, LeaderResponse::Rejected(ErrorCode::NotLeaderOrFollower)),
-        "from the process before, which may have had records that are lost: {before:?}"
+        "should reject a fetch from the previous process, whose records may have been lost: \
+         {before:?}"
     );
     assert!(matches!(fetch(&partition, 0, 9), LeaderResponse::Records { .. }));
-    assert_eq!(partition.isr_proposal(), None, "the metadata does not have that process yet");
+    assert_eq!(partition.isr_proposal(), None, "the new process is not in the metadata yet");
     fetch(&partition, 0, 7);
-    let proposal = partition.isr_proposal().expect("it has everything");
+    let proposal = partition.isr_proposal().expect("the follower is fully caught up");
     assert_eq!(
         proposal.brokers,
         [(NodeId(BROKER), BrokerEpoch::NONE), (NodeId(FOLLOWER), BrokerEpoch(7))]
@@ -132,7 +133,7 @@ async fn fenced_brokers_copy_and_are_not_in_sync() {
     put(&partition, "x");
     fixture.apply([registered(7, true)]);
     let LeaderResponse::Records { records, .. } = fetch(&partition, 0, 7) else {
-        panic!("refused")
+        panic!("the request was rejected")
     };
     assert!(!records.is_empty());
     fetch(&partition, 1, 7);
@@ -154,7 +155,7 @@ fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, IsrProposal) {
     fixture.apply([registered(7, false)]);
     put(&partition, "x");
     fetch(&partition, 1, 7);
-    let proposal = partition.isr_proposal().expect("it has everything");
+    let proposal = partition.isr_proposal().expect("the follower is fully caught up");
     (id, partition, proposal)
 }
 
@@ -206,7 +207,7 @@ async fn records_that_were_committed_are_acknowledged_by_a_former_leader() {
     for _ in 0..2 {
         assert_eq!(partition.is_acknowledged(&committed, -1), Ok(true));
         assert_eq!(partition.is_acknowledged(&uncommitted, -1), rejected);
-        // Another epoch of the same leader changes nothing.
+        // A new epoch with the same leader changes nothing.
         fixture.move_leadership(topic_id, FOLLOWER);
     }
     fixture.move_leadership(topic_id, BROKER);
@@ -224,9 +225,9 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     fixture.move_leadership(topic_id, FOLLOWER);
     assert!(partition.may_still_commit(&copied) && partition.may_still_commit(&lost));
     let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
-    partition.truncate_to_leader(LeaderEpoch(1), end, START_MS).expect("it follows");
+    partition.truncate_to_leader(LeaderEpoch(1), end, START_MS).expect("the replica should be a follower");
     assert!(partition.may_still_commit(&copied) && !partition.may_still_commit(&lost));
-    let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("it follows");
+    let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("the replica should be a follower");
     let response =
         LeaderResponse::Records { records: Bytes::new(), high_watermark: 1, log_start_offset: 0 };
     assert!(apply_response(&partition, &fetch, response, START_MS));
@@ -242,9 +243,9 @@ async fn deletions_wait_for_every_live_follower_and_for_no_other() {
     for value in ["x", "y"] {
         put(&partition, value);
     }
-    assert_eq!(partition.low_watermark(), Ok(-1), "nobody knows yet where the follower starts");
+    assert_eq!(partition.low_watermark(), Ok(-1), "the follower's log start offset is not known yet");
     fetch(&partition, 2, 7);
-    let deletion = partition.delete_records(2).expect("it is committed");
+    let deletion = partition.delete_records(2).expect("the records are committed");
     assert_eq!((deletion.requested, deletion.low_watermark), (2, 0));
     let waiter = Waiter::for_commit();
     let _registration = partition.waiters().register(&waiter, WakeCondition::Deleted(2));
@@ -276,7 +277,7 @@ async fn deletions_wait_for_eligible_replicas_that_are_down() {
         MetadataRecord::PartitionChange(record)
     };
     fixture.apply([registered(7, true), eligible(&[BROKER], &[FOLLOWER])]);
-    assert_eq!(partition.delete_records(1).expect("it is committed").low_watermark, 0);
+    assert_eq!(partition.delete_records(1).expect("the records are committed").low_watermark, 0);
     let waiter = Waiter::for_commit();
     let _registration = partition.waiters().register(&waiter, WakeCondition::Deleted(1));
     fixture.apply([eligible(&[BROKER], &[])]);
@@ -292,7 +293,7 @@ async fn replica_joins_once_it_lacks_the_deleted_records_too() {
     for value in ["x", "y"] {
         put(&partition, value);
     }
-    partition.delete_records(1).expect("it is committed");
+    partition.delete_records(1).expect("the records are committed");
     fetch_in(&partition, 0..2, 7);
     assert_eq!(partition.isr_proposal(), None);
     fetch_in(&partition, 1..2, 7);
@@ -314,14 +315,14 @@ async fn lagging_followers_are_found_while_another_partition_is_busy() {
         let (end, ends) = mpsc::channel();
         scope.spawn(move || {
             busy.with_log(|_| {
-                started_sender.send(()).expect("the test waits");
+                started_sender.send(()).expect("the test should be waiting");
                 let _ = ends.recv_timeout(LONG);
             })
         });
-        started_receiver.recv().expect("it is locked");
+        started_receiver.recv().expect("the partition should be locked");
         partitions.maybe_shrink_isrs();
         let proposed = partitions.take_isr_proposals();
-        end.send(()).expect("it is locked until now");
+        end.send(()).expect("the partition should still be locked");
         let proposed = proposed.iter().map(|(partition, _)| &**partition.topic());
         assert_eq!(proposed.collect::<Vec<_>>(), ["a"]);
     });
@@ -337,12 +338,12 @@ async fn partition_whose_disk_hangs_does_not_hold_up_changes_of_brokers() {
     // A write holds its partition's lock.
     let write = move || {
         partition.with_log(|_| {
-            hangs.send(()).expect("the test waits for it");
+            hangs.send(()).expect("the test should be waiting");
             ended.recv_timeout(Duration::from_secs(20))
         })
     };
     let write = std::thread::spawn(write);
-    hanging.recv().expect("the write begins");
+    hanging.recv().expect("the write should start");
     fixture.apply([registered(7, false)]);
     let _ = end.send(());
     assert_eq!(write.join().expect("no panic"), Some(Ok(())), "the change waited for the disk");

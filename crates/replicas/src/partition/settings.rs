@@ -388,6 +388,6 @@ mod tests {
             .filter(|entry| entry.key.effect == Effect::Full)
             .map(|entry| entry.key.name)
             .collect();
-        assert_eq!(known, full, "a topic key without an effect");
+        assert_eq!(known, full, "a topic setting has no effect");
     }
 }

@@ -23,7 +23,7 @@ use crate::jobs::LogJobs;
 use crate::replica_manager::DirectorySlot;
 use crate::waiters::Waiters;
 
-/// The identity of a partition, which never changes.
+/// A partition's immutable identity.
 #[derive(Clone, Debug)]
 pub(crate) struct PartitionIdentity {
     pub topic: Arc<str>,
@@ -42,7 +42,7 @@ pub(crate) struct Services {
     pub flusher: Flusher,
     pub jobs: Arc<LogJobs>,
     pub cluster: Arc<Cluster>,
-    /// The directory of its log.
+    /// The directory that holds the partition's log.
     pub slot: DirectorySlot,
 }
 

@@ -23,9 +23,9 @@ use ottla_ids::{LeaderEpoch, NodeId};
 use super::settings::SnapshotSettings;
 use crate::object_storage::UploadHandle;
 
-/// Upload backlog of a partition at which producers must wait before their next request.
+/// Per-partition upload backlog at which producers must wait before their next request.
 const BACKPRESSURE_BYTES: u64 = 16 << 20;
-/// Upload backlog of a partition at which client records are rejected.
+/// Per-partition upload backlog at which client records are rejected.
 const UNJOURNALED_BYTES_MAX: u64 = 128 << 20;
 
 /// A leader's object storage work for one leader epoch.
@@ -58,8 +58,9 @@ pub(super) struct ObjectStorageState {
     /// True after a failover may have replaced committed records, until the cleaner has seen the
     /// flag.
     pub is_rebuilt: bool,
-    /// True once this leader has committed a snapshot that needs no remote segment, and the log has not been tiered since.
-    /// No snapshot in progress needs one either, because a leader writes one snapshot at a time.
+    /// True if this leader has committed a snapshot that depends on no remote segments, and the log
+    /// has not been tiered since. A snapshot in progress cannot depend on any either, because a
+    /// leader writes one snapshot at a time.
     pub has_full_snapshot: bool,
     /// The last epoch in which this broker was the leader, provided that no other broker has led
     /// since. It outlives the leadership, because a clean shutdown resigns before the final

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use super::Partition;
 use crate::replica_manager::DirectoryStates;
 
-/// The WALs of a broker's log directories.
+/// The WALs for a broker's log directories.
 #[derive(Debug)]
 pub(crate) struct Wals {
     members: Arc<Members>,
@@ -26,7 +26,7 @@ pub(crate) struct Wals {
     committers: Vec<Option<Committer>>,
 }
 
-/// One directory's WAL and its commit thread.
+/// A directory's WAL and its commit thread.
 #[derive(Debug)]
 struct Committer {
     wal: Arc<Wal>,
@@ -166,7 +166,7 @@ impl CommitThread {
         partition.filter(|partition| partition.directory() == self.directory)
     }
 
-    /// Takes the partitions that rely on a failed WAL offline.
+    /// Takes offline every partition that relies on a failed WAL.
     fn fail(&self, error: &Error) {
         self.states.report(self.directory, error);
         let members: Vec<TopicIdPartition> = self.members.0.lock().keys().copied().collect();

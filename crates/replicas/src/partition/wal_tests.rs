@@ -28,11 +28,11 @@ async fn is_durable(partition: &Partition, end: i64, acks: i16) -> Result<(), Er
             return Ok(());
         }
         let woken = tokio::time::timeout_at(deadline, waiter.woken()).await;
-        woken.expect("it becomes durable");
+        woken.expect("the records should become durable");
     }
 }
 
-/// A broker with one partition that has one record, which is on disk.
+/// A broker with one partition containing a single synced record.
 async fn with_a_record() -> (Fixture, Arc<Partition>) {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &FSYNC);
@@ -68,7 +68,7 @@ async fn acknowledged_records_survive_a_crash() {
                 is_durable(&partition, end.last_offset + 1, acks).await.expect("durable");
             }
             let readable = partition.readable_end(Isolation::HighWatermark);
-            assert_eq!(readable, Ok(3), "what is durable can be read");
+            assert_eq!(readable, Ok(3), "durable records should be readable");
             partitions.push(partition);
         }
         fixture.disk.crash();
@@ -83,7 +83,7 @@ async fn acknowledged_records_survive_a_crash() {
 #[tokio::test]
 async fn records_that_are_not_durable_cannot_be_read() {
     let (fixture, partition) = with_a_record().await;
-    partition.with_log(|log| log.flush(START_MS)).expect("open").expect("a disk that works");
+    partition.with_log(|log| log.flush(START_MS)).expect("open").expect("a working disk");
     break_wal(&fixture.disk);
     // The partition may or may not have seen the error yet.
     let appended = partition.append(batch(&["y"]), append(1));
@@ -103,13 +103,13 @@ async fn durability_of_a_topic_changes_while_it_is_online() {
     let partition = fixture.partition("a", 0);
     partition.append(batch(&["x"]), append(1)).expect("accepted");
     assert_eq!(partition.is_durable(1, 1), Ok(true), "the page cache is enough");
-    assert!(!fixture.disk.exists(Path::new(WAL)).expect("a disk that works"));
+    assert!(!fixture.disk.exists(Path::new(WAL)).expect("a working disk"));
     fixture.apply([config("a", FSYNC[0].0, Some(FSYNC[0].1))]);
     partition.append(batch(&["y"]), append(1)).expect("accepted");
     is_durable(&partition, 2, 1).await.expect("durable");
     partition.append(batch(&["y"]), append(1)).expect("accepted");
     is_durable(&partition, 3, -1).await.expect("durable");
-    assert!(fixture.disk.exists(Path::new(WAL)).expect("a disk that works"));
+    assert!(fixture.disk.exists(Path::new(WAL)).expect("a working disk"));
     fixture.apply([config("a", FSYNC[0].0, None)]);
     partition.append(batch(&["z"]), append(1)).expect("accepted");
     assert_eq!(partition.is_durable(4, 1), Ok(true));
@@ -143,7 +143,7 @@ async fn acknowledgements_wait_for_a_flush_without_space_for_a_wal() {
         is_durable(&partition, end, 1).await.expect("durable");
         assert!(partition.with_log(|log| log.recovery_point()) >= Some(end), "on disk");
     }
-    assert!(!fixture.disk.exists(Path::new(WAL)).expect("a disk that works"));
+    assert!(!fixture.disk.exists(Path::new(WAL)).expect("a working disk"));
     drop(partition);
     fixture.disk.crash();
     let fixture = restarted(fixture);
@@ -180,7 +180,7 @@ async fn a_clean_shutdown_leaves_nothing_to_restore() {
     fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     drop(partition);
     let marker = Path::new("/data/.kafka_cleanshutdown");
-    assert!(fixture.disk.exists(marker).expect("a disk that works"));
+    assert!(fixture.disk.exists(marker).expect("a working disk"));
     fixture.disk.crash();
     let fixture = restarted(fixture);
     let partition = fixture.partition("a", 0);

@@ -82,7 +82,7 @@ impl Entry {
     }
 }
 
-/// Chunks by the offset from which they were read.
+/// Chunks, keyed by the offset they were read from.
 #[derive(Debug, Default)]
 pub(super) struct Cache {
     entries: BTreeMap<(ChunkSource, i64), Entry>,

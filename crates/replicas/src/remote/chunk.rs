@@ -1,4 +1,4 @@
-//! The batches from one remote read, which can serve a fetch at any of their offsets. This module
+//! The batches from a remote read, which can serve a fetch at any of their offsets. This module
 //! performs no I/O.
 
 use std::collections::BTreeSet;
@@ -19,17 +19,17 @@ pub(super) struct Chunk {
     aborted: Vec<(AbortedTransaction, i64)>,
 }
 
-/// The part of a chunk for one fetch.
+/// The part of a chunk returned to a fetch.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ChunkSlice {
     pub records: Bytes,
     pub aborted: Vec<AbortedTransaction>,
-    /// True when it reaches the end of the chunk.
+    /// True if this part extends to the end of the chunk.
     pub(super) is_last: bool,
 }
 
 impl Chunk {
-    /// Indexes the batches of a read. Returns `None` if there are none.
+    /// Indexes the batches from a read. Returns `None` if there are none.
     pub fn new(RemoteRecords { records, aborted_transactions }: RemoteRecords) -> Option<Self> {
         let mut ends = Vec::new();
         let mut markers = BTreeSet::new();

@@ -43,7 +43,7 @@ pub(super) struct AllCounts {
     pub by_topic: BTreeMap<String, RemoteCounts>,
 }
 
-/// Accounting of a broker's remote storage usage.
+/// Tracks a broker's remote storage usage.
 #[derive(Debug, Default)]
 pub(crate) struct RemoteAccounting {
     pub(super) copy_quota: Quota,
@@ -64,12 +64,12 @@ impl RemoteAccounting {
         self.copy_quota.acquire(0).await;
     }
 
-    /// Charges bytes that have already been uploaded to the copy quota.
+    /// Charges the copy quota for bytes already uploaded.
     pub fn count_copied(&self, bytes: u64) {
         self.copy_quota.adjust(0, usize::try_from(bytes).unwrap_or(usize::MAX));
     }
 
-    /// Removes the counters of deleted topics. The totals still include them.
+    /// Removes the counters for deleted topics. The totals still include them.
     pub(super) fn retain(&self, image: &MetadataImage) {
         self.counts.lock().by_topic.retain(|topic, _| image.topics.by_name(topic).is_some());
     }

@@ -19,7 +19,7 @@ use super::pool::Pool;
 use super::reads::{READ, Reads};
 use crate::ReplicaManager;
 
-/// Maximum number of followers that are initialized from remote storage concurrently.
+/// Maximum number of followers to initialize from remote storage concurrently.
 const BOOTSTRAPS_MAX: usize = 10;
 
 /// A broker's object store and its catalog of remote segments.
@@ -31,7 +31,7 @@ pub struct RemoteStorageParts {
     pub metadata: Arc<dyn MetadataLog>,
 }
 
-/// Tiered storage of one broker.
+/// Manages a broker's tiered storage.
 pub(crate) struct RemoteLogManager {
     pub storage: Arc<RemoteStorage>,
     pub config: ArcSwap<RemoteConfig>,

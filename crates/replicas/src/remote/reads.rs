@@ -21,8 +21,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// Minimum time between warnings, because an outage affects every consumer of old records.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time without a failed read after which a partition is no longer considered failing. It is longer
-/// than the request timeout but shorter than the grace period, so a single failure is not reported.
+/// How long a partition is considered failing after its last failed read. This is longer than the
+/// request timeout but shorter than the grace period, so a single failure is not reported.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(33);
 
 pub(super) const READ: JobKind = JobKind {

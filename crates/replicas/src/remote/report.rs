@@ -40,7 +40,7 @@ pub struct RemotePartitionReport {
     pub topic: Arc<str>,
     pub index: i32,
     pub status: TieringStatus,
-    /// The time that it took to compute `status`.
+    /// Time taken to compute `status`.
     pub status_time: Duration,
     /// Time since a round last succeeded or a segment was copied.
     pub since_progress: Duration,

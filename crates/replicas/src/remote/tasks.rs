@@ -38,7 +38,7 @@ pub(super) struct PartitionTasks {
     pub tasks: Mutex<HashMap<TopicIdPartition, Task>>,
 }
 
-/// One partition's task, which is aborted on drop.
+/// A partition's task, aborted on drop.
 #[derive(Debug)]
 pub(super) struct Task {
     pub partition: Weak<Partition>,

@@ -1,4 +1,4 @@
-//! Tests of tiered partitions with an in-memory disk and object store.
+//! Tests for tiered partitions, using an in-memory disk and object store.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ async fn slow_read_survives_its_fetch_and_is_not_repeated() {
     bucket.store.set_faults(Faults { delay_max: Duration::from_secs(20), ..Faults::default() });
     assert_eq!(fetch(&partition, 0, None), Ok((vec![], Tier::Pending)));
     consume(&partition, 0..RECORDS).await;
-    let counts = fixture.partitions().remote_report().expect("it runs").total;
+    let counts = fixture.partitions().remote_report().expect("tiered storage should be running").total;
     assert_eq!(counts.fetch_bytes, counts.copy_bytes);
     assert_eq!((counts.fetch_requests, counts.fetch_errors), (counts.copy_requests, 0));
 }

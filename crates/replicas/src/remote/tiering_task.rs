@@ -1,5 +1,5 @@
-//! The task that periodically copies and expires one tiered partition's segments during one leader
-//! epoch.
+//! The task that periodically copies and expires a tiered partition's segments for the duration of
+//! a leader epoch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::partition::{Partition, ReplicaLog};
 /// repeats at this interval.
 const STALL_THRESHOLD: Duration = Duration::from_secs(5 * 60);
 
-/// Longer than the default interval between two rounds, so that a single failure is not listed.
+/// Longer than the default interval between rounds, so that a single failure is not listed.
 const GRACE: Duration = Duration::from_secs(40);
 
 const COPY: JobKind = JobKind {
@@ -38,9 +38,9 @@ const DELETE: JobKind = JobKind {
 /// The state of a task, for metrics and warnings.
 #[derive(Debug)]
 pub(super) struct TieringProgress {
-    /// The gauges of a leader, and the time that it took to compute them.
+    /// A leader's gauges, and the time taken to compute them.
     pub status: (TieringStatus, Duration),
-    /// The last time at which a round succeeded or a segment was copied.
+    /// The last time a round succeeded or a segment was copied.
     pub progressed_at: Instant,
     warned_at: Instant,
     highest_remote_offset: Option<i64>,
@@ -61,7 +61,7 @@ impl TieringProgress {
     }
 }
 
-/// One replica's periodic tiering task.
+/// A replica's periodic tiering task.
 pub(super) struct TieringTask {
     remote: Arc<RemoteLogManager>,
     id: PartitionId,
@@ -165,7 +165,7 @@ impl TieringTask {
         }
     }
 
-    /// Logs the first of consecutive failures, and the recovery from them.
+    /// Logs the first failure in a streak, and the eventual recovery.
     fn log_outcome(&mut self, failure: Option<Error>) {
         let partition = &self.id;
         match failure {

@@ -140,7 +140,7 @@ impl ReplicaManager {
             self.create_planned();
         }
         let thread = self.creation.state.lock().thread.take();
-        thread.expect("something is planned").join().expect("all is created");
+        thread.expect("the creation thread should have started").join().expect("the creation thread should not panic");
     }
 }
 
@@ -164,7 +164,7 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.partitions().hold_creation();
         fixture.create("few", 2, &[]);
-        assert_eq!(logs(&fixture), 2, "the first few are created at once");
+        assert_eq!(logs(&fixture), 2, "the first few logs should be created immediately");
         fixture.create("many", MANY, &[]);
         assert_eq!((logs(&fixture), fixture.partitions().offline_count()), (2, 0));
 

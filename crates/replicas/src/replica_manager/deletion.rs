@@ -29,7 +29,8 @@ pub(super) struct DeletedLog {
 }
 
 impl ReplicaManager {
-    /// Deletes a hosted partition: its directory is renamed to end with `-delete`, and removed later.
+    /// Deletes a hosted partition. Its directory is renamed with a `-delete` suffix and removed
+    /// later.
     pub(super) fn delete(&self, partition: &Partition, now_ms: i64) {
         *self.retired.lock() += partition.counters().counts();
         self.wals.unregister(partition);
@@ -129,7 +130,7 @@ impl ReplicaManager {
             && partition.is_some_and(|known| !known.replicas.contains(&self.settings.broker_id))
     }
 
-    /// Renames the log of an unknown topic, and keeps its records.
+    /// Renames a log that belongs to an unknown topic, preserving its records.
     pub(super) fn mark_stray(&self, directory: usize, log: Log) {
         let partition = log.partition().clone();
         let unique = self.unique_suffix();

@@ -1,7 +1,8 @@
-//! Logs from disk that cannot be used: they could not be opened, or their directory has failed.
+//! Logs on disk that are unusable because they could not be opened or their directory has failed.
 //!
-//! Such a log keeps its replica offline, because an empty log in its place would hide its records. It must not do so for
-//! longer than the replica exists, and it must never become the log of a later topic with the same name.
+//! Such a log keeps its replica offline, because an empty log in its place would hide its records.
+//! That must stop once the replica is gone, and the log must never be adopted by a later topic with
+//! the same name.
 
 use ottla_log::LogConfig;
 use ottla_wire::{TopicPartition, Uuid};
@@ -12,7 +13,7 @@ use super::ReplicaManager;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FailedLog {
     pub(super) directory: usize,
-    /// `None` until the files or the metadata show its topic.
+    /// `None` until the topic is identified from the files or the metadata.
     pub(super) topic_id: Option<Uuid>,
 }
 

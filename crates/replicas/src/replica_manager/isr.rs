@@ -1,5 +1,5 @@
-//! Collects the ISR changes that timers and fetches trigger for the controller, and supports
-//! leadership handover.
+//! Collects the ISR changes triggered by timers and fetches so that they can be sent to the
+//! controller, and supports leadership handover.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -41,8 +41,7 @@ impl ReplicaManager {
             .collect()
     }
 
-    /// Returns the numbers of replicas that have joined and left the ISRs of partitions that this
-    /// broker leads.
+    /// Returns how many replicas have joined and left the ISRs of partitions led by this broker.
     #[must_use]
     pub fn isr_changes(&self) -> (u64, u64) {
         self.cluster.isr_changes()
@@ -77,7 +76,7 @@ impl ReplicaManager {
         })
     }
 
-    /// Requeues a proposal that the controller has not decided.
+    /// Requeues a proposal that the controller has neither accepted nor rejected.
     pub fn requeue_isr_proposal(&self, partition: &Partition) {
         self.cluster.propose(partition.key());
     }

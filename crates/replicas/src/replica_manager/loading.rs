@@ -31,20 +31,21 @@ const PROGRESS_LOG_INTERVAL: usize = 1000;
 #[derive(Debug)]
 pub(super) struct LogLoader {
     directories: Vec<LoadingDirectory>,
-    /// Number of logs whose files have not been listed, so that their recovery cost is unknown.
+    /// Number of logs whose files have not been listed yet, and whose recovery cost is therefore
+    /// unknown.
     unlisted: Mutex<usize>,
     progress: Condvar,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// One log directory.
+/// A log directory's state.
 #[derive(Debug)]
 struct LoadingDirectory {
     listing: DirectoryListing,
     total: usize,
     queues: Mutex<Queues>,
     unopened: Mutex<UnopenedLogs>,
-    /// One for each thread.
+    /// One per thread.
     watches: Vec<RecoveryProgress>,
     opened: AtomicUsize,
 }
@@ -65,7 +66,7 @@ struct Queues {
     large: BTreeMap<(u64, TopicPartition), UnopenedLog>,
 }
 
-/// The progress of loading the logs of a directory, for metrics.
+/// A directory's log loading progress, for metrics.
 #[derive(Clone, Debug)]
 pub struct LoadingProgress<'a> {
     pub directory: &'a Path,
@@ -116,7 +117,8 @@ impl LogLoader {
         self.directories.iter().position(|directory_state| directory_state.unopened.lock().waiting.contains(name))
     }
 
-    /// Drops the checkpointed offsets of a log that could not be opened and has left its directory.
+    /// Drops the checkpointed offsets for a log that failed to open and is no longer in its
+    /// directory.
     pub(super) fn forget_failed(&self, directory: usize, name: &TopicPartition) {
         self.directories[directory].unopened.lock().failed.remove(name);
     }
@@ -170,7 +172,7 @@ impl LogLoader {
         }
     }
 
-    /// Stops opening the logs of a directory; returns those that were not open.
+    /// Stops opening a directory's logs and returns the unopened ones.
     pub(super) fn abandon_directory(&self, directory: usize) -> HashSet<TopicPartition> {
         let Some(directory_state) = self.directories.get(directory) else { return HashSet::new() };
         directory_state.watches.iter().for_each(RecoveryProgress::stop);
@@ -183,7 +185,7 @@ impl LogLoader {
     }
 }
 
-/// The state of a thread that opens logs.
+/// The state of a log loading thread.
 struct Opener<Opened> {
     partitions: Arc<ReplicaManager>,
     image: Arc<MetadataImage>,
@@ -246,7 +248,7 @@ impl ReplicaManager {
     #[cfg(any(test, feature = "fixture"))]
     pub(crate) fn wait_for_logs(&self) {
         for thread in std::mem::take(&mut *self.loading.threads.lock()) {
-            thread.join().expect("a thread that opens logs");
+            thread.join().expect("a log loading thread should not panic");
         }
     }
 

@@ -15,7 +15,7 @@ pub(super) struct CheckpointGate {
     pub(super) is_shutting_down: bool,
 }
 
-/// A checkpoint file of a directory.
+/// A checkpoint file in a log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Checkpoint {
     HighWatermarks,
@@ -117,7 +117,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Retries creating the WALs for which the disk had no space.
+    /// Retries creating the WALs that failed for lack of disk space.
     pub fn retry_wal_creation(&self) {
         let wals = self.directories.iter().filter_map(|each| each.log_directory.wal());
         for wal in wals {
@@ -127,7 +127,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Queues a sync of every log whose `flush.ms` or `flush.messages` is reached.
+    /// Queues a sync for every log that has reached `flush.ms` or `flush.messages`.
     pub fn flush_due(&self, now_ms: i64) {
         for partition in self.all() {
             if partition.with_log(|log| log.is_flush_due(now_ms)) == Some(true) {
@@ -179,8 +179,9 @@ impl ReplicaManager {
         self.write_checkpoint(Checkpoint::Cleaned, directory, &gather());
     }
 
-    /// Waits for the checkpoint that is being written. It may still have the offsets of a deleted log, which must not reach the
-    /// disk after a new log has taken the name. The caller must not hold the lock of a partition.
+    /// Waits for any checkpoint in progress. It may still contain a deleted log's offsets, which
+    /// must not reach the disk after a new log has taken the name. The caller must not hold a
+    /// partition lock.
     pub(super) fn wait_for_checkpoints(&self) {
         drop(self.checkpointing.lock());
     }
@@ -226,7 +227,8 @@ impl ReplicaManager {
         self.directories.iter().enumerate().map(read_offsets).collect()
     }
 
-    /// Writes one checkpoint of every directory. Returns the directories in which it cannot be written.
+    /// Writes the given checkpoint in every directory. Returns the directories where the write
+    /// failed.
     pub(super) fn write_checkpoints(
         &self,
         kind: Checkpoint,

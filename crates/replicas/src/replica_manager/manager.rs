@@ -31,7 +31,7 @@ use crate::fetchers::ReplicaFetchers;
 use crate::jobs::LogJobs;
 use crate::partition::{Counters, Counts, Flusher, Wals, Partition, SettingsSource};
 
-/// A log directory of this broker, open and locked, with the id from its `meta.properties`.
+/// An open, locked log directory on this broker, with the ID from its `meta.properties`.
 #[derive(Debug)]
 pub struct OpenDirectory {
     pub log_directory: LogDirectory,
@@ -40,11 +40,11 @@ pub struct OpenDirectory {
     pub name: String,
 }
 
-/// The parts of a [`ReplicaManager`].
+/// The components used to build a [`ReplicaManager`].
 #[derive(Debug)]
 pub struct ReplicaManagerParts {
     pub directories: Vec<OpenDirectory>,
-    /// Directories of `log.dirs` that could not be opened.
+    /// Directories in `log.dirs` that could not be opened.
     pub absent: Vec<PathBuf>,
     pub directory_settings: DirectorySettings,
     pub settings: SettingsSource,
@@ -52,7 +52,7 @@ pub struct ReplicaManagerParts {
     pub image: Arc<MetadataImage>,
 }
 
-/// The partitions of one broker.
+/// Manages a broker's partitions.
 #[derive(Debug)]
 pub struct ReplicaManager {
     pub(super) topics: Topics,
@@ -60,14 +60,14 @@ pub struct ReplicaManager {
     pub(super) wals: Wals,
     pub(crate) states: Arc<DirectoryStates>,
     pub(super) absent: Vec<PathBuf>,
-    /// The directories of this broker's last registration; empty if the metadata has none.
+    /// The directories from this broker's last registration, or empty if the metadata has none.
     pub(super) previous_directories: Vec<Uuid>,
     pub(super) placement: Placement,
     /// Directories requested for logs that do not exist yet.
     pub(super) requested_directories: RequestedDirectories,
     pub(super) moves: Moves,
     pub(super) assignments: Assignments,
-    /// Held while the partitions of topics change.
+    /// Held while any topic's partitions are being changed.
     pub(super) state_change_lock: Mutex<()>,
     pub(super) settings: SettingsSource,
     pub(super) flusher: Flusher,
@@ -84,9 +84,9 @@ pub struct ReplicaManager {
     /// Logs whose creation failed and will be retried.
     pub(super) missing: Mutex<HashSet<TopicPartition>>,
     pub(super) deleted: Mutex<Vec<DeletedLog>>,
-    /// Counters of deleted partitions, kept so that the broker's totals never decrease.
+    /// Counters from deleted partitions, kept so that the broker's totals never decrease.
     pub(super) retired: Mutex<Counts>,
-    /// Counters of requests for partitions that this broker does not host.
+    /// Request counters for partitions that this broker does not host.
     pub(super) unknown_partitions: Counters,
     pub(super) loading: LogLoader,
     pub(super) creation: CreationQueue,
@@ -97,12 +97,12 @@ pub struct ReplicaManager {
     /// True once the broker has caught up with the metadata, after which any log not in it is a
     /// stray.
     pub(super) is_caught_up: AtomicBool,
-    /// Partitions that were deleted before their log was open, with the id of their topic.
+    /// Partitions deleted before their log was opened, with their topic IDs.
     pub(super) delete_when_loaded: Mutex<HashMap<TopicPartition, Uuid>>,
     pub(crate) environment: Environment,
 }
 
-/// Disk, clock, randomness and job monitor of a broker's partitions.
+/// The disk, clock, random source and job monitor used by a broker's partitions.
 #[derive(Clone)]
 pub struct Environment {
     pub disk: Arc<dyn Disk>,
@@ -310,13 +310,13 @@ impl ReplicaManager {
         self.topics.all().iter().map(|topic| topic.count(is_offline)).sum()
     }
 
-    /// Returns the counters of requests for partitions that this broker does not host.
+    /// Returns the request counters for partitions that this broker does not host.
     #[must_use]
     pub fn unknown_partitions(&self) -> &Counters {
         &self.unknown_partitions
     }
 
-    /// Returns the accumulated counters of deleted partitions.
+    /// Returns the counters accumulated from deleted partitions.
     #[must_use]
     pub fn retired(&self) -> Counts {
         *self.retired.lock()
@@ -328,7 +328,7 @@ impl ReplicaManager {
     }
 }
 
-/// The reason why the logs could not be loaded.
+/// Why the logs could not be loaded.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LoadError {

@@ -40,7 +40,7 @@ impl ReplicaManager {
         let _state_change_guard = self.state_change_lock.lock();
         *self.image.lock() = Some(Arc::clone(image));
         self.cluster.publish(image);
-        // A topic may be deleted and created again under its name within one delta.
+        // A topic may be deleted and recreated with the same name within a single delta.
         let is_gone = |kind| matches!(kind, TopicChangeKind::Deleted);
         for (id, _) in changes.topics.iter().filter(|(_, change)| is_gone(change.kind)) {
             self.delete_topic(*id, now_ms);
@@ -166,7 +166,8 @@ impl ReplicaManager {
         self.delete_replica(topic, index, replica, now_ms);
     }
 
-    /// Deletes everything that this broker keeps under the name of a replica, whatever its state.
+    /// Deletes everything that this broker stores under a replica's name, regardless of the
+    /// replica's state.
     fn delete_replica(
         &self,
         topic: &TopicReplicas,

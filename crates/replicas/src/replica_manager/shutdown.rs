@@ -11,14 +11,14 @@ use super::deletion::UnclaimedLog;
 use super::maintenance::{Checkpoint, own_log_start};
 use super::{ReplicaManager, ReplicaState};
 
-/// A log that is to be closed.
+/// A log waiting to be closed.
 struct ClosingLog {
     log: Log,
     /// True for a future log, which is not checkpointed.
     is_future: bool,
 }
 
-/// The logs of one directory, and the outcome of closing them.
+/// A directory's logs, and the outcome of closing them.
 struct ClosingDirectory {
     waiting: Mutex<std::vec::IntoIter<ClosingLog>>,
     outcome: Mutex<ShutdownOutcome>,
@@ -211,7 +211,7 @@ mod tests {
             }
         };
         on_threads(&[(2, AtomicUsize::new(2)), (3, AtomicUsize::new(3))], &work);
-        assert_eq!(met.load(Ordering::SeqCst), all, "not all threads were at work at once");
+        assert_eq!(met.load(Ordering::SeqCst), all, "not all threads ran concurrently");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The replicas of one topic, and their states.
+//! A topic's replicas and their states.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use ottla_wire::Uuid;
 
 use crate::partition::Partition;
 
-/// The state of this broker's replica of one partition.
+/// The state of a partition's local replica.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum ReplicaState {
     /// The partition has no replica here, or is unknown.

@@ -1,4 +1,4 @@
-//! One access control entry, and its record in the metadata log.
+//! An access control entry and its record in the metadata log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub struct Acl {
     /// Name or prefix of the resource. The literal name `*` matches all resources.
     pub name: Arc<str>,
     pub pattern: PatternType,
-    /// `User:alice`, or `User:*` for all.
+    /// `User:alice`, or `User:*` for all users.
     pub principal: Arc<str>,
     /// An address, a network such as `10.0.0.0/8`, or `*`.
     pub host: Arc<str>,

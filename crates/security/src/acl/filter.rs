@@ -6,7 +6,7 @@ use super::entry::Acl;
 
 /// The code that matches every value.
 const ANY: i8 = 1;
-/// The code of a pattern type that matches every entry that applies to a resource.
+/// The pattern type code that matches every entry applying to a resource.
 const MATCH: i8 = 2;
 
 /// How a filter matches resource patterns.
@@ -16,7 +16,7 @@ pub enum PatternFilter {
     Any,
     /// Entries that apply to the resource with the filter's name: literal, prefixed or `*`.
     Match,
-    /// Entries of one pattern type with exactly the filter's name.
+    /// Entries of the given pattern type with exactly the filter's name.
     Exactly(PatternType),
 }
 

@@ -16,7 +16,7 @@ use super::entry::Acl;
 use super::host::HostPattern;
 use super::{WILDCARD, WILDCARD_PRINCIPAL};
 
-/// The entries of one pattern, sorted by principal.
+/// A pattern's entries, sorted by principal.
 type Entries = Arc<Vec<IndexedAcl>>;
 
 /// An ACL with its parsed host.
@@ -26,13 +26,13 @@ pub(super) struct IndexedAcl {
     host: HostPattern,
 }
 
-/// All ACLs of a cluster.
+/// All ACLs in a cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AclIndex {
     by_type: [Patterns; ResourceType::ALL.len()],
 }
 
-/// The entries of one resource type.
+/// The entries for a resource type.
 #[derive(Clone, Default)]
 struct Patterns {
     literal: GenericHashMap<Arc<str>, Entries, FixedState, DefaultSharedPtr>,
@@ -87,7 +87,7 @@ impl AclIndex {
             .flat_map(|entries| entries.iter().map(|entry| &entry.acl))
     }
 
-    /// Returns the entries of each pattern that matches the resource.
+    /// Returns the entries for each pattern that matches the resource.
     pub(super) fn covering<'a>(
         &'a self,
         resource: ResourceType,
@@ -122,14 +122,14 @@ impl Patterns {
     }
 }
 
-/// Filters one pattern's entries to those that match `address` and either `principal` or the
-/// wildcard principal.
+/// Filters a pattern's entries to those that match `address` and either `principal` or the wildcard
+/// principal.
 pub(super) fn matching<'a>(
     entries: &'a [IndexedAcl],
     principal: &'a str,
     address: IpAddr,
 ) -> impl Iterator<Item = &'a IndexedAcl> {
-    // Within one pattern, entries are sorted by principal first.
+    // Within a pattern, entries are sorted by principal first.
     let for_principal = move |principal: &'a str| {
         let start = entries.partition_point(|entry| &*entry.acl.principal < principal);
         entries[start..].iter().take_while(move |entry| &*entry.acl.principal == principal)

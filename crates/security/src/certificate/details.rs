@@ -33,12 +33,12 @@ pub enum Purpose {
     Client = 2,
 }
 
-/// The fields of one certificate.
+/// A certificate's fields.
 #[derive(Clone, Copy, Debug)]
 pub struct Details<'a> {
     /// X.509 version: 1 or 3, rarely 2.
     pub version: u32,
-    /// The part that the issuer has signed.
+    /// The part signed by the issuer.
     pub signed: &'a [u8],
     /// The signature algorithm, without its SEQUENCE header.
     pub algorithm: &'a [u8],

@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use super::details::Details;
 use super::name;
 
-/// Tags of subject alternative name types.
+/// Tags for the subject alternative name types.
 const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
 

@@ -165,8 +165,8 @@ fn replace_all(pattern: &Regex, name: &str, replacement: &str) -> Option<String>
     Some(replaced)
 }
 
-/// Expands group references such as `$1`. A reference uses as many digits as form an existing group
-/// number. If there is no fourth group, `$4` is kept literally.
+/// Expands group references such as `$1`. A reference consumes digits for as long as they form an
+/// existing group number. If there is no fourth group, `$4` is kept literally.
 fn expand(replacement: &str, groups: &Captures<'_, str>) -> String {
     let mut expanded = String::new();
     let mut case = replacement.chars();

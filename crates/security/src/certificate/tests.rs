@@ -68,7 +68,7 @@ fn hosts_are_found_among_alternative_names() {
     for (index, host, expected) in cases {
         assert_eq!(check(&chain[index], host), Err(expected.to_owned()), "{host}");
     }
-    assert_eq!(check(&chain[1], "authority"), Ok(()), "the common name alone");
+    assert_eq!(check(&chain[1], "authority"), Ok(()), "should fall back to the common name");
 }
 
 #[test]

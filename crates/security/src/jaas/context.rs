@@ -87,7 +87,7 @@ fn syntax_error(tokens: &Tokens<'_>, expected: &str) -> JaasError {
     JaasError::new(format!("Configuration Error:\n\tLine {}: {expected}", tokens.line))
 }
 
-/// Returns the login modules of a listener. `value_of` looks up server settings.
+/// Returns a listener's login modules. `value_of` looks up server settings.
 ///
 /// The order of precedence is `listener.name.LISTENER.MECHANISM.sasl.jaas.config`,
 /// `MECHANISM.sasl.jaas.config`, the file's `LISTENER.KafkaServer` context, and the file's

@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(option("password"), Some("p;\"w"));
         assert_eq!(option("user_admin"), Some("p\"w"));
         assert_eq!(option("user_o-brien"), Some("x"));
-        assert!(!format!("{module:?}").contains("p;"), "values stay out of logs");
+        assert!(!format!("{module:?}").contains("p;"), "option values must not appear in logs");
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub struct Token {
     pub expires_at_ms: i64,
 }
 
-/// The reason why a token was rejected. The message never includes the signature.
+/// Why a token was rejected. The message never includes the signature.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// The token is malformed, expired, or intended for another service.
@@ -62,7 +62,7 @@ pub(super) struct Jwt<'a> {
     pub(super) signature: Vec<u8>,
 }
 
-/// The claims of a token.
+/// A token's claims.
 #[derive(Debug)]
 pub(super) struct Claims(pub(super) Map<String, Value>);
 

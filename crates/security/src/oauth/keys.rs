@@ -14,7 +14,7 @@ use super::jwt::{Jwt, TokenError, decode};
 /// The supported elliptic curves.
 const CURVES: [&str; 4] = ["P-256", "P-384", "P-521", "Ed25519"];
 
-/// The public keys of an issuer.
+/// An issuer's public keys.
 #[derive(Clone, Debug, Default)]
 pub struct KeySet {
     keys: Vec<Key>,
@@ -73,7 +73,7 @@ impl KeySet {
         self.keys.is_empty()
     }
 
-    /// Returns the unsupported curves that keys in the set use.
+    /// Returns the unsupported curves used by keys in the set.
     pub fn unsupported_curves(&self) -> impl Iterator<Item = &str> {
         self.keys.iter().filter_map(|key| match &key.material {
             Material::Curve { name, .. } if !CURVES.contains(&name.as_str()) => Some(name.as_str()),

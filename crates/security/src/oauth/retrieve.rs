@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::assertion::AssertionSource;
 use crate::jaas::{JaasError, LoginModule};
 
-/// Maximum number of characters of a response that an error message includes.
+/// Maximum number of response characters to include in an error message.
 const RESPONSE_SHOWN_MAX: usize = 1000;
 
 /// A client's credentials for the token issuer.

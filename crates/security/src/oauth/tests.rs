@@ -35,14 +35,14 @@ fn configured(values: &[(&str, &str)]) -> TokenSettings {
 
 fn read(values: &[(&str, &str)]) -> Result<TokenSettings, crate::jaas::JaasError> {
     TokenSettings::new(|key| {
-        let name = key.strip_prefix("sasl.oauthbearer.").expect("a key of this mechanism");
+        let name = key.strip_prefix("sasl.oauthbearer.").expect("a setting for this mechanism");
         values.iter().find(|(own, _)| *own == name).map(|(_, value)| (*value).to_owned())
     })
 }
 
 #[test]
 fn tokens_of_each_algorithm_are_accepted() {
-    assert_eq!(keys().len(), 3, "those for encryption and with secrets are left out");
+    assert_eq!(keys().len(), 3, "encryption keys and symmetric keys should be skipped");
     for name in ["RS256", "RS512", "PS256", "ES256", "ES512"] {
         let accepted = settings().validate(&token(name), &keys(), NOW).expect(name);
         assert_eq!(
@@ -90,7 +90,7 @@ fn changed_and_unsigned_tokens_are_rejected() {
     for token in rejected {
         let error = settings().validate(&token, &keys(), NOW).expect_err(&token);
         assert!(matches!(error, TokenError::Invalid(_)), "{error}");
-        assert!(!error.to_string().contains(signature), "no part of a token stands in a log");
+        assert!(!error.to_string().contains(signature), "no part of a token may appear in logs");
     }
     let unknown = settings().validate(&token("unknown"), &keys(), NOW);
     assert_eq!(unknown, Err(TokenError::UnknownKey("new".to_owned())));
@@ -178,7 +178,7 @@ fn unsecured_tokens_are_made_and_accepted() {
 #[test]
 fn client_credentials_make_a_request() {
     let module = module(r#"clientId="my id" clientSecret="s:&" scope="a b""#);
-    let plain = ClientCredentials::new(&module, |_| None).expect("complete");
+    let plain = ClientCredentials::new(&module, |_| None).expect("the settings are complete");
     let request = plain.request(None);
     assert_eq!(request.authorization.as_deref(), Some("Basic bXkgaWQ6czom"), "my id:s:&");
     assert_eq!(request.body, "grant_type=client_credentials&scope=a+b");
@@ -187,7 +187,7 @@ fn client_credentials_make_a_request() {
         "sasl.oauthbearer.client.credentials.client.id" => Some("x".to_owned()),
         _ => None,
     };
-    let encoded = ClientCredentials::new(&module, value_of).expect("complete");
+    let encoded = ClientCredentials::new(&module, value_of).expect("the settings are complete");
     let header = encoded.request(None).authorization;
     assert_eq!(header.as_deref(), Some("Basic eDpzJTNBJTI2"), "x:s%3A%26");
     assert!(!format!("{plain:?} {request:?}").contains("s:&"));
@@ -229,7 +229,7 @@ fn assertions_replace_the_client_secret() {
             Some(value.to_owned())
         };
         let credentials =
-            ClientCredentials::new(&module(r#"clientId="id""#), value_of).expect("complete");
+            ClientCredentials::new(&module(r#"clientId="id""#), value_of).expect("the settings are complete");
         let Some(AssertionSource::Signed(signer)) = credentials.assertion() else {
             panic!("{credentials:?}")
         };
@@ -256,7 +256,7 @@ fn assertions_replace_the_client_secret() {
             "sasl.oauthbearer.jwt.retriever.class" => Some("a.b.JwtBearerJwtRetriever".to_owned()),
             key => value_of(key),
         };
-        let exchanged = ClientCredentials::new(&module(""), exchanged).expect("complete");
+        let exchanged = ClientCredentials::new(&module(""), exchanged).expect("the settings are complete");
         assert_eq!(
             exchanged.request(Some("a.b.c")).body,
             "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=a.b.c&scope=a+b"

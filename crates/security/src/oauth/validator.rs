@@ -8,14 +8,14 @@ use crate::jaas::JaasError;
 
 const PREFIX: &str = "sasl.oauthbearer.";
 
-/// The `sasl.oauthbearer.…` settings of a server.
+/// A server's `sasl.oauthbearer.…` settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenSettings {
     /// `expected.audience`. `None` accepts any audience and requires `allow.unverified.audience`.
     pub audiences: Option<Vec<String>>,
     /// `expected.issuer`. `None` accepts any issuer and requires `allow.unverified.issuer`.
     pub issuer: Option<String>,
-    /// `clock.skew.seconds`, as milliseconds.
+    /// `clock.skew.seconds`, in milliseconds.
     pub clock_skew_ms: i64,
     /// `scope.claim.name`
     pub scope_claim: String,

@@ -61,7 +61,7 @@ impl<T> Counters<T> {
     }
 }
 
-/// Returns the key of a client's counter in a scope.
+/// Returns the key for a client's counter in a scope.
 fn names<'a>(scope: Scope, user: &'a str, client_id: &'a str) -> (&'a str, &'a str) {
     match scope {
         Scope::UserAndClient => (user, client_id),
@@ -146,7 +146,7 @@ impl ClientQuotas {
         Some(limit * span_ms as f64 / 1000.0)
     }
 
-    /// Returns the usage of the clients that were active within the windows.
+    /// Returns the usage for each client that was active within the windows.
     #[must_use]
     pub fn report(&mut self, now_ms: i64) -> Vec<ClientReport> {
         let windows = self.windows;
@@ -198,7 +198,7 @@ impl MutationQuotas {
         self.limits = limits;
     }
 
-    /// Consumes tokens for partitions that are created or deleted.
+    /// Consumes tokens for created or deleted partitions.
     ///
     /// # Errors
     /// If the bucket is below zero, rejects the mutation and returns the milliseconds to wait
@@ -280,7 +280,7 @@ mod tests {
         quotas.set_limits(limits(QuotaKey::ProducerByteRate, &[USER], 100.0));
         assert_eq!(quotas.record("u", "a", 1000.0, 0), 0);
         assert_eq!(quotas.record("v", "a", 1000.0, 0), 0);
-        assert_eq!(quotas.record("u", "b", 1000.0, 0), 10_000, "clients share their user's");
+        assert_eq!(quotas.record("u", "b", 1000.0, 0), 10_000, "clients should share their user's quota");
         let mut report = quotas.report(0);
         report.sort_by(|first, second| first.user.cmp(&second.user));
         let found: Vec<_> =
@@ -292,7 +292,7 @@ mod tests {
         assert_eq!(quotas.burst("u", "a"), Some(1000.0));
         quotas.set_limits(limits(QuotaKey::ProducerByteRate, &[CLIENT_ID], 100.0));
         assert_eq!(quotas.record("u", "a", 1000.0, 0), 0);
-        assert_eq!(quotas.record("v", "a", 1000.0, 0), 10_000, "users share their client id's");
+        assert_eq!(quotas.record("v", "a", 1000.0, 0), 10_000, "users should share their client ID's quota");
     }
 
     #[test]
@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(
             quotas.record_strictly("u", "a", 13.0, 0),
             Ok(()),
-            "a full bucket pays for any request"
+            "a full bucket should admit a request of any size"
         );
         assert_eq!(quotas.record_strictly("u", "a", 1.0, 0), Err(2000));
         assert_eq!(quotas.record("u", "a", 1.0, 0), 3000);

@@ -60,7 +60,7 @@ impl ConnectionRates {
         Self { windows, swept_at: ADDRESSES_MIN, ..Self::default() }
     }
 
-    /// Sets `max.connection.creation.rate` of the broker.
+    /// Sets the broker-wide `max.connection.creation.rate`.
     pub fn set_broker_limit(&mut self, limit: Option<f64>) {
         self.broker.limit = limit;
     }

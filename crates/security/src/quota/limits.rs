@@ -36,17 +36,17 @@ impl QuotaKey {
     }
 }
 
-/// The entity type of user quotas.
+/// The entity type for user quotas.
 pub const USER: &str = "user";
-/// The entity type of client ID quotas.
+/// The entity type for client ID quotas.
 pub const CLIENT_ID: &str = "client-id";
-/// The entity type of IP address quotas, which supports only [`CONNECTION_CREATION_RATE`].
+/// The entity type for IP address quotas, which supports only [`CONNECTION_CREATION_RATE`].
 pub const IP: &str = "ip";
 
 /// The name of the IP address quota.
 pub const CONNECTION_CREATION_RATE: &str = "connection_creation_rate";
 
-/// The limits of one quota type, by entity.
+/// The limits for a quota type, by entity.
 #[derive(Clone, Debug, Default)]
 pub struct Limits {
     pairs: ByName<ByName<f64>>,

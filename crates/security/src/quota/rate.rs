@@ -5,7 +5,7 @@
 pub struct Windows {
     /// `quota.window.num`
     pub count: u32,
-    /// `quota.window.size.seconds`, as milliseconds.
+    /// `quota.window.size.seconds`, in milliseconds.
     pub size_ms: i64,
 }
 
@@ -134,7 +134,7 @@ mod tests {
             now += 1 + rate.throttle_time_ms(10_000.0, WINDOWS, now);
         }
         let mean = sent / 40.0;
-        assert!((8000.0..=12_000.0).contains(&mean), "{mean} a second");
+        assert!((8000.0..=12_000.0).contains(&mean), "{mean} per second");
     }
 
     #[test]

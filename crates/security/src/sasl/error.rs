@@ -1,4 +1,4 @@
-//! The outcomes of one step of a SASL exchange.
+//! The possible outcomes of a step in a SASL exchange.
 
 use std::borrow::Cow;
 

@@ -30,7 +30,7 @@ pub struct Claim {
     pub user: Option<String>,
 }
 
-/// The settings of a listener.
+/// A listener's SASL settings.
 #[derive(Clone, Debug, Default)]
 pub struct SessionSettings {
     /// `sasl.enabled.mechanisms`, each with its `connections.max.reauth.ms`. Zero means no limit.
@@ -48,7 +48,7 @@ pub enum Answer<Response> {
     Close(String),
 }
 
-/// The SASL state of one connection.
+/// A connection's SASL state.
 #[derive(Debug, Default)]
 pub struct SaslSession {
     state: State,

@@ -11,7 +11,7 @@ use super::mechanism::ScramMechanism;
 pub const ITERATIONS_MIN: i32 = 4096;
 /// Maximum iteration count that Kafka accepts in new credentials.
 pub const ITERATIONS_MAX: i32 = 16_384;
-/// Default iteration count of Kafka's tools.
+/// Default iteration count used by Kafka's tools.
 pub const ITERATIONS_DEFAULT: i32 = 4096;
 
 /// A user's stored keys for one mechanism.

@@ -54,8 +54,8 @@ impl ScramMechanism {
         hashes::hmac(self, key, bytes)
     }
 
-    /// Computes the salted password with PBKDF2, with the same length as the hash output. This
-    /// takes milliseconds of CPU time.
+    /// Computes the salted password with PBKDF2. The result has the same length as the hash output.
+    /// This takes milliseconds of CPU time.
     #[must_use]
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);

@@ -1,4 +1,4 @@
-//! SCRAM's hash functions in pure Rust, for a build without ring.
+//! SCRAM's hash functions in pure Rust, for builds without ring.
 
 use std::num::NonZeroU32;
 

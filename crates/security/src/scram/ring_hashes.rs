@@ -1,4 +1,5 @@
-//! SCRAM's hash functions through ring, whose assembly code is fast at every optimization level.
+//! SCRAM's hash functions, implemented with ring, whose assembly code is fast at every optimization
+//! level.
 
 use std::num::NonZeroU32;
 

@@ -26,7 +26,7 @@ fn messages_of_the_rfc_are_reproduced() {
         Some(account(credential))
     };
     let Ok(Step::Continue(challenge)) = server.evaluate(&first, find) else {
-        panic!("a challenge")
+        panic!("expected a challenge")
     };
     assert_eq!(
         String::from_utf8_lossy(&challenge),
@@ -39,7 +39,7 @@ fn messages_of_the_rfc_are_reproduced() {
          p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
     );
     let Ok(Step::Complete(last, _)) = server.evaluate(&proof, |_| None) else {
-        panic!("logged in")
+        panic!("expected a successful login")
     };
     assert_eq!(last, b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
     assert_eq!(client.evaluate(&last), Ok(None));
@@ -60,11 +60,11 @@ fn login(
         other => panic!("{other:?}"),
     };
     let Step::Continue(challenge) = server.evaluate(&client.first(), find)? else {
-        panic!("early")
+        panic!("the exchange completed too early")
     };
     let proof = client.evaluate(&challenge)?.expect("a proof");
     let Step::Complete(last, _) = server.evaluate(&proof, |_| None)? else {
-        panic!("not complete")
+        panic!("the exchange did not complete")
     };
     assert_eq!(client.evaluate(&last)?, None);
     Ok(())
@@ -90,7 +90,7 @@ fn unknown_users_and_other_authorization_ids_are_rejected() {
     assert_eq!(unknown, LoginError::invalid("Authentication failed: Invalid user credentials"));
     let credential = ScramCredential::from_password(ScramMechanism::Sha512, "p", b"s", 4096);
     let found = || Some(account(credential.clone()));
-    let other = server().evaluate(b"n,a=v,n=u,r=c", |_| found()).expect_err("another id");
+    let other = server().evaluate(b"n,a=v,n=u,r=c", |_| found()).expect_err("a different authorization ID");
     assert_eq!(other, LoginError::OTHER_AUTHORIZATION_ID);
     assert!(server().evaluate(b"n,a=u,n=u,r=c", |_| found()).is_ok());
     let weak = ScramCredential::from_password(ScramMechanism::Sha512, "p", b"s", 4095);

@@ -5,7 +5,7 @@ use super::error::StoreError;
 use super::store::{Contents, Keystore, Truststore};
 use super::{jks, pem, pkcs12};
 
-/// The settings of a key store.
+/// Key store settings.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct KeystoreConfig {
     /// `ssl.keystore.type`
@@ -22,7 +22,7 @@ pub struct KeystoreConfig {
     pub chain: Option<String>,
 }
 
-/// The settings of a trust store.
+/// Trust store settings.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct TruststoreConfig {
     /// `ssl.truststore.type`

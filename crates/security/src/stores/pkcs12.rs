@@ -1,4 +1,4 @@
-//! PKCS 12 (RFC 7292), as keytool and OpenSSL write it.
+//! PKCS 12 (RFC 7292), as written by keytool and OpenSSL.
 
 use super::chain;
 use super::encryption::{self, malformed};
@@ -16,7 +16,7 @@ const ENCRYPTED_KEY_BAG: &str = "1.2.840.113549.1.12.10.1.2";
 const CERTIFICATE_BAG: &str = "1.2.840.113549.1.12.10.1.3";
 const FRIENDLY_NAME: &str = "1.2.840.113549.1.9.20";
 const LOCAL_KEY_ID: &str = "1.2.840.113549.1.9.21";
-/// The attribute with which Java marks a trusted certificate.
+/// The attribute that Java uses to mark a trusted certificate.
 const TRUSTED: &str = "2.16.840.1.113894.746875.1.1";
 
 /// Keys and certificates before they are paired.

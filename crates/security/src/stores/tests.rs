@@ -79,7 +79,7 @@ fn encrypted_keys_need_their_password() {
         assert_eq!(pem(key, CHAIN, Some("secret")).as_ref(), Ok(&plain));
         let wrong = pem(key, CHAIN, Some("wrong")).expect_err("wrong").to_string();
         assert!(wrong.starts_with("Invalid PEM keystore configs: Given final block"), "{wrong}");
-        let absent = pem(key, CHAIN, None).expect_err("absent").to_string();
+        let absent = pem(key, CHAIN, None).expect_err("missing password").to_string();
         assert!(absent.contains("set ssl.key.password"), "{absent}");
     }
     let old = pem(include_str!("../../fixtures/key-pkcs1.pem"), CHAIN, None).expect_err("PKCS 1");
@@ -102,7 +102,7 @@ fn wrong_passwords_of_stores_are_named_as_in_java() {
     assert!(load("JKS", jks, "wrong", None).ends_with(tampered));
     assert!(
         load("JKS", jks, "secret", None).contains("Cannot recover key"),
-        "the key has another password"
+        "the key has a different password"
     );
 }
 
@@ -124,7 +124,7 @@ fn trust_stores_hold_their_issuers() {
     for file in [jks, p12, include_bytes!("../../fixtures/openssl-truststore.p12")] {
         assert_eq!(load("PKCS12", file, Some("secret")), root);
     }
-    assert_eq!(load("JKS", jks, None), root, "without a password its integrity is not checked");
+    assert_eq!(load("JKS", jks, None), root, "the integrity check is skipped without a password");
     assert!(load("PKCS12", p12, None).is_err(), "its certificates are encrypted");
     let leaf = load("JKS", include_bytes!("../../fixtures/keystore.jks"), Some("secret"));
     assert_eq!(leaf, Ok(vec![SUBJECTS[0].to_owned()]), "a key's own certificate is trusted");
@@ -136,11 +136,11 @@ fn chains_are_put_in_order() {
         CHAIN.split_inclusive("-----END CERTIFICATE-----\n").map(str::to_owned).collect();
     for order in [[2, 1, 0], [0, 2, 1], [1, 0, 2]] {
         let chain: String = order.iter().map(|part| parts[*part].as_str()).collect();
-        let store = pem(KEY, &chain, None).expect("in any order");
+        let store = pem(KEY, &chain, None).expect("certificates may be in any order");
         assert_eq!(subjects(&store.entries[0].chain), SUBJECTS, "{order:?}");
     }
     let gap = [parts[0].as_str(), &parts[2]].concat();
-    let error = pem(KEY, &gap, None).expect_err("no link").to_string();
+    let error = pem(KEY, &gap, None).expect_err("the chain has a gap").to_string();
     assert!(error.contains("Certificate chain is not valid"), "{error}");
 }
 
@@ -182,12 +182,12 @@ fn conflicting_settings_return_kafkas_error_messages() {
 fn renewed_stores_keep_their_names() {
     let old = pem(KEY, CHAIN, None).expect("valid");
     let renewed = pem(KEY, include_str!("../../fixtures/renewed.pem"), None).expect("valid");
-    assert_eq!(old.check_replacement(&renewed, false, false), Ok(()), "more names are welcome");
-    assert!(renewed.check_replacement(&old, false, false).is_err(), "a name is gone");
+    assert_eq!(old.check_replacement(&renewed, false, false), Ok(()), "adding names is allowed");
+    assert!(renewed.check_replacement(&old, false, false).is_err(), "removing a name is not allowed");
     assert_eq!(renewed.check_replacement(&old, false, true), Ok(()));
     let other = pem(KEY, ROOT, None).expect("valid");
     let error =
-        old.check_replacement(&other, false, true).expect_err("another subject").to_string();
+        old.check_replacement(&other, false, true).expect_err("a different subject").to_string();
     assert!(error.starts_with("Keystore DistinguishedName does not match:"), "{error}");
     assert_eq!(old.check_replacement(&other, true, true), Ok(()));
 }

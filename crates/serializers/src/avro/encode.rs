@@ -76,7 +76,7 @@ impl<'a> Encoder<'a> {
         for field in &record.fields {
             match (members.and_then(|members| members.get(&field.name)), &field.default) {
                 (Some(value), _) => self.nested(field.name.clone(), field.schema, value, form)?,
-                // The default value of a union is not tagged.
+                // A union's default value is not tagged.
                 (None, Some(default)) => {
                     self.nested(field.name.clone(), field.schema, default, Form::Plain)?;
                 }

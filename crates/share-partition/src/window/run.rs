@@ -67,7 +67,7 @@ pub(crate) struct Lock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PendingAcknowledgement {
     pub ending: DeliveryOutcome,
-    /// Number of the write that carries it.
+    /// Sequence number of the write that carries it.
     pub write: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The in-flight window, which its runs cover without gaps.
+//! The in-flight window, made up of contiguous runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ pub(crate) struct Window {
     ready: BTreeSet<i64>,
     /// Deadlines and first offsets of the runs that have a lock or a backoff.
     timers: BTreeSet<(MonotonicTime, i64)>,
-    /// First offsets of the runs that are waiting for the dead-letter writer.
+    /// First offsets of the runs waiting for the dead-letter writer.
     archiving: BTreeSet<i64>,
     unsaved: BTreeSet<i64>,
     /// Number of acknowledged or archived offsets.
@@ -99,7 +99,7 @@ impl Window {
 
     /// Appends a run to the window.
     pub fn push(&mut self, run: Run) {
-        assert!(run.last >= self.end, "runs do not overlap");
+        assert!(run.last >= self.end, "runs must not overlap");
         let first = self.end;
         self.end = run.last + 1;
         self.insert_merging(first, run);
@@ -107,7 +107,7 @@ impl Window {
 
     /// Applies `change` to the records in `first..=last`, which must be within the window.
     pub fn update(&mut self, first: i64, last: i64, mut change: impl FnMut(&mut Run)) {
-        assert!(self.start <= first && last < self.end, "{first} to {last} is in the window");
+        assert!(self.start <= first && last < self.end, "{first} to {last} must be within the window");
         self.split(first);
         self.split(last + 1);
         let mut next = first;
@@ -115,7 +115,7 @@ impl Window {
             let mut run = self.take(next);
             let end = run.last;
             change(&mut run);
-            assert_eq!(run.last, end, "a change keeps the range");
+            assert_eq!(run.last, end, "a change must not alter the range");
             self.insert_merging(next, run);
             next = end + 1;
         }
@@ -203,7 +203,7 @@ impl Window {
     }
 
     fn take(&mut self, first: i64) -> Run {
-        let run = self.runs.remove(&first).expect("a run begins there");
+        let run = self.runs.remove(&first).expect("a run starts at this offset");
         match &run.state {
             RecordState::Available { from: None } => {
                 self.ready.remove(&first);

@@ -55,7 +55,7 @@ impl Coordinator {
         if leader_epoch != self.leader_epoch {
             return false;
         }
-        assert!(write.start_offset >= self.start_offset, "the start never goes back");
+        assert!(write.start_offset >= self.start_offset, "the start offset never decreases");
         let kept = if write.start_offset == self.start_offset { self.delivered } else { 0 };
         self.delivered = kept.max(write.delivered);
         self.start_offset = write.start_offset;

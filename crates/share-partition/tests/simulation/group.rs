@@ -108,7 +108,7 @@ impl Group {
             }
             self.check();
         }
-        panic!("records are left: {:?}", self.partition);
+        panic!("unfinished records remain: {:?}", self.partition);
     }
 
     fn check(&mut self) {
@@ -129,10 +129,10 @@ impl Group {
         }
         let start = self.partition.start_offset();
         let is_stored = self.coordinator.progress() >= start || self.loaded_start == Some(start);
-        assert!(is_stored, "the move to {start} is not stored");
+        assert!(is_stored, "the new start offset {start} was not persisted");
         for start_offset in [NO_START_OFFSET, start + 1] {
             let reset = StoredWindow { start_offset, batches: Vec::new() };
-            assert!(!self.partition.continues(&reset), "{reset:?} is not noticed");
+            assert!(!self.partition.continues(&reset), "{reset:?} was not detected");
         }
     }
 
@@ -179,12 +179,13 @@ impl Group {
         self.held[member].extend(acquired);
     }
 
-    /// Checks that no earlier record of the same key can be delivered again, by this leader or another.
+    /// Checks that no earlier record with the same key can be redelivered, by this leader or
+    /// another.
     fn check_order(&self, offset: i64) {
         let Some(key) = self.log.key(offset) else { return };
         for earlier in self.coordinator.start_offset()..offset {
             let is_open = !self.coordinator.is_finished(earlier);
-            assert!(!is_open || self.log.key(earlier) != Some(key), "{offset} passes {earlier}");
+            assert!(!is_open || self.log.key(earlier) != Some(key), "{offset} overtook {earlier}");
         }
     }
 
@@ -259,7 +260,7 @@ impl Group {
     fn leave(&mut self) {
         let member = self.rng.below(MEMBERS as u64) as usize;
         if self.rng.one_in(2) {
-            // The member has only lost its connection, and continues to work.
+            // The member has only lost its connection, and is still processing records.
             self.partition.disconnect(&self.members[member], self.now);
         } else {
             self.records.end_work(member, 0, i64::MAX);

@@ -1,10 +1,10 @@
 //! Seeded simulation of a share group on one partition.
 //!
-//! The log grows, is compacted and has its start deleted. Writes fail, or succeed but are reported
-//! as failed. Leaders change during writes. Members acknowledge late, twice or never. Some groups
-//! use a dead-letter queue, and some use key ordering. Each group starts at the latest offset, has
-//! its settings changed, and has its state compared with the coordinator's. Finally the faults
-//! stop, and every record must reach a terminal state.
+//! The log grows, is compacted and has its oldest records deleted. Writes fail, or succeed but are
+//! reported as failed. Leaders change during writes. Members acknowledge late, twice or never. Some
+//! groups use a dead-letter queue, and some use key ordering. Each group starts at the latest
+//! offset, has its settings changed, and has its state compared with the coordinator's. Finally the
+//! faults stop, and every record must reach a terminal state.
 //!
 //! - `log`: the partition's log
 //! - `coordinator`: the persisted state

@@ -33,13 +33,13 @@ pub struct Records {
 
 impl Records {
     pub fn acquired(&mut self, range: &AcquiredRange, deliveries_max: i16) {
-        assert!(range.delivery_count <= deliveries_max, "{range:?} is beyond the limit");
+        assert!(range.delivery_count <= deliveries_max, "{range:?} exceeds the delivery limit");
         for offset in range.first_offset..=range.last_offset {
             let seen = self.seen.entry(offset).or_default();
-            assert!(!seen.is_final, "{offset} is given out again");
-            assert!(!seen.has_dead_letter, "{offset} is given out after its dead letter");
+            assert!(!seen.is_final, "{offset} was redelivered");
+            assert!(!seen.has_dead_letter, "{offset} was delivered after being dead-lettered");
             seen.deliveries += 1;
-            assert!(seen.deliveries <= range.delivery_count, "{offset} has lost a delivery");
+            assert!(seen.deliveries <= range.delivery_count, "the delivery count for {offset} is too low");
             seen.count = seen.count.max(range.delivery_count);
         }
     }
@@ -55,7 +55,7 @@ impl Records {
     ) {
         let before = self.seen.entry(offset).or_default().worker.replace(worker);
         let is_free = before.is_none_or(|(_, until)| until <= now);
-        assert!(is_free || !is_exclusive, "{offset} is given out while {before:?} works on it");
+        assert!(is_free || !is_exclusive, "{offset} was delivered while {before:?} was still processing it");
     }
 
     /// Ends a member's work on a range of offsets.
@@ -65,9 +65,9 @@ impl Records {
         }
     }
 
-    /// Sets the offset at which the group begins.
+    /// Sets the group's start offset.
     pub fn begin_at(&mut self, start: i64) {
-        assert!(self.seen.is_empty(), "the group begins again at {start}, after a delivery");
+        assert!(self.seen.is_empty(), "the group restarted at {start} after records had been delivered");
         self.start = start;
     }
 
@@ -83,7 +83,7 @@ impl Records {
     pub fn dead_letters(&mut self, undeliverable: &UndeliverableRange, deliveries_max: i16) {
         for offset in undeliverable.first_offset..=undeliverable.last_offset {
             let seen = self.seen.entry(offset).or_default();
-            assert!(seen.is_settled || seen.count == deliveries_max, "{offset} is given up early");
+            assert!(seen.is_settled || seen.count == deliveries_max, "the group gave up on {offset} too early");
             seen.has_dead_letter = true;
         }
     }
@@ -102,7 +102,7 @@ impl Records {
                     seen.is_settled || seen.count == limits.deliveries_max
                 }
             });
-            assert!(is_done || !log.has_record(offset), "{offset} is lost");
+            assert!(is_done || !log.has_record(offset), "{offset} was lost");
         }
         self.start = self.start.max(start);
     }

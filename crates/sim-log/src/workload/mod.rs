@@ -1,4 +1,4 @@
-//! The random workload of a running node.
+//! The random workload for a running node.
 //!
 //! # Layout
 //! - `step`: chooses a step

@@ -28,8 +28,8 @@ impl Simulation {
             let Partition { history, config, .. } = &self.partitions[index];
             let mut client = history.clients(0).get(&id).copied().unwrap_or(ProducerState::UNKNOWN);
             let has_expired = client.has_expired(self.now_ms, config.producer_id_expiration_ms);
-            // A producer whose records were deleted is known at most from a marker, and must start
-            // a new epoch.
+            // Once a producer's records have been deleted, the log knows it only from a marker, if
+            // at all, so it must start a new epoch.
             let is_forgotten =
                 has_expired || client.last.is_none_or(|last| last < history.log_start_max);
             if client.open.is_none() && (is_forgotten || self.rng.one_in(12)) {
@@ -112,7 +112,7 @@ impl Simulation {
         }
     }
 
-    /// Returns the last batch of a random producer that the log must still remember.
+    /// Returns the last batch from a random producer that the log must still remember.
     fn last_producer_batch(&self, index: usize) -> Option<Batch> {
         let Partition { history, config, .. } = &self.partitions[index];
         let clients = history.clients(0);
@@ -232,7 +232,7 @@ impl Simulation {
         }
     }
 
-    /// Appends as the leader. The inner result tells whether the log accepted or rejected the
+    /// Appends as the leader. The inner result indicates whether the log accepted or rejected the
     /// batch.
     fn append(
         &mut self,

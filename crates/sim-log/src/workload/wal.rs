@@ -1,4 +1,4 @@
-//! Commits of the write-ahead log (WAL).
+//! Write-ahead log (WAL) commits.
 use crate::simulation::{Interruption, Partition, Simulation};
 
 /// Maximum rounds of commits and flushes. A full WAL can continue once every log that blocks it is

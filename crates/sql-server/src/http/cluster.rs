@@ -1,5 +1,5 @@
-//! `GET /clusterStatus`, which lists the service's servers from the metadata of the queries'
-//! groups, and `POST /heartbeat` and `POST /lag`, which receive reports from other servers.
+//! `GET /clusterStatus`, which lists the service's servers based on the queries' group metadata,
+//! and `POST /heartbeat` and `POST /lag`, which receive reports from other servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -35,9 +35,9 @@ struct LineReader {
     body: BodyDataStream,
     text: JsonPieces,
     lines: LineBuffer,
-    /// Covers the buffered bytes, and the lines that were returned last.
+    /// Accounts for the buffered bytes and the most recently returned lines.
     charge: BodyCharge,
-    /// The time at which the wait for the rest of a partial line began.
+    /// When the reader started waiting for the rest of a partial line.
     line_started_at: Option<Instant>,
     /// The deadline for the next piece of a partial line. It is stored so that a canceled wait does not extend it.
     deadline: Option<Instant>,
@@ -85,7 +85,8 @@ impl LineReader {
         }
     }
 
-    /// Waits for more of the body. A stream may be idle between lines, but a partial line has the time limit of a body.
+    /// Waits for more of the body. A stream may be idle between lines, but a partial line is
+    /// subject to the request body timeout.
     async fn next_chunk(&mut self) -> Result<Option<Bytes>, BodyError> {
         let buffered = self.lines.buffered_bytes();
         self.charge.set(buffered)?;
@@ -150,7 +151,7 @@ struct InsertStream {
     target: Arc<String>,
     settings: Arc<Settings>,
     rows: LineReader,
-    /// True once the last row was read.
+    /// True once the last row has been read.
     is_input_finished: bool,
     in_flight: InFlight,
     acked: u64,
@@ -363,7 +364,7 @@ mod tests {
 
     use super::*;
 
-    /// Rows of a client that sends `text` and then stays silent.
+    /// Rows from a client that sends `text` and then goes silent.
     fn unfinished(text: Bytes) -> LineReader {
         let chunks = stream::iter([Ok::<_, Infallible>(text)]).chain(stream::pending());
         LineReader::new(Body::from_stream(chunks))
@@ -385,7 +386,7 @@ mod tests {
     async fn partial_lines_count_against_the_memory_for_all_bodies() {
         let text = Bytes::from(vec![b'a'; 1 << 20]);
         let mut others = BodyCharge::default();
-        others.set(63 << 20).expect("the memory is free");
+        others.set(63 << 20).expect("the memory should be available");
         let mut first = unfinished(text.clone());
         assert_eq!(first.next(1).now_or_never(), None);
         let mut second = unfinished(text);

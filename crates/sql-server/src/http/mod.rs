@@ -37,7 +37,7 @@ use crate::start::Startup;
 
 const JSON: &str = "application/vnd.ksql.v1+json";
 
-/// State that all requests share.
+/// State shared by all requests.
 pub(crate) struct App {
     config: SqlConfig,
     start: Arc<Startup>,
@@ -141,7 +141,7 @@ impl SqlServer {
         query.map(|query| query.query.source_topics.clone()).unwrap_or_default()
     }
 
-    /// Returns the number of queries that are currently streaming rows to clients.
+    /// Returns the number of queries currently streaming rows to clients.
     pub fn client_query_count(&self) -> usize {
         self.app.start.get().map_or(0, |server| server.client_queries.count())
     }
@@ -162,8 +162,8 @@ impl SqlServer {
     }
 }
 
-/// Sets the address to which other servers forward pull queries. Either all servers of a service
-/// use TLS or none does.
+/// Sets the address to which other servers forward pull queries. Either all servers in a service
+/// use TLS or none do.
 fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
     let configured = config.setting("ksql.advertised.listener").to_owned();
     let bound = listeners.iter().find(|listener| !listener.address().ip().is_unspecified());

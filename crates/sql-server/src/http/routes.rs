@@ -105,7 +105,7 @@ async fn headers_and_body(request: Request) -> Result<(HeaderMap, Json), ApiErro
         .map_err(|error| ApiError::new(BAD_REQUEST, format!("The body is not valid JSON: {error}")))
 }
 
-/// Returns a string field of the request body.
+/// Returns a string field from the request body.
 fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, ApiError> {
     let text = body.get(member).and_then(Json::as_str);
     text.ok_or_else(|| {

@@ -113,7 +113,7 @@ pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Respo
     let mut sources: Vec<_> = server.metastore().engine.catalog.sources.values().cloned().collect();
     while let Some(source) = sources.pop() {
         let topic = &source.format.topic;
-        // Delete a topic only with the last stream or table that uses it.
+        // Delete a topic only when dropping the last stream or table that uses it.
         let is_shared = sources.iter().any(|other| other.format.topic == *topic);
         let is_match = patterns.iter().any(|pattern| pattern.is_match(topic));
         let is_kept = is_shared || source.is_read_only || read_only.contains(topic);

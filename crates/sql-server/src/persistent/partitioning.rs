@@ -19,7 +19,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 pub(crate) struct PartitioningCheck {
     /// The source topics of joins whose sides are not co-partitioned.
     topics: Vec<String>,
-    /// The session properties of the query's statement, which a repair must set again.
+    /// The session properties for the query's statement, which a repair must set again.
     pub properties: BTreeMap<String, String>,
     failed_topic: OnceLock<String>,
 }
@@ -36,7 +36,7 @@ impl PartitioningCheck {
         }
     }
 
-    /// Returns a topic with several partitions in which the query misses matches.
+    /// Returns a multi-partition topic in which the query misses matches.
     pub fn failed_topic(&self) -> Option<&str> {
         self.failed_topic.get().map(String::as_str)
     }

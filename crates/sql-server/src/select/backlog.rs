@@ -4,10 +4,10 @@
 use ottla_client::ConsumerRecord;
 use tokio::sync::mpsc;
 
-/// Bytes of input after which a query waits until its client has taken all rows.
+/// After reading this many bytes of input, a query waits until its client has consumed all rows.
 const UNCONFIRMED_BYTES_MAX: usize = 8 << 20;
 
-/// Counts the input that was read since the channel was last empty, as an estimate of the size of its rows.
+/// Counts the input read since the channel was last empty, to estimate the size of the queued rows.
 #[derive(Default)]
 pub(super) struct Backlog {
     bytes: usize,

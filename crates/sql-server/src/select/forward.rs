@@ -24,7 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of bytes to read from an error response.
 const ERROR_BYTES_MAX: usize = 4096;
 
-/// The reason why partitions were not read.
+/// Why partitions could not be read.
 pub(super) enum ReadError {
     /// The server is down, or did not respond in time.
     Unreachable(String),

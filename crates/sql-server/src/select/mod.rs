@@ -46,9 +46,9 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ResultItem {
     Row(ottla_sql::engine::ResultRow),
-    /// All problems of the query so far. It replaces earlier warnings.
+    /// All of the query's problems so far. Supersedes earlier warnings.
     Warning(Warning),
-    /// Rows were found for the key with this index in a pull query. Only other servers receive it.
+    /// A pull query found rows for the key at this index. Sent only to other servers.
     KeyFound(usize),
     /// The query has ended for the given reason.
     Final(&'static str),
@@ -58,9 +58,9 @@ pub(crate) enum ResultItem {
 
 /// A stream of result rows.
 pub(crate) enum RowStream {
-    /// The rows of a pull query on a table.
+    /// Rows from a pull query on a table.
     Table(mpsc::Receiver<Vec<ResultItem>>),
-    /// The rows of a running query, which stops when the receiver is dropped.
+    /// Rows from a running query, which stops when the receiver is dropped.
     Live(mpsc::Receiver<ResultItem>),
 }
 
@@ -78,7 +78,7 @@ impl RowStream {
     }
 }
 
-/// Result of a query.
+/// A query result.
 pub(crate) struct QueryResult {
     pub id: String,
     pub columns: Vec<Column>,
@@ -140,7 +140,7 @@ impl ClientQueries {
     }
 }
 
-/// Runs the only statement of a request, a `SELECT` or `PRINT`.
+/// Runs a request's single `SELECT` or `PRINT` statement.
 pub(crate) async fn run(
     server: &Arc<Server>,
     statement: &str,

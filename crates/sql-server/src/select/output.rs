@@ -20,7 +20,8 @@ use crate::json::{datum, number, object, text, strings};
 /// A response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseFormat {
-    /// One array of objects, each with a header, a row or a message: `application/vnd.ksql.v1+json`.
+    /// A single array of objects, each with a header, a row or a message:
+    /// `application/vnd.ksql.v1+json`.
     Objects,
     /// Like `Objects`, with Protobuf rows: `application/vnd.ksql.v1+protobuf`.
     Protobuf,
@@ -33,7 +34,7 @@ pub(crate) enum ResponseFormat {
     Internal,
 }
 
-/// Content type of rows for other servers.
+/// Content type for rows sent to other servers.
 pub(crate) const INTERNAL_CONTENT_TYPE: &str = "application/vnd.ottla.rows";
 
 impl ResponseFormat {
@@ -48,7 +49,7 @@ impl ResponseFormat {
     }
 }
 
-/// Encodes the items of a result.
+/// Encodes result items.
 pub(crate) struct Encoder {
     response_format: ResponseFormat,
     /// Whether each item is immediately followed by its separator, so that a line-based client need

@@ -38,11 +38,11 @@ struct Printer {
     value: Field,
 }
 
-/// The keys or the values of the records.
+/// Formatting state for either record keys or record values.
 struct Field {
     /// `Key` or `Value`.
     label: &'static str,
-    /// Name of the record header that may hold the schema id.
+    /// Name of the record header that may hold the schema ID.
     id_header: &'static str,
     guess: fn(Data<'_>) -> Format,
     declared: Option<Format>,
@@ -159,7 +159,8 @@ impl Printer {
         }
     }
 
-    /// Returns a line for each record. A line with the format precedes the first record and each change of the format.
+    /// Returns a line for each record. A line naming the format is added before the first record
+    /// and whenever the format changes.
     fn lines(&mut self, records: &[ConsumerRecord]) -> Vec<String> {
         let mut lines = Vec::new();
         for record in records {
@@ -203,7 +204,7 @@ impl Field {
         text
     }
 
-    /// Returns the line that names the format, unless the client has it already.
+    /// Returns the line that names the format, unless it has already been sent to the client.
     fn announcement(&mut self) -> Option<String> {
         if std::mem::replace(&mut self.is_announced, true) {
             return None;

@@ -37,8 +37,8 @@ use crate::statements::Session;
 const QUEUE_CAPACITY: usize = 2;
 /// How long to wait for an unavailable partition.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long after a query starts that reads wait for its table to catch up with the existing
-/// records.
+/// How long reads wait for a table to catch up with the existing records, measured from when its
+/// query starts.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a server if a standby replica is available.
 const STANDBY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -102,7 +102,7 @@ struct ResultSender {
     rows: mpsc::Sender<Vec<ResultItem>>,
     /// Signaled at the first row, at the end of an empty result, or on an earlier failure.
     started: Option<oneshot::Sender<Result<(), String>>>,
-    /// Number of rows until the `LIMIT` is reached.
+    /// Number of rows left before the `LIMIT` is reached.
     left: usize,
     sent: usize,
     /// Indexes of the query's keys for which rows were found.
@@ -260,7 +260,7 @@ impl PullExecution {
         })
     }
 
-    /// Returns the hosts of each partition. The list is empty if this server has no advertised
+    /// Returns the hosts for each partition. The list is empty if this server has no advertised
     /// address and therefore runs alone.
     fn partition_locations(&self, streams: &KafkaStreams) -> Result<Vec<KeyQueryMetadata>, String> {
         let locations = streams.query_metadata_for_partitions(&self.query.materialization.store);
@@ -341,7 +341,7 @@ impl PullExecution {
         message.map_or(Ok(()), Err)
     }
 
-    /// Returns the partitions of the query's keys, or `None` if all partitions must be read.
+    /// Returns the partitions for the query's keys, or `None` if all partitions must be read.
     async fn partitions_of_keys(
         &self,
         streams: &KafkaStreams,

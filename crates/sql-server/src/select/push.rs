@@ -28,7 +28,7 @@ use crate::statements::Session;
 use inputs::Inputs;
 use tasks::Tasks;
 
-/// Rows that the tasks have produced and that have not been sent yet.
+/// Rows produced by the tasks but not yet sent.
 type Output = Arc<Mutex<VecDeque<ResultRow>>>;
 
 struct PushExecution {
@@ -38,11 +38,12 @@ struct PushExecution {
     output: Output,
     warnings: WarningCollector,
     backlog: Backlog,
-    /// Number of rows until the `LIMIT` is reached.
+    /// Number of rows left before the `LIMIT` is reached.
     rows_left: Option<usize>,
 }
 
-/// Starts a query. A source that starts at the latest offset includes every record that is written after this returns.
+/// Starts a query. A source that starts at the latest offset includes every record written after
+/// this returns.
 pub(super) async fn run(
     server: &Arc<Server>,
     query: Query,
@@ -135,7 +136,7 @@ impl PushExecution {
         Ok("Limit Reached")
     }
 
-    /// Passes the records of one poll to their tasks.
+    /// Dispatches the polled records to their tasks.
     async fn fetch(&mut self) -> Result<(), String> {
         if self.inputs.read_added_partitions().await.map_err(|error| error.to_string())? {
             let counts = self.inputs.partition_counts();

@@ -29,7 +29,7 @@ pub(super) struct StoreCursor {
 /// Batches of stored rows, each with its key's index if it comes from a key lookup.
 type Batches = Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<StoreEntry>)>> + Send>;
 
-/// Result rows that were found together.
+/// A batch of result rows.
 #[derive(Default)]
 pub(super) struct RowBatch {
     pub rows: Vec<Row>,

@@ -9,18 +9,19 @@ use parking_lot::Mutex;
 
 use crate::json::{number, object, text};
 
-/// The problems of a query so far.
+/// The problems that a query has encountered so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Warning {
     unreadable_records: i64,
     failed_values: i64,
-    /// The servers that a pull query could not search for keys from another partitioner.
+    /// Number of servers that a pull query could not search for keys written with a different
+    /// partitioner.
     skipped_servers: i64,
-    /// The position and the cause of the first problem.
+    /// The position and cause of the first problem.
     first: String,
 }
 
-/// Collects the problems of one query. Clones share their state.
+/// Collects a query's problems. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct WarningCollector(Arc<Mutex<State>>);
 
@@ -31,7 +32,8 @@ struct State {
 }
 
 impl WarningCollector {
-    /// Returns a reporter that counts each problem and passes it to the processing `log` under the id of the query.
+    /// Returns a reporter that counts each problem and passes it to the processing `log` under the
+    /// query's ID.
     pub fn reporter(&self, query_id: &str, log: Option<ErrorReporter>) -> ErrorReporter {
         let warnings = self.clone();
         let query_id = query_id.to_owned();
@@ -43,7 +45,7 @@ impl WarningCollector {
         })
     }
 
-    /// Adds problems that have been logged already.
+    /// Adds problems that have already been logged.
     pub fn add(&self, more: Warning) {
         let mut state = self.0.lock();
         state.has_changed = true;

@@ -298,7 +298,7 @@ fn decode(record: &ConsumerRecord) -> Option<Command> {
     Command::decode(record).inspect_err(skipped).ok()
 }
 
-/// Adds the next records of the topic to the history.
+/// Adds the topic's next records to the history.
 pub(super) async fn read(
     consumer: &mut Consumer,
     log: &CommandLog,

@@ -1,4 +1,4 @@
-//! Writes state-changing statements to the command topic, from which every server of the service
+//! Writes state-changing statements to the command topic, from which every server in the service
 //! applies them.
 
 use std::collections::BTreeMap;
@@ -202,8 +202,8 @@ fn topic_to_delete(command: &Parsed, engine: &Engine) -> Option<Arc<Source>> {
     }
 }
 
-/// Finishes a command after the client was told that it is queued. Resubmits the command if it is
-/// void, and deletes a dropped source's topic only after the drop has been applied.
+/// Finishes a command after it has been reported to the client as queued. Resubmits the command if
+/// it is void, and deletes a dropped source's topic only after the drop has been applied.
 fn finish_later(
     server: Arc<Server>,
     command: Parsed,
@@ -234,7 +234,7 @@ fn properties(statement: &Statement) -> Option<&Properties> {
     }
 }
 
-/// Creates a statement's topic unless it exists, and returns the topic's size.
+/// Creates a statement's topic if it does not exist, and returns the topic's size.
 async fn ensure_topic(
     server: &Server,
     parsed: &ParsedStatement,

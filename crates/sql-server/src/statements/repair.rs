@@ -1,7 +1,8 @@
 //! Queries that an earlier release planned with a join whose sides are not co-partitioned, and the statements that repair them.
 //!
-//! Such a query continues to run, since the results that it does find are correct. The server does not rebuild it by itself:
-//! that writes results a second time or deletes a topic, which only the user can decide.
+//! Such a query keeps running, since the results that it does produce are correct. The server does
+//! not rebuild it automatically: that would write duplicate results or delete a topic, so the
+//! decision is left to the user.
 
 use ottla_settings::is_secret;
 use ottla_sql::Engine;
@@ -16,7 +17,8 @@ use crate::server::Server;
 
 const OFFSET_RESET: &str = "auto.offset.reset";
 
-/// Returns the reason why a query needs attention. If it must be repaired, the first line ends with the statements to run.
+/// Returns why a query needs attention. If it must be repaired, the first line ends with the
+/// statements to run.
 pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
     let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
     let repair = match server.log {
@@ -37,7 +39,7 @@ pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
     Some(cause)
 }
 
-/// Describes the repair of a query: its effect, and then its statements.
+/// Describes how to repair a query: first the effect, then the statements to run.
 fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<String> {
     let parsed = parse_script_verbatim(&running.statement, &mut engine.catalog.types.clone()).ok()?;
     let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
@@ -89,7 +91,8 @@ fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<
     Some(format!("{effect} To repair it, run: {end} {} {start}", settings.join(" ")))
 }
 
-/// Returns true if the query can drop late records. Several threads do not write a repartition topic in timestamp order.
+/// Returns true if the query can drop late records. With multiple threads, a repartition topic is
+/// not written in timestamp order.
 fn has_windows(query: &Query) -> bool {
     query.window.is_some() || query.joins.iter().any(|join| join.within.is_some())
 }
@@ -108,8 +111,9 @@ fn repartitions_table(engine: &Engine, running: &QueryHandle) -> bool {
             .any(|other| other.kind == SourceKind::Table && other.format.key.kind.uses_registry())
 }
 
-/// Returns true if the repaired query writes every key that the wrong one wrote. An outer join fills a missed match with
-/// nulls, and a filter or a grouping may turn those into rows that should not exist.
+/// Returns true if the repaired query writes every key that the faulty query wrote. An outer join
+/// fills a missed match with nulls, and a filter or grouping may turn those into rows that should
+/// not exist.
 fn overwrites_all_rows(create: &CreateAs) -> bool {
     let query = &create.query;
     let is_inner = query.joins.iter().all(|join| join.kind == JoinType::Inner);
@@ -117,7 +121,7 @@ fn overwrites_all_rows(create: &CreateAs) -> bool {
     create.kind == SourceKind::Table && query.having.is_none() && (is_inner || is_plain)
 }
 
-/// Returns true if no other query and no other source uses the topic of a query's result.
+/// Returns true if no other query or source uses a query's result topic.
 fn owns_topic(engine: &Engine, running: &QueryHandle, create: &CreateAs) -> bool {
     let mut others = engine.running.iter().filter(|(id, _)| **id != running.query.id);
     let mut sources = engine.catalog.sources.values().filter(|source| source.name != create.name);
@@ -135,7 +139,7 @@ fn as_replacement(statement: &str, create: &CreateAs) -> String {
     format!("CREATE OR REPLACE {} {}", create.kind.name().to_uppercase(), rest.trim_start())
 }
 
-/// Replaces the comments and the white space outside of quotes with single spaces.
+/// Replaces comments and whitespace outside quotes with single spaces.
 fn on_one_line(statement: &str) -> String {
     let mut line = String::new();
     let mut rest = statement;

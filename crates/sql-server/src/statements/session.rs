@@ -1,4 +1,4 @@
-//! The settings and variables of a request.
+//! A request's settings and variables.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

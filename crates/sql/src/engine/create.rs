@@ -1,4 +1,4 @@
-//! `CREATE` and `ALTER` for streams and tables that are declared on a topic.
+//! `CREATE` and `ALTER` for streams and tables declared on a topic.
 
 use std::sync::Arc;
 

@@ -10,8 +10,9 @@ use super::{Engine, PersistentQuery};
 use crate::error::{Error, Result, refuse};
 
 impl Engine {
-    /// Returns the source topics of a query's joins whose sides are not co-partitioned. Only a plan of version 1 has any.
-    /// The query misses matches if one of these topics has more than one partition.
+    /// Returns the source topics for any of a query's joins whose sides are not co-partitioned.
+    /// Only version 1 plans have such joins. The query misses matches if one of these topics has
+    /// more than one partition.
     pub fn mispartitioned_topics(&self, id: &str) -> &[String] {
         self.layouts.get(id).map_or(&[], |layout| &layout.mispartitioned_topics)
     }

@@ -16,14 +16,15 @@ use crate::plan::{PlannedQuery, TABLE_FIRST};
 use crate::time::UTC;
 use crate::types::{ColumnRole, column_list};
 
-/// Default of `max.task.idle.ms` for a stream-table join whose table passes through a repartition topic. That topic has no
-/// lag while another thread or server is still sending the table's records, so without a wait the stream would overtake them.
+/// Default `max.task.idle.ms` for a stream-table join whose table passes through a repartition
+/// topic. That topic can show no lag while another thread or server is still sending the table's
+/// records, so without a wait the stream would overtake them.
 const REPARTITIONED_TABLE_IDLE_MS: &str = "1000";
 
-/// The Streams setting that keeps the timestamp order across repartition topics.
+/// The Streams setting that preserves timestamp order across repartition topics.
 const KEEP_ORDER: &str = "ottla.repartition.keep.order";
 
-/// The reason why a statement could not be planned.
+/// Why a statement could not be planned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PlanError {
@@ -37,7 +38,7 @@ pub struct PlanError {
 /// The result of executing a statement from its plan.
 #[non_exhaustive]
 pub struct ExecutedPlan {
-    /// Work that is left to do.
+    /// The remaining work.
     pub outcome: StatementOutcome,
     /// Why the outcome's query cannot run. Such a query keeps its ID but has an empty topology.
     pub error: Option<Error>,
@@ -260,7 +261,7 @@ impl Engine {
         let mut query = self.build_query(id, query, &planned, &sink)?;
         if self.version > PlanVersion::V1
             && planned.rows.looks_up_repartitioned_table()
-            // Every record of a table with priority would restart the wait, and none would end it.
+            // Every record from a priority table would restart the wait, and none would end it.
             && !self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"))
             && !self.application_settings().any(|(key, _)| key == "max.task.idle.ms")
         {

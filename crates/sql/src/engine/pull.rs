@@ -28,7 +28,7 @@ pub struct PullQuery {
     pub query: String,
     /// State store that holds the table.
     pub materialization: Materialization,
-    /// Columns of the result.
+    /// Result columns.
     pub columns: Vec<Column>,
     /// Keys to look up, or `None` to scan the table.
     pub keys: Option<Vec<Row>>,
@@ -368,7 +368,7 @@ impl Engine {
     }
 }
 
-/// Required values of some key columns, by column index.
+/// Required values for a subset of the key columns, by column index.
 type Constraint = BTreeMap<usize, Datum>;
 
 fn merge_constraints(left: &Constraint, right: &Constraint) -> Option<Constraint> {

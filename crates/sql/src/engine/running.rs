@@ -1,4 +1,4 @@
-//! Statements that concern running queries: `TERMINATE`, `DROP` and `EXPLAIN`.
+//! Statements that act on running queries: `TERMINATE`, `DROP` and `EXPLAIN`.
 
 use std::sync::Arc;
 

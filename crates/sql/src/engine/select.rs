@@ -17,18 +17,18 @@ use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::topology::{TopologyBuilder, NodeNumbers, ResetPolicies, RowReceiver};
 use crate::types::Column;
 
-/// Suffix of error messages about pull queries.
+/// Suffix for pull query error messages.
 pub(super) const PULL_HINT: &str = "See https://cnfl.io/queries for more info.\nAdd EMIT CHANGES if you intended to issue \
                                     a push query.";
 
-/// An input topic of a client's query.
+/// An input topic for a client query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InputTopic {
     /// Topic name.
     pub name: String,
     /// Whether to start at the earliest offset instead of the latest.
     pub is_from_beginning: bool,
-    /// True for a table whose existing records are read before any record of the other topics.
+    /// True for a table whose existing records are read before any records from the other topics.
     pub is_read_first: bool,
 }
 
@@ -90,13 +90,14 @@ impl Engine {
         config.register_handler(HANDLER, Arc::new(handler));
         let streams = StreamsBuilder::new(config.clone()).map_err(to_error)?;
         let mut builder = self.builder(&streams, "", self.query_sources(query))?;
-        // The query writes to no topic, so no topic's limits apply.
+        // The query does not write to a topic, so no topic limits apply.
         builder.limits = None;
         builder.deliver(&planned, receiver).map_err(to_error)?;
         let topology = streams.build().map_err(to_error)?;
         let resets = ResetPolicies::new(&self.settings)?;
         let sources = self.query_sources(query);
-        // A stream that starts at the latest offset has only records that are written after the tables' existing records.
+        // A stream that starts at the latest offset contains only records written after the tables'
+        // existing records.
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
             && sources.iter().any(|source| source.kind == SourceKind::Stream);
         let reads_tables_first =

@@ -1,4 +1,4 @@
-//! The planning decisions that are stored with a statement.
+//! The planning decisions stored with a statement.
 //!
 //! A statement's meaning depends not only on its text but also on the schema registry, the
 //! settings, the available functions and the release. Each statement is therefore planned only
@@ -34,8 +34,8 @@ const PLANNING_SETTINGS: [&str; 9] = [
 /// The planning decisions for a statement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatementPlan {
-    /// Version of the rules that the plan follows. A release ignores members of a plan that it does not know, and rejects a
-    /// plan whose version it does not know.
+    /// Version of the rules that the plan follows. A release ignores unknown plan fields, but
+    /// rejects a plan with an unknown version.
     pub version: PlanVersion,
     /// Settings that affect the statement's meaning. An absent setting was not set at planning
     /// time.
@@ -66,7 +66,7 @@ pub struct QueryPlan {
     pub node_numbers: BTreeMap<String, u32>,
 }
 
-/// Schemas of a plan.
+/// The schemas stored in a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlannedSchemas {
     /// ID of the writer schema for each subject.

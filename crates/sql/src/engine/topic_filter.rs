@@ -17,7 +17,7 @@ const DEFAULT: &str = "_confluent.*,__confluent.*,_schemas,__consumer_offsets,__
 /// Prefix of the SQL server's internal topics, which are always read-only and hidden.
 const INTERNAL_TOPIC_PREFIX: &str = "_confluent-ksql-";
 
-/// The topics that one setting lists.
+/// The topics listed in a setting.
 pub struct TopicFilter {
     entries: Vec<TopicMatcher>,
 }

@@ -9,8 +9,8 @@ use crate::plan::REPARTITION_WINDOWS;
 use crate::schemas::DryRunSchemas;
 
 impl Engine {
-    /// Returns the version for the query with this id. A replacement takes over the state of the running query, and
-    /// therefore its version.
+    /// Returns the version for the query with this ID. A replacement inherits the running query's
+    /// state, and therefore its version.
     pub(super) fn plan_version(&self, id: &str) -> PlanVersion {
         let replaced = self.layouts.get(id).filter(|_| self.running.contains_key(id));
         match replaced {
@@ -21,9 +21,10 @@ impl Engine {
 
     /// Selects the version for a statement whose plan is not stored, but whose query may have run before.
     ///
-    /// Where the versions lay out a query's state differently, its internal topics have different names. So the topics in
-    /// the cluster tell which version wrote them. A statement without state leaves no such trace. It keeps version 1 if that
-    /// accepts it, so that its columns and formats do not change with an upgrade.
+    /// When the versions lay out a query's state differently, they also name its internal topics
+    /// differently, so the topics in the cluster reveal which version wrote them. A stateless
+    /// statement leaves no such trace. It stays on version 1 if that version accepts it, so that an
+    /// upgrade does not change its columns and formats.
     pub fn select_version_by_topics(&mut self, parsed: &Parsed) {
         if parsed.statement.query().is_none_or(is_stateless) {
             let is_accepted = self.dry_run(parsed, PlanVersion::V1).is_some();
@@ -42,11 +43,12 @@ impl Engine {
         self.version = if ran_earlier { PlanVersion::V1 } else { PlanVersion::LATEST };
     }
 
-    /// Makes a windowed aggregation repartition its source if the key schema has several versions, unless the user has
-    /// decided. Equal keys with different schema ids are in different partitions. The plan stores the decision.
+    /// Makes a windowed aggregation repartition its source if the key schema has several versions,
+    /// unless the user has configured this explicitly. Equal keys with different schema IDs land in
+    /// different partitions. The plan stores the decision.
     ///
     /// # Errors
-    /// The reason why the schema registry does not answer.
+    /// Returns the cause if the schema registry is unavailable.
     pub fn select_window_partitioning(&mut self, parsed: &Parsed) -> Result<(), String> {
         let Some(query) = parsed.statement.query().filter(|query| query.window.is_some()) else {
             return Ok(());
@@ -62,7 +64,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns the changelog and repartition topics of a statement's query, if it has a query under that version.
+    /// Returns the changelog and repartition topics for a statement's query, if it has a query
+    /// under that version.
     fn internal_topics(&self, parsed: &Parsed, version: PlanVersion) -> Option<BTreeSet<Arc<str>>> {
         let StatementOutcome::Query(query) = self.dry_run(parsed, version)? else { return None };
         Some(query.topology.internal_topic_configs(&query.config).ok()?.into_keys().collect())

@@ -35,7 +35,7 @@ pub type RecordLocator<'a> = Option<&'a dyn Fn() -> Option<RecordLocation>>;
 /// The evaluation context: a row and the variables of the enclosing lambdas.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
-    /// Columns of the row.
+    /// The row's columns.
     pub row: RowRef<'a>,
     /// Lambda variables, outermost first.
     pub variables: &'a [Datum],
@@ -59,7 +59,7 @@ pub struct TypedExpr {
     column: Option<usize>,
 }
 
-/// Value of a column that is missing from the row.
+/// The value used for a column missing from the row.
 static NULL: Datum = Datum::Null;
 
 impl TypedExpr {

@@ -126,7 +126,7 @@ pub struct AvroCodec {
     columns: Vec<(String, SqlType)>,
     is_unwrapped: bool,
     writer: Option<(u32, AvroSchema)>,
-    /// Why the writer schema cannot be used for writing, if it cannot.
+    /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ReaderSchema>>>,

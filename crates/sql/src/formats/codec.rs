@@ -15,7 +15,7 @@ use crate::types::SqlType;
 /// reallocating each row.
 pub(super) const ADDED_COLUMNS: usize = 6;
 
-/// Writes and reads the columns of a key or a value.
+/// Writes and reads key or value columns.
 pub trait Codec: Send + Sync {
     /// Serializes a row.
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String>;
@@ -67,11 +67,11 @@ pub struct Layout<'a> {
     pub columns: &'a [(String, SqlType)],
     /// Whether a single column is serialized unwrapped.
     pub is_unwrapped: bool,
-    /// Subject of the schema in the registry.
+    /// The schema's subject in the registry.
     pub subject: &'a str,
 }
 
-/// Creates the codec for a key's or a value's columns.
+/// Creates the codec for key or value columns.
 pub fn codec(format: &Format, layout: &Layout<'_>, schemas: &Arc<dyn Schemas>) -> Result<CodecRef> {
     let columns = layout.columns.to_vec();
     let is_unwrapped = layout.is_unwrapped;

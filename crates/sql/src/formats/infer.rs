@@ -13,7 +13,8 @@ use crate::error::{Result, refuse};
 use crate::plan::{Columns, PlanVersion};
 use crate::types::SqlType;
 
-/// The prefix of the fields that stand for the branches of a JSON Schema union. It is followed by the branch's index.
+/// Name prefix for the fields that represent the branches of a JSON Schema union. It is followed by
+/// the branch index.
 pub(super) const UNION_FIELD: &str = "connect_union_field_";
 
 /// Maximum number of types across all columns, including nested types.
@@ -30,7 +31,7 @@ pub fn root_type(model: &Model, version: PlanVersion) -> Result<Option<SqlType>>
     let mut mapper = Mapper { model, version, ancestors: Vec::new(), type_count: 0 };
     let (root, _) = model.unwrap_nullable(model.root());
     match model.kind(root) {
-        // The fields of a message are columns even if the message is a logical type.
+        // A message's fields become columns even if the message is a logical type.
         Kind::Record(record) if model.format() == SchemaType::Protobuf => {
             mapper.ancestors.push(root);
             mapper.fields(record).map(|fields| Some(SqlType::Struct(fields)))
@@ -88,7 +89,7 @@ impl Mapper<'_> {
         }))
     }
 
-    /// Returns the type of a logical type that ksqlDB recognizes in the model's format.
+    /// Returns the SQL type for a logical type that ksqlDB recognizes in the model's format.
     fn logical(&self, declared: &Type) -> Option<SqlType> {
         let logical = declared.logical?;
         let is_recognized = match (self.model.format(), logical.vocabulary) {
@@ -112,7 +113,7 @@ impl Mapper<'_> {
             {
                 Some(SqlType::Decimal(DEFAULT_PRECISION, 0))
             }
-            // Each value has its own scale, so every DECIMAL would round some of them.
+            // Each value has its own scale, so any DECIMAL type would round some of them.
             Meaning::Decimal { scale: None, .. } => Some(SqlType::String),
             Meaning::Decimal { precision, scale: Some(scale) } => {
                 let precision = precision.unwrap_or(DEFAULT_PRECISION);
@@ -162,7 +163,7 @@ impl Mapper<'_> {
         }
     }
 
-    /// Returns the fields of a record. Each Protobuf `oneof` is one struct, and these come first.
+    /// Returns a record's fields. Each Protobuf `oneof` becomes a struct, and these come first.
     fn fields(&mut self, record: &Record) -> Result<Columns> {
         let mut oneofs: BTreeMap<&(usize, String), Columns> = BTreeMap::new();
         let mut others = Vec::new();
@@ -180,7 +181,8 @@ impl Mapper<'_> {
         Ok(oneofs.chain(others).collect())
     }
 
-    /// Returns a struct with a field for each branch. Avro's are named after their types, and those of JSON are numbered.
+    /// Returns a struct with a field for each branch. The fields are named after their types for
+    /// Avro, and numbered for JSON.
     fn union(&mut self, id: TypeId) -> Result<Option<SqlType>> {
         let model = self.model;
         let mut fields = Vec::new();
@@ -195,7 +197,8 @@ impl Mapper<'_> {
     }
 }
 
-/// Returns the index of the branch that a field stands for, if it is a field of a JSON Schema union.
+/// Returns the index of the branch that a field represents, if the field belongs to a JSON Schema
+/// union.
 pub(super) fn union_field_index(name: &str) -> Option<usize> {
     // ksqlDB also accepts the names that Confluent's converter uses by default.
     [UNION_FIELD, "io.confluent.connect.json.OneOf.field."].iter().find_map(|prefix| {
@@ -204,7 +207,8 @@ pub(super) fn union_field_index(name: &str) -> Option<usize> {
     })
 }
 
-/// Returns true if there are fields, and all of them stand for branches of a JSON Schema union.
+/// Returns true if there is at least one field and every field represents a branch of a JSON Schema
+/// union.
 pub(super) fn are_union_fields<T>(fields: &[(String, T)]) -> bool {
     !fields.is_empty() && fields.iter().all(|(name, _)| union_field_index(name).is_some())
 }

@@ -28,14 +28,14 @@ use crate::types::SqlType;
 pub struct JsonSchemaCodec {
     json: JsonCodec,
     writer: Option<u32>,
-    /// Why the writer schema cannot be used for writing, if it cannot.
+    /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
     /// Schema properties that have no corresponding column.
     extra_properties: Vec<String>,
     schemas: Arc<dyn Schemas>,
-    /// The model of the schema to write with, if it has unions of several types.
+    /// The writer schema's model, if the schema has multi-type unions.
     unions: Option<Model>,
-    /// Schemas whose data may be read, with their models if they have decimals in Base64.
+    /// Schemas whose data may be read, each with its model if it has Base64-encoded decimals.
     readers: Mutex<HashMap<SchemaId, Option<Arc<Model>>>>,
 }
 

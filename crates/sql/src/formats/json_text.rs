@@ -53,7 +53,7 @@ impl JsonCodec {
         self.parse_used_columns(text, &|_| true)
     }
 
-    /// Returns the row of a parsed document that has decimals in Base64.
+    /// Converts a parsed document with Base64-encoded decimals to a row.
     pub(super) fn document_to_row(
         &self,
         document: &Json,
@@ -150,21 +150,21 @@ fn coerce_to_string(value: &Json) -> String {
     }
 }
 
-/// Returns true if the fields stand for the branches of a union, and the value is that of a branch. A query writes such a
-/// struct as an ordinary object.
+/// Returns true if the fields represent a union's branches and the value is a bare branch value. A
+/// query writes such a struct as an ordinary object.
 fn is_branch(value: &Json, fields: &[(String, SqlType)]) -> bool {
     are_union_fields(fields)
         && value.members().iter().all(|(name, _)| union_field_index(name).is_none())
 }
 
-/// Reads the values of one document.
+/// Reads the values in a document.
 struct Reader<'a> {
     scales: &'a Scales,
     budget: Budget,
 }
 
 impl Reader<'_> {
-    /// Reads the value of a column. Numbers may be strings.
+    /// Reads a column value. Numbers may be given as strings.
     fn read(&mut self, value: &Json, kind: &SqlType) -> Result<Datum, String> {
         self.budget.spend_values(1)?;
         Ok(match (kind, value) {
@@ -228,7 +228,7 @@ impl Reader<'_> {
             (Json::String(text), Some(scale)) => {
                 let Ok(bytes) = STANDARD.decode(text) else { return Decimal::parse(text.trim()) };
                 let unscaled = BigInt::from_signed_bytes_be(&bytes);
-                // Parsing rejects a scale that is large enough to exhaust memory.
+                // Parsing rejects a scale large enough to exhaust memory.
                 Decimal::parse(&format!("{unscaled}e{}", -i64::from(*scale)))
             }
             (Json::Number(text) | Json::String(text), _) => Decimal::parse(text.trim()),

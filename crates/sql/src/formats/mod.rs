@@ -31,7 +31,7 @@ pub use codec::{Codec, codec};
 pub enum FormatKind {
     /// No columns and no data.
     None,
-    /// A single unwrapped value, serialized as by Kafka's built-in serdes.
+    /// A single unwrapped value, in the format of Kafka's built-in serdes.
     Kafka,
     /// Delimiter-separated values.
     Delimited,
@@ -102,7 +102,7 @@ impl fmt::Display for FormatKind {
 
 /// Format property: the fully qualified name of the record or message.
 pub const FULL_SCHEMA_NAME: &str = "fullSchemaName";
-/// Format property: the delimiter of the `DELIMITED` format.
+/// Format property: the delimiter for the `DELIMITED` format.
 pub const DELIMITER: &str = "delimiter";
 /// Format property: the ID of the writer schema.
 pub const SCHEMA_ID: &str = "schemaId";

@@ -33,7 +33,7 @@ use values::{decode, encode};
 type CodecResult<T> = std::result::Result<T, String>;
 
 const UNKNOWN_INDEX: &str = "the message has an unknown index";
-/// Name prefix of the messages that wrap a list or map nested in another list or map.
+/// Name prefix for the messages that wrap a list or map nested in another list or map.
 pub(super) const COLLECTION: &str = "Collection";
 /// The well-known message that wraps a list of JSON values.
 pub(super) const LIST_VALUE: &str = "google.protobuf.ListValue";
@@ -79,7 +79,7 @@ pub struct ProtobufCodec {
     structs: StructNames,
     name: Option<String>,
     writer: Option<(Option<u32>, MessageDescriptor)>,
-    /// Why the writer schema cannot be used for writing, if it cannot.
+    /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
     schemas: Arc<dyn Schemas>,
     readers: Mutex<HashMap<SchemaId, Arc<ProtobufSchema>>>,

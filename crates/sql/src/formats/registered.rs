@@ -20,7 +20,7 @@ use crate::plan::PlanVersion;
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, SqlType, column_list};
 
-/// The limit on the scale of a decoded decimal.
+/// Maximum scale of a decoded decimal.
 const SCALE_MAX: u32 = 20_000;
 
 /// Returns a decoded decimal. If its plain notation would exhaust memory, returns a string in
@@ -60,7 +60,8 @@ pub fn infer(
     }
 }
 
-/// Rejects fields whose names would be equal in upper case, because only one of them could be read.
+/// Rejects fields whose names would be identical in uppercase, because only one of them could be
+/// read.
 pub fn check_distinct(fields: &[(String, SqlType)]) -> Result<()> {
     let mut names = HashMap::new();
     for (name, kind) in fields {

@@ -40,7 +40,7 @@ pub trait Fold: Send + Sync {
 /// An aggregate function instantiated for specific types.
 #[derive(Clone)]
 pub struct AggregateInstance {
-    /// Type of the result.
+    /// Return type.
     pub result: SqlType,
     /// Whether the state has a non-primitive type.
     pub has_nested_state: bool,
@@ -61,7 +61,7 @@ pub struct AggregateInputs<'a> {
 pub type AggregateFactory =
     Arc<dyn Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String> + Send + Sync>;
 
-/// One overload of an aggregate function.
+/// An aggregate function overload.
 #[derive(Clone)]
 pub struct AggregateFunction {
     pub signature: Signature,

@@ -1,4 +1,4 @@
-//! Functions on JSON strings.
+//! Functions that operate on JSON strings.
 
 use ottla_registry::decoding::Budget;
 

@@ -1,4 +1,4 @@
-//! Functions that mask the characters of a string.
+//! Functions that mask characters in a string.
 
 use super::{FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;

@@ -115,8 +115,8 @@ impl Fold for TopK {
     }
 }
 
-/// Keeps the earliest or latest values in processing order. The state is a list of pairs of a
-/// sequence number and a value.
+/// Keeps the earliest or latest values in processing order. The state is a list of (sequence
+/// number, value) pairs.
 struct ByOffset {
     is_latest: bool,
     ignores_nulls: bool,

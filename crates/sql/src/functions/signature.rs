@@ -36,7 +36,7 @@ pub enum ArgumentMatch {
     Widened,
 }
 
-/// Parameters of a function.
+/// A function's parameters.
 #[derive(Clone, Debug)]
 pub struct Signature {
     /// Types in order.
@@ -100,7 +100,7 @@ impl fmt::Display for Signature {
     }
 }
 
-/// Splits a string at the commas that are outside brackets.
+/// Splits a string on commas outside brackets.
 fn split(text: &str) -> Vec<&str> {
     let mut depth = 0;
     let mut start = 0;

@@ -11,7 +11,7 @@ const DEPTH_MAX: usize = 200;
 /// Maximum height of an operator tree. Each operator in `a OR b OR c` adds a level.
 const HEIGHT_MAX: usize = 1000;
 
-/// The tokens of the input and the current position.
+/// The input tokens and the current position.
 pub(super) struct Parser<'t> {
     pub(super) text: &'t str,
     pub(super) tokens: Vec<Token>,

@@ -453,9 +453,9 @@ mod tests {
     fn printed(expression: &str) -> String {
         let text = format!("SELECT {expression} FROM a;");
         let parsed = parse(&text, &mut HashMap::new()).expect(&text);
-        let Statement::Select(query) = &parsed[0].statement else { panic!("a query") };
+        let Statement::Select(query) = &parsed[0].statement else { panic!("expected a query") };
         let SelectItem::Expression(expression, _) = &query.items[0] else {
-            panic!("an expression")
+            panic!("expected an expression")
         };
         expression.to_string()
     }

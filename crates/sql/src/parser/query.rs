@@ -215,8 +215,7 @@ impl Parser<'_> {
         Ok(items)
     }
 
-    /// Parses one key expression. The operators of earlier expressions do not count toward its
-    /// limit.
+    /// Parses a key expression. Operators in earlier expressions do not count toward its limit.
     fn key_expression(&mut self) -> Result<Expr> {
         self.height = 0;
         self.value_expression()

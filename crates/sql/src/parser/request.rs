@@ -1,4 +1,4 @@
-//! Parses the statements that the server handles instead of the engine, such as `SHOW`, `DESCRIBE`,
+//! Parses the statements handled by the server rather than the engine, such as `SHOW`, `DESCRIBE`,
 //! `PRINT` and connector statements.
 
 use super::lexer::Token;
@@ -28,7 +28,7 @@ pub struct Print {
     pub limit: Option<usize>,
 }
 
-/// A statement that the server handles instead of the engine.
+/// A statement handled by the server rather than the engine.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Request {

@@ -61,7 +61,7 @@ pub enum Expr {
     Literal(Datum),
     /// A column, optionally qualified with its source.
     Column(Option<String>, String, Location),
-    /// Variable of a lambda.
+    /// A lambda variable.
     Variable(String),
     /// `struct->field`
     Field(Box<Expr>, String),
@@ -71,7 +71,7 @@ pub enum Expr {
     Call(String, Vec<Expr>),
     /// `(x, y) => …`
     Lambda(Vec<String>, Box<Expr>),
-    /// Unit of time as an argument.
+    /// A time unit used as an argument.
     Unit(String),
     /// `-a`
     Negate(Box<Expr>),
@@ -259,15 +259,15 @@ pub enum SelectItem {
 pub enum JoinType {
     /// Only rows that match on both sides.
     Inner,
-    /// All rows of the left side.
+    /// All rows from the left side.
     Left,
-    /// All rows of the right side.
+    /// All rows from the right side.
     Right,
-    /// All rows of both sides.
+    /// All rows from both sides.
     Full,
 }
 
-/// `WITHIN` of a join, in milliseconds.
+/// A join's `WITHIN` clause, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Within {
     /// How much older the right row may be.
@@ -295,7 +295,7 @@ pub struct JoinClause {
     /// Right side.
     pub source: FromSource,
     pub kind: JoinType,
-    /// Join window of a stream-stream join.
+    /// Join window for a stream-stream join.
     pub within: Option<Within>,
     /// Join condition.
     pub on: Expr,
@@ -328,14 +328,14 @@ pub enum WindowKind {
 pub enum Emit {
     /// Each change.
     Changes,
-    /// Last result of each window.
+    /// The final result for each window.
     Final,
 }
 
 /// A query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {
-    /// Columns of the result.
+    /// Result columns.
     pub items: Vec<SelectItem>,
     /// First source.
     pub from: FromSource,
@@ -381,7 +381,7 @@ impl SourceKind {
     }
 }
 
-/// Role that a column is declared with.
+/// A column's declared role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Constraint {
     /// No constraint: a value column.
@@ -555,7 +555,7 @@ pub struct Assertion {
 pub enum AssertionTarget {
     /// Topic with properties.
     Topic(String, Properties),
-    /// Schema by subject or id.
+    /// A schema, by subject or ID.
     Schema(Option<String>, Option<i64>),
 }
 

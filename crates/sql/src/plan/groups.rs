@@ -217,7 +217,7 @@ impl Planner<'_> {
             None => None,
         };
         let key_columns: Vec<_> = groups.iter().map(|group| names.to_internal(group)).collect();
-        // A push query runs all its tasks in one thread, which keeps the timestamp order.
+        // A push query runs all its tasks on a single thread, which preserves timestamp order.
         let repartitions_windows = names.is_for_client
             || self
                 .settings
@@ -299,8 +299,9 @@ impl Planner<'_> {
     }
 }
 
-/// True for `COUNT(*)` over a join. It stands for a count of the first source's `ROWTIME`, but must also count the rows in
-/// which an outer join has made that column null. Plans of version 1 do not, and their state depends on it.
+/// True for `COUNT(*)` over a join. It is represented as a count of the first source's `ROWTIME`,
+/// but must also count rows in which an outer join has set that column to null. Version 1 plans do
+/// not count them, and their state depends on that behavior.
 fn is_count_star(names: &NameResolver, call: &Expr) -> bool {
     names.version > PlanVersion::V1
         && names.sources.len() > 1

@@ -43,7 +43,8 @@ pub(super) fn synthetic_name(names: &NameResolver) -> String {
     }
 }
 
-/// Rejects sources on one topic that define its key or its timestamp differently, because a record has only one of each.
+/// Rejects sources that share a topic but define its key or timestamp differently, because a record
+/// has only one of each.
 pub(super) fn check_shared_topics(names: &NameResolver) -> Result<()> {
     let sources: Vec<&Source> = names.sources.iter().map(|aliased| &*aliased.source).collect();
     for (index, one) in sources.iter().enumerate() {
@@ -345,7 +346,7 @@ fn check_join_key(columns: &[Option<String>; 2], kind: Option<&SqlType>) -> Resu
 }
 
 impl Relation {
-    /// Returns a relation with the same columns that is produced by `step`.
+    /// Returns a relation with the same columns, produced by `step`.
     pub(super) fn with_step(self, step: Step) -> Self {
         Self { step: Arc::new(step), ..self }
     }

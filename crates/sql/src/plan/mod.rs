@@ -40,14 +40,14 @@ pub use query::Planner;
 pub(crate) use query::Target;
 pub(crate) use shape::QueryShape;
 
-/// Names and types of the columns of a row.
+/// A row's column names and types.
 pub type Columns = Vec<(String, SqlType)>;
 
-/// The rules by which a statement is planned. A stored statement keeps its version, because its columns and the state of
-/// its query depend on it.
+/// The rules used to plan a statement. A stored statement keeps its version, because its columns
+/// and its query's state depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PlanVersion {
-    /// The rules of releases before 0.2.0.
+    /// The rules used by releases before 0.2.0.
     V1 = 1,
     /// Every join and aggregation checks the partitioning of its inputs. A Protobuf `oneof` is one column,
     /// `PARTITION BY NULL` has the key format `NONE`, and `*` includes only the last join's synthetic key.
@@ -55,7 +55,7 @@ pub enum PlanVersion {
 }
 
 impl PlanVersion {
-    /// The version of new statements.
+    /// The version used for new statements.
     pub const LATEST: Self = Self::V2;
 }
 
@@ -66,7 +66,7 @@ pub struct Relation {
     pub kind: SourceKind,
     /// Step that produces the rows.
     pub step: Arc<Step>,
-    /// Columns of the rows.
+    /// The output columns.
     pub columns: Columns,
     /// Window type, if the keys are windowed.
     pub window: Option<KeyWindow>,
@@ -90,7 +90,7 @@ pub struct TableFunctionCall {
     pub body: FunctionBody,
 }
 
-/// A step of a query.
+/// A step in a query plan.
 pub enum Step {
     /// Reads a source.
     Source(Arc<Source>),
@@ -104,7 +104,8 @@ pub enum Step {
         input: Relation,
         /// Prefix of the topic's name.
         name: String,
-        /// True if the task that reads the topic processes these rows before its other inputs, whatever their timestamps.
+        /// True if the task that reads the topic processes these rows before its other inputs,
+        /// regardless of their timestamps.
         has_priority: bool,
     },
     /// Evaluates table functions and appends their output columns.
@@ -116,11 +117,11 @@ pub enum Step {
         /// Right side.
         right: Relation,
         kind: JoinType,
-        /// Join window of a stream-stream join.
+        /// Join window for a stream-stream join.
         within: Option<Within>,
         /// Whether the join adds a synthetic key column.
         is_synthetic: bool,
-        /// The format of the keys in the join's stores and repartition topics.
+        /// The key format for the join's stores and repartition topics.
         by: Partitioning,
     },
     /// Joins two tables on a foreign key.
@@ -169,7 +170,7 @@ pub struct AggregateStep {
     pub keeps_key: bool,
     /// Aggregate function calls.
     pub calls: Vec<AggregateCall>,
-    /// Sequence number of the last row that was added to a group.
+    /// Sequence number of the last row added to a group.
     pub last_row: Arc<AtomicI64>,
     pub window: Option<WindowClause>,
     /// Whether only the final result of each window is emitted.
@@ -178,7 +179,7 @@ pub struct AggregateStep {
 
 /// A planned query.
 pub struct PlannedQuery {
-    /// Input of the final projection.
+    /// Input to the final projection.
     pub rows: Relation,
     /// Result columns, key columns first.
     pub columns: Vec<Column>,

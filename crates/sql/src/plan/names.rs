@@ -18,7 +18,7 @@ pub(super) struct AliasedSource {
     pub columns: Columns,
 }
 
-/// Sources of a query.
+/// A query's sources.
 pub(super) struct NameResolver {
     pub sources: Vec<AliasedSource>,
     /// Whether the query is windowed, so that result rows have window bounds.
@@ -27,7 +27,7 @@ pub(super) struct NameResolver {
     pub synthetic: Option<String>,
     /// True if `*` includes the synthetic key.
     pub selects_synthetic: bool,
-    /// The rules by which the query is planned.
+    /// The rules used to plan the query.
     pub version: PlanVersion,
     /// Whether the result goes to a client. Such a query may select system columns without an
     /// alias.

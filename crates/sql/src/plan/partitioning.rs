@@ -1,11 +1,14 @@
-//! How the rows of a relation are distributed over partitions, and the steps that co-partition the sides of a join.
+//! How a relation's rows are distributed across partitions, and the steps that co-partition the
+//! sides of a join.
 //!
-//! A task sees one partition of each input, so a join finds a match only if both sides hash the same bytes for the same
-//! key, and an aggregation is complete only if equal keys are in one partition. Every relation carries its
-//! [`Partitioning`], and the planner repartitions an input that does not meet the requirement.
+//! A task sees one partition of each input, so a join finds a match only if both sides hash the
+//! same bytes for the same key, and an aggregation is complete only if equal keys are in the same
+//! partition. Every relation carries its [`Partitioning`], and the planner repartitions any input
+//! that does not meet the requirement.
 //!
-//! Plans of version 1 looked at the sources of one join only. They keep their steps, because their state depends on them.
-//! [`Relation::mispartitioned_topics`] finds the joins in them that miss matches.
+//! Version 1 plans considered each join's sources in isolation. They keep their original steps,
+//! because their state depends on those steps. [`Relation::mispartitioned_topics`] finds the joins
+//! in such plans that miss matches.
 
 use std::sync::Arc;
 
@@ -15,23 +18,24 @@ use crate::parser::syntax::SourceKind;
 
 /// The setting that makes a stream-table join load a repartitioned table before it processes the stream.
 ///
-/// Several threads or servers do not write a repartition topic in timestamp order. Without the setting, a stream record can
-/// then be processed before an older row of the table.
+/// With multiple threads or servers, a repartition topic is not written in timestamp order. Without
+/// this setting, a stream record could then be processed before an older table row.
 pub const TABLE_FIRST: &str = "ksql.join.table.first";
 
-/// The setting that makes a windowed aggregation repartition a source with [`Partitioning::Unknown`] although it groups by
-/// the key. It is not the default, because with several threads or servers a backlog would then be dropped as late.
+/// The setting that makes a windowed aggregation repartition a source with
+/// [`Partitioning::Unknown`] even though it groups by the key. It is off by default, because with
+/// multiple threads or servers, backlogged records would be dropped as late.
 pub const REPARTITION_WINDOWS: &str = "ksql.window.repartition.source";
 
-/// The bytes whose hash determines the partition of a row.
+/// The bytes that are hashed to determine a row's partition.
 #[derive(Clone)]
 pub enum Partitioning {
-    /// The key in the key format of this source.
+    /// The key, serialized in this source's key format.
     Format(Arc<Source>),
     /// The key in the engine's internal format.
     Internal,
-    /// The keys in this source's topic contain a schema id. A query cannot reproduce them, and equal keys may be in
-    /// different partitions.
+    /// The keys in this source's topic contain a schema ID. A query cannot reproduce them, and
+    /// equal keys may be in different partitions.
     Unknown(Arc<Source>),
     /// The key has changed since the rows were partitioned.
     Rekeyed,
@@ -47,7 +51,7 @@ impl Partitioning {
         }
     }
 
-    /// Returns true if equal keys are in one partition, which a query can compute.
+    /// Returns true if equal keys are in the same partition and a query can compute which one.
     pub(super) fn is_known(&self) -> bool {
         matches!(self, Self::Format(_) | Self::Internal)
     }
@@ -69,11 +73,11 @@ impl Partitioning {
     }
 }
 
-/// The sides of a join on their keys.
+/// The two sides of a key-based join.
 pub(super) struct Copartitioned {
     pub left: Relation,
     pub right: Relation,
-    /// The format of the keys in the join's stores and repartition topics.
+    /// The key format for the join's stores and repartition topics.
     pub by: Partitioning,
 }
 
@@ -111,7 +115,7 @@ impl Copartitioned {
     }
 }
 
-/// Chooses the partitioning of a join so that a side stays where it is, if possible.
+/// Chooses a join's partitioning so that one side needs no repartitioning, if possible.
 fn common_partitioning(left: &Relation, right: &Relation) -> Partitioning {
     // A table that is read directly is not overtaken by the stream that looks up its rows.
     let keeps_right = match left.partitioning {
@@ -131,7 +135,7 @@ fn common_partitioning(left: &Relation, right: &Relation) -> Partitioning {
     }
 }
 
-/// Returns the prefix of the repartition topic for one side of a join.
+/// Returns the repartition topic prefix for one side of a join.
 fn topic_name(relation: &Relation, right: &Relation, side: &str, join_number: usize) -> String {
     let join = if join_number > 1 { format!("Join{join_number}") } else { "Join".to_owned() };
     match relation.kind {
@@ -166,8 +170,9 @@ impl Relation {
         self.repartitioned(by, name, version)
     }
 
-    /// Returns true if this stream reads a topic directly that the other side reads through a repartition topic. One task
-    /// would then write that repartition topic and read it, and the direct records would arrive long before their matches.
+    /// Returns true if this stream directly reads a topic that the other side reads through a
+    /// repartition topic. The same task would then both write and read that repartition topic, and
+    /// the direct records would arrive long before their matches.
     fn overtakes(&self, other: &Self) -> bool {
         let repartitioned = other.topics(true);
         self.kind == SourceKind::Stream
@@ -194,7 +199,7 @@ impl Relation {
     fn repartitioned(self, by: &Partitioning, name: String, version: PlanVersion) -> Self {
         let mut input = self.clone();
         if version > PlanVersion::V1 && input.source().is_some() {
-            // The records of a table need no store before they are repartitioned.
+            // A table's records need no store before they are repartitioned.
             input.kind = SourceKind::Stream;
         }
         Self { partitioning: by.clone(), ..self }.with_step(Step::Repartition {
@@ -204,7 +209,7 @@ impl Relation {
         })
     }
 
-    /// Gives repartitioned rows priority over the other inputs of their task.
+    /// Gives repartitioned rows priority over their task's other inputs.
     pub(super) fn with_priority(self) -> Self {
         let Step::Repartition { input, name, .. } = &*self.step else { return self };
         let step =

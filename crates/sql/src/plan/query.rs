@@ -31,7 +31,7 @@ pub struct Planner<'p> {
 #[derive(Clone, Copy)]
 pub(crate) struct Target<'t> {
     pub name: &'t str,
-    /// The column that holds the timestamp of a result.
+    /// The column that holds the result's timestamp.
     pub timestamp_column: Option<&'t str>,
     pub version: PlanVersion,
     /// Whether the statement was accepted before, possibly by a release with fewer checks.
@@ -178,7 +178,7 @@ impl Planner<'_> {
         let planned = self.plan_steps(query, Some(target))?;
         assert!(
             target.version == PlanVersion::V1 || planned.rows.mispartitioned_topics().is_empty(),
-            "the sides of every join are co-partitioned"
+            "the sides of every join must be co-partitioned"
         );
         Ok(planned)
     }
@@ -297,7 +297,8 @@ impl Planner<'_> {
         Ok(PlannedQuery { expanded_query, ..planned })
     }
 
-    /// Returns true if `*` includes the synthetic key of a join that is not the last one, because the result has that column.
+    /// Returns true if `*` includes an earlier join's synthetic key because the result has that
+    /// column.
     fn keeps_earlier_synthetic(&self, names: &NameResolver, sink: Option<&str>) -> bool {
         let is_synthetic = |column: &Column| names.synthetic.as_ref() == Some(&column.name);
         let existing = sink.and_then(|sink| self.catalog.sources.get(sink));

@@ -28,7 +28,7 @@ struct KeyColumn {
     kind: SqlType,
 }
 
-/// The key of a relation.
+/// A relation's key.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
     columns: Vec<KeyColumn>,
@@ -101,7 +101,7 @@ impl Keys {
         self.columns.len() == expressions.len() && self.columns.iter().zip(expressions).all(is_alias)
     }
 
-    /// Returns the key of a join, given the join column of each side.
+    /// Returns a join's key, given each side's join column.
     pub fn joined(
         self,
         columns: impl Iterator<Item = (Option<String>, String)>,
@@ -123,7 +123,7 @@ impl Keys {
         Self { columns, origin: KeyOrigin::Join, nullable: self.nullable }
     }
 
-    /// Notes the columns of the side that an outer join fills with nulls.
+    /// Records the columns on the side that an outer join fills with nulls.
     pub fn with_nullable(mut self, columns: &Columns) -> Self {
         self.nullable.extend(columns.iter().map(|(name, _)| name.clone()));
         self

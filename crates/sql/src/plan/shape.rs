@@ -16,7 +16,7 @@ pub(crate) struct QueryShape(Vec<StepShape>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct StepShape {
-    /// ksqlDB's name of the step.
+    /// ksqlDB's name for the step.
     name: &'static str,
     /// Properties that must match in a replacement, or `None` if the step prevents replacement.
     properties: Option<Vec<(&'static str, String)>>,

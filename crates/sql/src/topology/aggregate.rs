@@ -47,7 +47,7 @@ pub(super) struct Aggregation {
 struct ErrorContext {
     reporting: (String, ErrorReporter),
     location_columns: LocationColumns,
-    /// Limits of the changelog.
+    /// The changelog topic's limits.
     limits: Arc<TopicLimits>,
 }
 

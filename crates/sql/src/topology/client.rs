@@ -11,7 +11,7 @@ use crate::datum::{Datum, Row};
 use crate::plan::{PlannedQuery, evaluate_or_null};
 use crate::row::RowValue;
 
-/// A row of the result of a push query.
+/// A result row from a push query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultRow {
     /// Column values.
@@ -20,11 +20,11 @@ pub struct ResultRow {
     pub is_tombstone: bool,
 }
 
-/// Callback that receives each row of a push query.
+/// Callback that receives each row from a push query.
 pub type RowReceiver = Arc<dyn Fn(ResultRow) + Send + Sync>;
 
 impl TopologyBuilder<'_> {
-    /// Builds the nodes of a query that passes its rows to `receiver`.
+    /// Builds the nodes for a query that passes its rows to `receiver`.
     pub fn deliver(&self, planned: &PlannedQuery, receiver: RowReceiver) -> Result<()> {
         let columns = &planned.rows.columns;
         let values: Vec<_> =

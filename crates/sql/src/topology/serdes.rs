@@ -108,7 +108,8 @@ fn serialization_error(topic: &str, error: &str) -> Error {
     Error::new(kind, message)
 }
 
-/// Serde of keys in the internal format that are partitioned as if they had a source's key format.
+/// Serde for keys that use the internal format but are partitioned as if they had a source's key
+/// format.
 pub(super) struct PartitionedKeySerde {
     source_keys: SerdeRef,
 }

@@ -1,7 +1,7 @@
-//! Topics that several sources of one query read.
+//! Topics read by several sources in the same query.
 //!
-//! Kafka Streams has one source node for a topic, with one serde. That serde decodes the value once for each source and
-//! concatenates the columns, and each source then takes its own.
+//! Kafka Streams has one source node per topic, with a single serde. That serde decodes the value
+//! once for each source and concatenates the columns, and each source then selects its own.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ use crate::row::RowValue;
 
 /// Decodes a value into the columns of several sources.
 pub(super) struct ConcatenatingSerde {
-    /// The serde of each source, and its number of value columns.
+    /// Each source's serde and value column count.
     pub parts: Vec<(SerdeRef, usize)>,
 }
 

@@ -22,7 +22,7 @@ use crate::plan::{PlannedQuery, Relation, Step};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde};
 
-/// Target of a query.
+/// A query's output target.
 pub(crate) struct Sink<'s> {
     pub source: &'s Source,
     pub planned: &'s PlannedQuery,

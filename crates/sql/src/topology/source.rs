@@ -91,7 +91,7 @@ impl TopologyBuilder<'_> {
         Ok(Flow::from_records(stream, RowConverter::new(source, used)))
     }
 
-    /// Reads a topic for its only source, and decodes only the columns that are used.
+    /// Reads a topic that has a single source, decoding only the columns in use.
     fn exclusive_records(&self, source: &Source, used: &UsedColumns) -> Result<Stream> {
         let is_used = |(index, column): (usize, &Column)| {
             used.contains(index)
@@ -115,7 +115,8 @@ impl TopologyBuilder<'_> {
         select_columns(&stream, start..start + source.value().count())
     }
 
-    /// Returns the options for the topic of a source. `values` decodes the value columns of all its `readers`.
+    /// Returns the options for a source's topic. `values` decodes the value columns for all its
+    /// `readers`.
     fn consumed(&self, source: &Source, readers: &[&Source], values: SerdeRef) -> Result<Consumed> {
         let keyed = readers.iter().find(|reader| reader.has_key());
         let key_serde = match keyed {

@@ -1,4 +1,4 @@
-//! The stores of input tables, whose options depend on the step that reads the table.
+//! State stores for input tables. Their options depend on the step that reads the table.
 
 use ottla_streams_core::dsl::Materialized;
 use ottla_streams_core::error::Result;
@@ -10,13 +10,14 @@ use crate::catalog::KeyWindow;
 use crate::plan::Partitioning;
 use crate::stored::RowSerde;
 
-/// The way in which the next step uses a table.
+/// How the next step uses a table.
 #[derive(Clone, Copy)]
 pub(super) enum TableUse<'a> {
     /// The step either looks up rows or receives updates, so the store may be cached.
     Rows,
-    /// The step does both, or repartitions the updates. A cache shows an update to lookups before it forwards the update.
-    /// In a table-table join, each side would then pair its old row with the other side's new row (KAFKA-4609).
+    /// The step does both, or repartitions the updates. A cache makes an update visible to lookups
+    /// before forwarding it. In a table-table join, each side would then pair its old row with the
+    /// other side's new row (KAFKA-4609).
     Join,
     /// The table is the right side of a foreign-key join whose subscriptions have this partitioning.
     Subscribed(&'a Partitioning),
@@ -30,7 +31,7 @@ impl TopologyBuilder<'_> {
         value_serde: SerdeRef,
         table_use: TableUse<'_>,
     ) -> Result<Materialized> {
-        // Kafka Streams writes subscriptions with the key serde of the right table.
+        // Kafka Streams writes subscriptions with the right-hand table's key serde.
         let key_serde = match table_use {
             TableUse::Subscribed(Partitioning::Format(source)) => {
                 PartitionedKeySerde::shared(self.key_serde(source)?)

@@ -74,7 +74,7 @@ pub fn read_all(directory: &Path) -> Vec<Case> {
     let mut cases = Vec::new();
     for file in files {
         let stem = file.file_stem().expect("a name").to_string_lossy().into_owned();
-        let content = std::fs::read_to_string(&file).expect("a file with cases");
+        let content = std::fs::read_to_string(&file).expect("a readable case file");
         let document = Json::parse_exact(without_comments(&content)).expect("JSON");
         for case in document.get("tests").expect("tests").elements() {
             if case.get("enabled") != Some(&Json::Boolean(false)) {

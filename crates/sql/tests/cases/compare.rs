@@ -60,7 +60,7 @@ fn same_number(actual: &str, expected: &str, is_exact: bool) -> bool {
         return (left.to_double() - right.to_double()).abs() < 1e-6;
     }
     if actual.contains(['.', 'e', 'E']) {
-        // Java before 19 printed a digit too many for some doubles.
+        // Before version 19, Java printed an extra digit for some doubles.
         if right.precision() == 17 && left.to_double().to_bits() == right.to_double().to_bits() {
             return true;
         }

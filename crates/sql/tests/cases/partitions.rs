@@ -15,9 +15,9 @@ use crate::case::Case;
 use crate::partitioned;
 use crate::records::{Part, Record, source_of};
 
-/// The number of queries that were compared.
+/// The number of queries compared.
 pub static COMPARED: AtomicUsize = AtomicUsize::new(0);
-/// The number of join or aggregation queries that were skipped.
+/// The number of join or aggregation queries skipped.
 pub static SKIPPED: AtomicUsize = AtomicUsize::new(0);
 
 /// Compares the results of a query over its input records.
@@ -38,7 +38,7 @@ pub fn compare(
     COMPARED.fetch_add(1, Ordering::Relaxed);
     let inputs: Vec<_> =
         records.iter().map(|(topic, record)| input(engine, topic, record)).collect();
-    // Protobuf writes the entries of a map in any order.
+    // Protobuf writes map entries in arbitrary order.
     let part = Part::value(source_of(engine, &query.sink_topic).ok_or("there is no sink")?);
     let codec =
         codec(part.format, &part.layout(), &engine.schemas).map_err(|error| error.message)?;
@@ -49,10 +49,11 @@ pub fn compare(
     partitioned::compare(&query.topology, &query.config, &inputs, normalize).map(drop)
 }
 
-/// Returns true if the results legitimately depend on the number of partitions: they show a record's position, or they depend
-/// on stream time, which each partition has for itself. Stream time decides when a window closes, and so when a final result or
-/// an unmatched row of an outer join is sent, and whether an out-of-order record is late. The test function `BAD_UDF`
-/// counts its calls, so a query with it cannot be repeated.
+/// Returns true if the results legitimately depend on the number of partitions: they include a
+/// record's position, or they depend on stream time, which is tracked per partition. Stream time
+/// determines when a window closes, and therefore when a final result or an unmatched outer join
+/// row is emitted, and whether an out-of-order record is late. The test function `BAD_UDF` counts
+/// its calls, so a query that uses it is not repeatable.
 fn depends_on_partitions(sql: &str, records: &[(String, Record)]) -> bool {
     let has = |words: &[&str]| words.iter().any(|word| sql.contains(word));
     let is_in_order =
@@ -70,7 +71,8 @@ fn input(engine: &Engine, topic: &str, record: &Record) -> ProducerRecord {
         Some(_) => 8,
     };
     let key = record.key.as_ref().map(|key| key.slice(..key.len().saturating_sub(window_bytes)));
-    // A query must not rely on the partition of a key with a schema id, so each such topic has its own hash.
+    // A query must not rely on how keys with a schema ID are partitioned, so each such topic uses
+    // its own hash.
     let has_schema_id = format.is_some_and(|format| format.key.kind.uses_registry());
     let salted =
         key.as_ref().filter(|_| has_schema_id).map(|key| [topic.as_bytes(), &key[..]].concat());

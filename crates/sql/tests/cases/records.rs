@@ -1,4 +1,4 @@
-//! Serializes the records of a test case.
+//! Serializes a test case's records.
 
 use std::sync::Arc;
 

@@ -46,7 +46,8 @@ const SHAPES: [(&str, &str); 18] = [
     ("ttt", "SELECT a.id, b.f, c.f FROM a JOIN b ON a.f = b.id JOIN c ON a.id = c.id"),
 ];
 
-/// Returns the shapes that earlier releases accepted: all but the last, which continues after a foreign-key join.
+/// Returns the shapes that earlier releases accepted: all but the last, which has further steps
+/// after a foreign-key join.
 fn shapes_of_version_1() -> impl Iterator<Item = (&'static str, &'static str)> {
     SHAPES.into_iter().take(SHAPES.len() - 1)
 }
@@ -98,7 +99,7 @@ impl Setup {
         Self { engine, inputs, kinds }
     }
 
-    /// Chooses the partitions of the records whose keys contain a schema id.
+    /// Chooses partitions for the records whose keys contain a schema ID.
     fn partition_registry_keys(&mut self, partition: impl Fn(usize, &[u8]) -> i32) {
         for (index, input) in self.inputs.iter_mut().enumerate() {
             let source = &self.engine.catalog.sources[&input.topic.to_uppercase()];
@@ -129,7 +130,7 @@ impl Setup {
     }
 }
 
-/// Returns the mixes of key formats for a number of sources.
+/// Returns the key format combinations for the given number of sources.
 fn combinations(sources: usize) -> Vec<Vec<&'static str>> {
     let mut combinations: Vec<_> =
         FORMATS.iter().map(|formats| formats[..sources].to_vec()).collect();
@@ -146,10 +147,10 @@ fn results_do_not_depend_on_the_number_of_partitions() {
     for (kinds, select) in SHAPES.into_iter().chain(aggregations) {
         for formats in combinations(kinds.len()) {
             let mut setup = Setup::new(kinds, &formats);
-            // After a change of the key schema, even equal keys are in different partitions.
+            // After a key schema change, even equal keys are in different partitions.
             setup.partition_registry_keys(|index, _| (index / 5) as i32);
             if kinds.starts_with('t') && select.contains("ON a.f") {
-                // The left table of a foreign-key join stays where it is.
+                // The left table in a foreign-key join is not repartitioned.
                 let left = setup.inputs.iter_mut().filter(|input| &*input.topic == "a");
                 left.for_each(|input| input.partition = None);
             }
@@ -220,7 +221,8 @@ fn stateless_statements_without_a_stored_plan_keep_version_1() {
     assert_eq!(planner.plan(&parsed).expect("a plan").version, PlanVersion::V1);
 }
 
-/// A repartition topic merges partitions, so over a backlog the windows would drop most records as late.
+/// A repartition topic merges partitions, so when processing a backlog, the windows would drop most
+/// records as late.
 #[test]
 fn windowed_aggregation_by_a_registry_key_is_not_repartitioned() {
     let mut setup = Setup::new("s", &["AVRO"]);

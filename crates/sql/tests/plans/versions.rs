@@ -1,8 +1,9 @@
-//! Columns and formats that depend on the version of a plan: stored streams keep theirs.
+//! Columns and formats that depend on the plan version. Stored streams keep their original ones.
 
 use super::*;
 
-/// Plans the last statement as a new one, as a stored one, and as a replacement of the stored one. Returns the three engines.
+/// Plans the last statement three ways: as a new statement, as a stored statement, and as a
+/// replacement for the stored one. Returns the three engines.
 fn new_stored_and_replaced(engine: &Engine, statement: &str) -> [Engine; 3] {
     let mut new = engine.clone();
     plan(&mut new, &[statement]);

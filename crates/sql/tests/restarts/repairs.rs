@@ -1,4 +1,5 @@
-//! Joins that an earlier release did not co-partition are flagged, and the statements in the flag repair them.
+//! Joins that an earlier release did not co-partition are flagged, and the suggested statements
+//! repair them.
 
 use super::*;
 
@@ -14,7 +15,7 @@ const SOURCES: [(&str, &str, &str, i32); 6] = [
     ("payments", "STREAM", "KAFKA", 4),
 ];
 
-/// Waits until a stream or table has a number of rows.
+/// Waits until a stream or table has the expected number of rows.
 fn wait_for_rows(sql: &TestServer<'_>, source: &str, expected: usize) {
     let start = Instant::now();
     loop {
@@ -69,7 +70,7 @@ fn joins_that_miss_matches_are_flagged_with_statements_that_repair_them() {
     let mut config = cluster.config(SERVICE, &url, "repair");
     config.settings.insert("processing.guarantee".to_owned(), "at_least_once".to_owned());
     let mut sql = TestServer::new(&cluster, config);
-    // The tables get rows both before and after the first records of the streams.
+    // The tables get rows both before and after the streams' first records.
     for ids in [1..=12, 13..=24] {
         for (name, ..) in SOURCES {
             let inserts = ids.clone().map(|id| format!("INSERT INTO {name} VALUES ({id}, {id});"));

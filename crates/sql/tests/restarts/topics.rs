@@ -69,7 +69,7 @@ fn recreated_topics_and_new_partitions_are_read_in_full() {
     wait_until(|| sql.server.as_ref().expect("a server").is_running(), "the queries do not run");
     write(&cluster, "renewed", 0, 2);
     sql.wait_for(COUNT, "[2]");
-    // The new topic has records at the offsets of the old one.
+    // The new topic has records at the same offsets as the old one.
     let topic =
         || NewTopic { name: "renewed".to_owned(), partitions: Some(1), ..NewTopic::default() };
     delete(&cluster, "renewed");

@@ -37,7 +37,7 @@ pub struct AssignmentConfig {
     /// True if tasks stay with their previous owners regardless of lag, as with Kafka's
     /// `StickyTaskAssignor`.
     pub is_sticky: bool,
-    /// Racks of clients and partitions.
+    /// Client and partition racks.
     pub racks: RackAwareness,
     /// The group leader's process ID. The leader triggers the probing rebalance.
     pub leader: ProcessId,
@@ -61,10 +61,10 @@ impl Default for AssignmentConfig {
     }
 }
 
-/// The assignment of the whole group.
+/// The assignment for the whole group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// Assignment of each member, by member id.
+    /// Each member's assignment, by member ID.
     pub members: BTreeMap<String, MemberAssignment>,
     /// Whether a follow-up rebalance is needed: immediately for tasks that change owner, or later
     /// for tasks that are warming up. The scheduled time is sent in each member's
@@ -81,7 +81,7 @@ pub struct MemberAssignment {
     pub info: AssignmentInfo,
 }
 
-/// Assigns all tasks to the threads of the clients.
+/// Assigns all tasks to the clients' threads.
 pub fn assign(
     tasks: &GroupedTasks,
     clients: &[ClientState],
@@ -160,13 +160,13 @@ pub fn refuse(clients: &[ClientState], error_code: i32) -> Assignment {
 struct AssignmentContext<'a> {
     tasks: &'a GroupedTasks,
     stateful: &'a BTreeSet<TaskId>,
-    /// Partitions that some member owns.
+    /// Partitions currently owned by a member.
     owned: BTreeSet<&'a Partition>,
     common: AssignmentInfo,
 }
 
 impl AssignmentContext<'_> {
-    /// Adds the assignments of a client's members. One member is scheduled to trigger a rebalance
+    /// Adds the assignments for a client's members. One member is scheduled to trigger a rebalance
     /// at `probing`, unless an immediate rebalance is already scheduled.
     fn add_client(
         &self,

@@ -11,27 +11,26 @@ use super::{HostInfo, Partition, error_code};
 use crate::error::{Error, ErrorKind, Result};
 use crate::task::TaskId;
 
-/// Encodes that no follow-up rebalance is scheduled.
+/// Sentinel meaning that no follow-up rebalance is scheduled.
 const NEVER: i64 = i64::MAX;
 
-/// Partitions of the tasks that run at each host.
+/// Partitions for the tasks running on each host.
 type PartitionsByHost = BTreeMap<HostInfo, Vec<Partition>>;
 
-/// User data of a member's assignment.
+/// The user data in a member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssignmentInfo {
     /// Encoding version, which is the lowest version among the group's subscriptions.
     pub version: i32,
     /// Highest version that all members support.
     pub common_version: i32,
-    /// Task of each assigned partition, in the order of the partitions.
+    /// The task for each assigned partition, in partition order.
     pub active_tasks: Vec<TaskId>,
     /// Standby tasks with their input partitions.
     pub standby_tasks: BTreeMap<TaskId, Vec<Partition>>,
-    /// Partitions of the active tasks at each `application.server`, used to route interactive
-    /// queries.
+    /// Active task partitions for each `application.server`, used to route interactive queries.
     pub partitions_by_host: PartitionsByHost,
-    /// Partitions of the standby tasks at each `application.server`.
+    /// Standby task partitions for each `application.server`.
     pub standby_partitions_by_host: PartitionsByHost,
     /// One of [`error_code`].
     pub error_code: i32,

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{GroupedTasks, Partition, ProcessId, RUNNING, SubscriptionInfo, UNKNOWN_OFFSET_SUM};
 use crate::task::TaskId;
 
-/// A stream thread, as its subscription describes it.
+/// A stream thread, as described by its subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Member id.
+    /// Member ID.
     pub id: String,
     /// The partitions that the member currently owns.
     pub owned: Vec<Partition>,
@@ -16,7 +16,7 @@ pub struct Member {
     pub subscription: SubscriptionInfo,
 }
 
-/// A process of the application, with its stream threads.
+/// An application process and its stream threads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientState {
     /// The process ID that all its threads report.

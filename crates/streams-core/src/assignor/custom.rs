@@ -20,7 +20,7 @@ pub trait TaskAssignor: Send + Sync {
 /// A shared reference to a custom assignor.
 pub type TaskAssignorRef = Arc<dyn TaskAssignor>;
 
-/// Tasks and processes of an application.
+/// An application's tasks and processes.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ApplicationState<'a> {
@@ -44,7 +44,7 @@ pub struct ProcessState {
     pub lags: BTreeMap<TaskId, i64>,
 }
 
-/// Tasks of a process.
+/// The tasks assigned to a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessAssignment {
     /// The process that receives the tasks.

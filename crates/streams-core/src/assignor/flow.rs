@@ -19,8 +19,8 @@ struct Network {
 
 /// An assignment problem: tasks, client capacities and costs.
 pub(super) struct AssignmentProblem<'a> {
-    /// The group of each task. [`group_capacity`](Self::group_capacity) limits how many tasks of
-    /// one group a client gets.
+    /// Each task's group. [`group_capacity`](Self::group_capacity) limits how many tasks from the
+    /// same group a client gets.
     pub groups: &'a [usize],
     /// Number of tasks that each client gets.
     pub capacities: &'a [i64],
@@ -31,7 +31,7 @@ pub(super) struct AssignmentProblem<'a> {
 }
 
 impl AssignmentProblem<'_> {
-    /// Returns the client of each task in the cheapest solution, or `None` if the capacities allow
+    /// Returns the client for each task in the cheapest solution, or `None` if the capacities allow
     /// no solution.
     pub fn solve(&self) -> Option<Vec<usize>> {
         let tasks = self.groups.len();

@@ -6,7 +6,7 @@ use super::Partition;
 use crate::task::TaskId;
 use crate::topology::{TaskPartitions, TaskPlan};
 
-/// Tasks of an application.
+/// An application's tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupedTasks {
     /// Tasks by ID.
@@ -14,21 +14,21 @@ pub struct GroupedTasks {
 }
 
 impl GroupedTasks {
-    /// Collects the tasks of a plan. The changelog end offsets are left unset.
+    /// Collects the tasks in a plan. The changelog end offsets are left unset.
     pub fn of_plan(plan: &TaskPlan) -> Self {
         let tasks = plan.tasks.iter().map(|(id, task)| (*id, GroupedTask::new(task)));
         Self { tasks: tasks.collect() }
     }
 }
 
-/// Partitions of a task.
+/// A task's partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupedTask {
     /// Input partitions, sorted.
     pub partitions: Vec<Partition>,
-    /// Partitions of its stores' changelogs.
+    /// Changelog partitions for the task's stores.
     pub changelogs: Vec<Partition>,
-    /// Sum of the end offsets of its changelogs; `None` if they could not be fetched.
+    /// Sum of the task's changelog end offsets, or `None` if they could not be fetched.
     pub end_offset_sum: Option<i64>,
 }
 

@@ -1,6 +1,6 @@
 //! Assigns an application's tasks to the members of its group in the same way as Kafka Streams.
 //!
-//! Each stream thread is a group member, and the threads of one process share its local state. The
+//! Each stream thread is a group member, and the threads in a process share its local state. The
 //! group leader groups the input partitions into tasks ([`GroupedTasks`]), chooses a process and a
 //! thread for each task ([`assign`](assign::assign)), and sends every member an [`AssignmentInfo`].
 //!
@@ -50,7 +50,7 @@ pub use racks::{RackAwareStrategy, RackAwareness};
 pub use subscription::{RUNNING, SubscriptionInfo, UNKNOWN_OFFSET_SUM};
 pub use version::{LATEST_VERSION, subscription_version};
 
-/// Topic and index of a partition.
+/// A topic name and partition index.
 pub type Partition = (Arc<str>, i32);
 
 /// The protocol name in JoinGroup requests.

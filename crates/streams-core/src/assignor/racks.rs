@@ -25,7 +25,7 @@ pub enum RackAwareStrategy {
     BalanceSubtopology,
 }
 
-/// The racks of clients and partitions, and the cost weights for rack-aware assignment.
+/// Client and partition racks, and the cost weights for rack-aware assignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RackAwareness {
     /// `rack.aware.assignment.strategy`.
@@ -35,14 +35,14 @@ pub struct RackAwareness {
     pub traffic_cost: Option<i64>,
     /// `rack.aware.assignment.non_overlap_cost`: the cost of moving a task. `None` means 1.
     pub non_overlap_cost: Option<i64>,
-    /// `client.rack` of the clients that have one.
+    /// The `client.rack` for each client that has one.
     pub of_processes: BTreeMap<ProcessId, String>,
     /// The replica racks of each partition. A partition is omitted if any of its replicas has no
     /// rack.
     pub of_partitions: BTreeMap<Partition, BTreeSet<String>>,
 }
 
-/// Racks of all clients and tasks of an assignment.
+/// The racks for all clients and tasks in an assignment.
 pub(super) struct Racks<'a> {
     config: &'a AssignmentConfig,
     tasks: &'a GroupedTasks,

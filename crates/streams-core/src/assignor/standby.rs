@@ -7,8 +7,8 @@ use super::AssignmentConfig;
 use super::client::{Candidates, Client};
 use crate::task::TaskId;
 
-/// Assigns the standby replicas of all stateful tasks. Tasks get fewer replicas if there are too
-/// few clients.
+/// Assigns standby replicas for all stateful tasks. Tasks get fewer replicas if there are too few
+/// clients.
 pub(super) fn assign(clients: &mut [Client], tasks: &BTreeSet<TaskId>, config: &AssignmentConfig) {
     let mut missing: BTreeMap<TaskId, usize> =
         tasks.iter().map(|task| (*task, config.num_standby_replicas)).collect();
@@ -39,7 +39,7 @@ pub(super) fn may_move(from: &Client, to: &Client, config: &AssignmentConfig) ->
 /// Values of the rack tags, such as zones and clusters.
 struct Tags<'a> {
     keys: &'a [String],
-    /// Number of distinct values of each tag.
+    /// Number of distinct values for each tag.
     values: BTreeMap<String, usize>,
 }
 

@@ -19,7 +19,7 @@ pub const UNKNOWN_OFFSET_SUM: i64 = -3;
 /// A null string, for the topology name left over from Kafka's abandoned named topologies feature.
 const ABSENT: [u8; 2] = [0xff; 2];
 
-/// User data of a member's subscription.
+/// The user data in a member's subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscriptionInfo {
     /// Encoding version.
@@ -30,7 +30,8 @@ pub struct SubscriptionInfo {
     pub process_id: ProcessId,
     /// `application.server`, as `host:port`.
     pub user_endpoint: Option<String>,
-    /// Sum of the changelog offsets of each task whose state the member has; [`RUNNING`] for its active tasks.
+    /// Sum of the changelog offsets for each task that the member has state for, or [`RUNNING`] for
+    /// its active tasks.
     pub task_offset_sums: BTreeMap<TaskId, i64>,
     /// Changes on each rejoin, because rejoining with identical user data does not trigger a
     /// rebalance.
@@ -42,7 +43,7 @@ pub struct SubscriptionInfo {
 }
 
 impl SubscriptionInfo {
-    /// Creates the subscription of a thread with no local state.
+    /// Creates the subscription for a thread with no local state.
     pub fn new(process_id: ProcessId) -> Self {
         Self {
             version: LATEST_VERSION,

@@ -7,7 +7,7 @@ use super::ClientState;
 use super::client::{Client, ReplicaRole};
 use crate::task::TaskId;
 
-/// Tasks of a thread.
+/// A thread's tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct ThreadTasks {
     pub active: BTreeSet<TaskId>,
@@ -20,7 +20,7 @@ pub(super) fn assign(
     client: &Client,
     stateful: &BTreeSet<TaskId>,
 ) -> Vec<ThreadTasks> {
-    // The previous tasks of each thread, lowest lag first.
+    // Each thread's previous tasks, lowest lag first.
     let previous: Vec<Vec<TaskId>> = state
         .members
         .iter()

@@ -18,8 +18,7 @@ const LISTS: Effect = Effect::None("list serdes are derived from their types");
 const SAMPLES: Effect = Effect::None("rates are always computed over two 30-second samples");
 const WINDOWED: Effect = Effect::None("serdes for windowed keys are derived from their types");
 
-/// The settings of Kafka Streams 4.4, excluding client settings. Class names are validated on
-/// lookup.
+/// The Kafka Streams 4.4 settings, excluding client settings. Class names are validated on lookup.
 #[rustfmt::skip]
 pub const KEYS: &[Key] = &[
     Key::new("acceptable.recovery.lag", Long, "Maximum lag, in records, at which a store is considered caught up.")

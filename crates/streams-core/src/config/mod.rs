@@ -112,7 +112,7 @@ impl StreamsConfig {
         self.gates = Some(gates);
     }
 
-    /// Returns the gate of a topic, if gates are installed.
+    /// Returns the gate for a topic, if gates are installed.
     pub(crate) fn gate(&self, topic: &str) -> Option<GateRef> {
         self.gates.as_ref().map(|gates| gates(topic))
     }
@@ -174,7 +174,7 @@ impl StreamsConfig {
         self.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// True if stores keep the headers of their rows.
+    /// True if stores keep each row's headers.
     pub(crate) fn stores_headers(&self) -> bool {
         self.get("dsl.store.format").is_some_and(|format| format.eq_ignore_ascii_case("headers"))
     }

@@ -55,7 +55,7 @@ impl StreamsBuilder {
         Ok(Stream::new(&self.plan, name, consumed.key_serde, consumed.value_serde, sources, node))
     }
 
-    /// Creates a table that holds the latest value of each key in a topic.
+    /// Creates a table that holds the latest value for each key in a topic.
     pub fn table(
         &self,
         topic: &str,

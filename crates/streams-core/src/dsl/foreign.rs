@@ -1,4 +1,4 @@
-//! Builds the graph of a foreign-key table join. See `operators::foreign` for the protocol.
+//! Builds the graph for a foreign-key table join. See `operators::foreign` for the protocol.
 
 use std::collections::HashSet;
 use std::rc::Rc;
@@ -34,7 +34,7 @@ struct Channel {
     value: SerdeChoice,
 }
 
-/// Builder for the nodes of a join.
+/// Builder for a join's nodes.
 struct Join<'a> {
     left: &'a Table,
     right: &'a Table,
@@ -43,7 +43,7 @@ struct Join<'a> {
 }
 
 impl Table {
-    /// Inner-joins each row of this table with the row of `other` that its foreign key refers to.
+    /// Inner-joins each row in this table with the row in `other` that its foreign key refers to.
     pub fn join_foreign(
         &self,
         other: &Self,
@@ -55,7 +55,7 @@ impl Table {
         join.build(foreign_key, joiner, materialized.unwrap_or_default())
     }
 
-    /// Like `join_foreign`, but joins rows that have no match with null.
+    /// Like `join_foreign`, but unmatched rows are joined with null.
     pub fn left_join_foreign(
         &self,
         other: &Self,

@@ -33,7 +33,7 @@ pub(super) struct AggregateParts {
     pub kind: AggregateStore,
     pub sends_old: SharedFlag,
     pub spec: StoreSpec,
-    /// Serde of the table's keys.
+    /// The table's key serde.
     pub key: Option<SerdeRef>,
     pub grace: Option<i64>,
 }
@@ -43,13 +43,13 @@ impl GroupedStream {
         Self { stream, options, repartitioned: Rc::default() }
     }
 
-    /// Counts the records of each key.
+    /// Counts the records for each key.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
         self.stream.plan.get().skip_store_name(materialized.as_ref(), "KSTREAM-AGGREGATE-");
         self.aggregate_by(Fold::Count, materialized, name, "KSTREAM-AGGREGATE-")
     }
 
-    /// Reduces the values of each key to one value of the same type. The reducer receives the
+    /// Reduces each key's values to a single value of the same type. The reducer receives the
     /// current result and the new value.
     pub fn reduce(
         &self,
@@ -60,7 +60,7 @@ impl GroupedStream {
         self.aggregate_by(Fold::Reduce(reducer), materialized, name, "KSTREAM-REDUCE-")
     }
 
-    /// Aggregates the values of each key. The adder receives the new value and the current
+    /// Aggregates the values for each key. The adder receives the new value and the current
     /// aggregate.
     pub fn aggregate(
         &self,

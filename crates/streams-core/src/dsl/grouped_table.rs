@@ -28,7 +28,8 @@ impl GroupedTable {
         self.aggregate_by(TableFold::Count, materialized, name, "KTABLE-AGGREGATE-")
     }
 
-    /// Reduces each group to one value of the same type. The subtractor removes a row's old value.
+    /// Reduces each group to a single value of the same type. The subtractor removes a row's old
+    /// value.
     pub fn reduce(
         &self,
         adder: Combiner,

@@ -87,7 +87,7 @@ impl Stream {
         Ok(Self::new(&self.plan, name, key, None, sources, node))
     }
 
-    /// Inner-joins each record with the global table row whose key `selector` returns.
+    /// Inner-joins each record with the global table row for the key returned by `selector`.
     pub fn join_global_table(
         &self,
         table: &GlobalTable,
@@ -98,7 +98,7 @@ impl Stream {
         self.join_global_by(table, false, selector, joiner, name)
     }
 
-    /// Like `join_global_table`, but joins records that have no match with null.
+    /// Like `join_global_table`, but unmatched records are joined with null.
     pub fn left_join_global_table(
         &self,
         table: &GlobalTable,

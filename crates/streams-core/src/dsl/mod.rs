@@ -40,7 +40,7 @@ use std::rc::Rc;
 
 use crate::plan::Plan;
 
-/// The plan that all streams and tables of a builder share.
+/// The plan shared by all of a builder's streams and tables.
 #[derive(Clone)]
 pub(crate) struct PlanRef(Rc<RefCell<Plan>>);
 

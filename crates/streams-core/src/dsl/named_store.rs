@@ -78,7 +78,7 @@ impl NamedStore {
         }
     }
 
-    /// Returns the key-value store of a table.
+    /// Returns the key-value store for a table.
     pub fn row_store(&self) -> StoreSpec {
         let supplier = if self.in_memory {
             Stores::in_memory_key_value_store(&self.name)

@@ -23,12 +23,12 @@ pub enum AutoOffsetReset {
     None,
 }
 
-/// Topics of a source.
+/// The topics that a source reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TopicSelection {
     /// Topics by name.
     Topics(Vec<String>),
-    /// All topics that a regular expression matches.
+    /// All topics that match a regular expression.
     Pattern(String),
 }
 
@@ -50,7 +50,7 @@ impl From<Vec<String>> for TopicSelection {
     }
 }
 
-/// Topic of a sink.
+/// The topic that a sink writes to.
 #[derive(Clone)]
 pub enum TopicChoice {
     /// A fixed topic.
@@ -71,14 +71,14 @@ impl From<TopicNameExtractor> for TopicChoice {
     }
 }
 
-/// Options of a source.
+/// Options for a source.
 #[derive(Clone, Default)]
 pub struct Consumed {
-    /// Name of the source's node.
+    /// Name of the source node.
     pub name: Option<String>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of the values.
+    /// Value serde.
     pub value_serde: Option<SerdeRef>,
     /// Extracts record timestamps. `None` uses `default.timestamp.extractor`.
     pub timestamp_extractor: Option<TimestampExtractorRef>,
@@ -86,38 +86,38 @@ pub struct Consumed {
     pub offset_reset_policy: Option<AutoOffsetReset>,
 }
 
-/// Options of a sink.
+/// Options for a sink.
 #[derive(Clone, Default)]
 pub struct Produced {
-    /// Name of the sink's node.
+    /// Name of the sink node.
     pub name: Option<String>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of the values.
+    /// Value serde.
     pub value_serde: Option<SerdeRef>,
 }
 
-/// Options of a repartition topic.
+/// Options for a repartition topic.
 #[derive(Clone, Default)]
 pub struct Repartitioned {
     /// Base name of the repartition topic. `None` generates a name.
     pub name: Option<String>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of the values.
+    /// Value serde.
     pub value_serde: Option<SerdeRef>,
     /// Number of partitions. `None` uses the partition count of the input.
     pub number_of_partitions: Option<i32>,
 }
 
-/// Options of a grouping.
+/// Options for a grouping.
 #[derive(Clone, Default)]
 pub struct Grouped {
     /// Name for the repartition topic.
     pub name: Option<String>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of the values.
+    /// Value serde.
     pub value_serde: Option<SerdeRef>,
 }
 
@@ -126,11 +126,11 @@ pub struct Grouped {
 pub struct Joined {
     /// Name of the join.
     pub name: Option<String>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of the stream's values.
+    /// The stream's value serde.
     pub value_serde: Option<SerdeRef>,
-    /// Serde of the table's values.
+    /// The table's value serde.
     pub other_value_serde: Option<SerdeRef>,
     /// How long records are buffered for the table to catch up, in milliseconds. Requires a
     /// versioned table. `None` joins immediately.
@@ -144,15 +144,15 @@ pub struct StreamJoined {
     pub name: Option<String>,
     /// Prefix for the names of the join's stores.
     pub store_name: Option<String>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of this stream's values.
+    /// This stream's value serde.
     pub value_serde: Option<SerdeRef>,
-    /// Serde of the other stream's values.
+    /// The other stream's value serde.
     pub other_value_serde: Option<SerdeRef>,
-    /// Store of this stream.
+    /// The store for this stream.
     pub this_store_supplier: Option<StoreSupplier>,
-    /// Store of the other stream.
+    /// The store for the other stream.
     pub other_store_supplier: Option<StoreSupplier>,
     /// Disables the stores' changelogs.
     pub logging_disabled: bool,
@@ -198,9 +198,9 @@ pub struct Materialized {
     pub store_supplier: Option<StoreSupplier>,
     /// The store type to use if there is no supplier. `None` uses `default.dsl.store`.
     pub store_type: Option<StoreType>,
-    /// Serde of the keys.
+    /// Key serde.
     pub key_serde: Option<SerdeRef>,
-    /// Serde of the values.
+    /// Value serde.
     pub value_serde: Option<SerdeRef>,
     /// Window retention in milliseconds. `None` uses the minimum that the windows require.
     pub retention: Option<i64>,
@@ -242,7 +242,7 @@ impl Materialized {
     }
 }
 
-/// Size limits for the buffer of `suppress`.
+/// Size limits for the `suppress` buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BufferConfig {
     pub(crate) records: usize,
@@ -279,7 +279,7 @@ impl BufferConfig {
     }
 }
 
-/// Which updates of a table `suppress` holds back, and for how long.
+/// Which table updates `suppress` holds back, and for how long.
 #[derive(Clone, Debug)]
 pub struct Suppressed {
     pub(crate) name: Option<String>,

@@ -1,5 +1,5 @@
-//! Repartition topics, which bring records with the same key back into one partition after the key
-//! changes.
+//! Repartition topics, which bring records with equal keys back into the same partition after the
+//! key changes.
 
 use crate::plan::{Plan, Repartition};
 use crate::serde::{SerdeChoice, SerdeRef};

@@ -32,9 +32,9 @@ pub struct Stream {
     /// True if keys have changed since the records were partitioned.
     pub(super) is_rekeyed: bool,
     pub(super) node: NodeId,
-    /// Repartition topic that joins of this stream share.
+    /// The repartition topic shared by this stream's joins.
     pub(super) repartitioned: Rc<Cell<Option<NodeId>>>,
-    /// Partitioner of the next sink or repartition topic.
+    /// Partitioner for the next sink or repartition topic.
     partitioner: Option<StreamPartitioner>,
 }
 
@@ -242,7 +242,7 @@ impl Stream {
         Ok(())
     }
 
-    /// Converts the stream to a table of the latest value of each key.
+    /// Converts the stream to a table that holds the latest value for each key.
     pub fn to_table(
         &self,
         materialized: Option<Materialized>,

@@ -1,4 +1,4 @@
-//! Builds the graph of a windowed stream-stream join.
+//! Builds the graph for a windowed stream-stream join.
 
 use std::collections::HashSet;
 
@@ -29,7 +29,7 @@ impl Stream {
         self.join_by(JoinKind::Inner, other, joiner, windows, options)
     }
 
-    /// Like `join`, but also emits unmatched records of this stream, joined with null.
+    /// Like `join`, but also emits unmatched records from this stream, joined with null.
     pub fn left_join(
         &self,
         other: &Self,
@@ -40,7 +40,7 @@ impl Stream {
         self.join_by(JoinKind::Left, other, joiner, windows, options)
     }
 
-    /// Like `join`, but also emits unmatched records of both streams, joined with null.
+    /// Like `join`, but also emits unmatched records from both streams, joined with null.
     pub fn outer_join(
         &self,
         other: &Self,
@@ -144,7 +144,7 @@ impl JoinNames {
     }
 }
 
-/// Builder for the stores and operators of a join.
+/// Builder for a join's stores and operators.
 struct Join<'a> {
     kind: JoinKind,
     joiner: Combiner,
@@ -157,7 +157,7 @@ impl Join<'_> {
         self.windows.size() + self.windows.grace
     }
 
-    /// Returns the window stores of both sides.
+    /// Returns the window stores for both sides.
     fn stores(&self, names: &JoinNames, in_memory: bool) -> Result<[StoreSpec; 2]> {
         let suppliers = [&self.options.this_store_supplier, &self.options.other_store_supplier];
         if let [Some(this), Some(other)] = suppliers

@@ -29,11 +29,11 @@ pub struct Table {
     pub(super) node: NodeId,
     pub(super) origin: Rc<TableOrigin>,
     store_name: Option<String>,
-    /// Partitioner of the table's topic, for foreign-key joins.
+    /// Partitioner for the table's topic, used by foreign-key joins.
     pub(super) partitioner: Option<StreamPartitioner>,
 }
 
-/// The arguments of `Table::new` other than the plan.
+/// The arguments to `Table::new`, other than the plan.
 pub(super) struct TableParts {
     pub name: String,
     pub key: Option<SerdeRef>,
@@ -67,8 +67,8 @@ impl Table {
     }
 
     /// Declares that the table's topic uses a custom partitioner, like Kafka's `TableJoined`. A
-    /// following foreign-key join uses it to route subscriptions or responses to this table's rows.
-    /// The partitioner receives only keys.
+    /// subsequent foreign-key join uses it to route subscriptions or responses to this table's
+    /// rows. The partitioner receives only keys.
     #[must_use]
     pub fn partitioned_by(&self, partitioner: StreamPartitioner) -> Self {
         Self { partitioner: Some(partitioner), ..self.clone() }

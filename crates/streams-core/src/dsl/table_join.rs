@@ -22,7 +22,7 @@ impl Table {
         self.join_by(JoinKind::Inner, other, joiner, materialized, name)
     }
 
-    /// Joins every row of this table with the matching row of `other`, or with null.
+    /// Joins every row in this table with the matching row in `other`, or with null.
     pub fn left_join(
         &self,
         other: &Self,
@@ -33,7 +33,7 @@ impl Table {
         self.join_by(JoinKind::Left, other, joiner, materialized, name)
     }
 
-    /// Joins the rows of both tables, using null for a missing side.
+    /// Joins the rows from both tables, using null for a missing side.
     pub fn outer_join(
         &self,
         other: &Self,

@@ -83,7 +83,7 @@ impl WindowedStream {
         Ok(Self { emit, ..self.clone() })
     }
 
-    /// Counts the records of each key and window.
+    /// Counts the records for each key and window.
     pub fn count(&self, materialized: Option<Materialized>, name: Option<&str>) -> Result<Table> {
         if !matches!(self.windows, AnyWindows::Sliding(_)) {
             let mut plan = self.grouped.stream.plan.get();
@@ -96,7 +96,7 @@ impl WindowedStream {
         self.aggregate_by(Fold::Count, merger, materialized, name, "KSTREAM-AGGREGATE-")
     }
 
-    /// Reduces the values of each key and window to one value of the same type.
+    /// Reduces the values for each key and window to a single value of the same type.
     pub fn reduce(
         &self,
         reducer: Combiner,
@@ -109,7 +109,7 @@ impl WindowedStream {
         self.aggregate_by(fold, merger, materialized, name, "KSTREAM-REDUCE-")
     }
 
-    /// Aggregates the values of each key and window. `merger` combines two sessions and is only
+    /// Aggregates the values for each key and window. `merger` combines two sessions and is only
     /// required for session windows.
     pub fn aggregate(
         &self,

@@ -8,7 +8,7 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Value;
 
-/// How the values of a key are combined.
+/// How the values for a key are combined.
 #[derive(Clone)]
 pub(crate) enum Fold {
     Count,

@@ -1,4 +1,4 @@
-//! The operators of a foreign-key table join.
+//! The operators for a foreign-key table join.
 //!
 //! The two tables are partitioned by different keys, so they communicate through two internal
 //! topics. When a left row changes, it subscribes to the right row that its foreign key refers to,
@@ -30,10 +30,10 @@ use crate::task::{Operator, ProcessorContext, StoreRef};
 use crate::value::{Change, Row, Value};
 use bytes::Bytes;
 
-/// Sends the subscriptions of the left table's rows.
+/// Sends subscriptions for the left table's rows.
 pub(crate) struct SubscriptionSender {
     pub foreign_key: Mapper,
-    /// Serde of the left values, for their hashes.
+    /// The left value serde, used to compute hashes.
     pub value: LazySerde,
     pub is_left: bool,
     pub has_history: SharedFlag,
@@ -174,7 +174,7 @@ impl Operator for SubscriptionReceiver {
     }
 }
 
-/// Responds to a subscription with the current row of the right table.
+/// Responds to a subscription with the right table's current row.
 pub(crate) struct SubscriptionJoin(pub ValueGetter);
 
 impl Operator for SubscriptionJoin {
@@ -200,7 +200,7 @@ impl Operator for SubscriptionJoin {
     }
 }
 
-/// Sends each update of a right row to all its subscribers.
+/// When a right row changes, sends the update to all its subscribers.
 pub(crate) struct SubscriberNotifier {
     pub rows: SubscriptionStore,
     pub has_history: SharedFlag,

@@ -28,7 +28,7 @@ pub(crate) enum JoinKind {
     Outer,
 }
 
-/// How to look up a row of a table.
+/// How to look up a row in a table.
 #[derive(Clone)]
 pub(crate) enum ValueGetter {
     Rows(StoreRef),
@@ -100,7 +100,7 @@ impl ValueGetter {
         }
     }
 
-    /// Returns the current row of a key.
+    /// Returns the current row for a key.
     pub fn get(&self, context: &mut ProcessorContext<'_>, key: &Value) -> Result<Option<Stamped>> {
         match self {
             Self::Rows(store) => {
@@ -144,7 +144,7 @@ impl ValueGetter {
         }
     }
 
-    /// Returns the row of a key as of `time`.
+    /// Returns the row for a key as of `time`.
     pub fn get_as_of(
         &self,
         context: &mut ProcessorContext<'_>,

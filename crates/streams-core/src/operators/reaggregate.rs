@@ -89,7 +89,7 @@ impl Operator for TableAggregate {
     }
 }
 
-/// Maps the old and the new value of an update to their grouping keys.
+/// Maps an update's old and new values to their grouping keys.
 pub(crate) struct Regroup {
     pub selector: PairMapper,
     /// Set if the table is versioned, in which case out-of-order updates are dropped.

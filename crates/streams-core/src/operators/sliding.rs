@@ -28,7 +28,7 @@ struct IncomingRecord<'r> {
     close_time: i64,
 }
 
-/// Windows that were found around a record.
+/// The windows found around a record.
 #[derive(Default)]
 struct NearbyWindows {
     starts: Vec<i64>,
@@ -38,7 +38,7 @@ struct NearbyWindows {
     right: Option<Stamped>,
     has_left: bool,
     has_right: bool,
-    /// Time of the record before this one.
+    /// Timestamp of the previous record.
     previous: Option<i64>,
 }
 
@@ -260,8 +260,9 @@ impl SlidingAggregate {
         self.emitter.emit_windows(context, record, from, to, close_time)
     }
 
-    /// Emits results that storing the record would expire, regardless of the emit interval. As in
-    /// Kafka Streams, windows closed by the record itself may still expire without being emitted.
+    /// Emits results that would expire when the record is stored, regardless of the emit interval.
+    /// As in Kafka Streams, windows closed by the record itself may still expire without being
+    /// emitted.
     fn emit_expiring(
         &self,
         context: &mut ProcessorContext<'_>,

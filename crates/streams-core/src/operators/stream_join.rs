@@ -1,4 +1,4 @@
-//! The operators of a windowed stream-stream join.
+//! The operators for a windowed stream-stream join.
 //!
 //! Each side stores its records in a window store and looks up matches in the other side's store.
 //! Left and outer joins also keep unmatched records in a shared store, and emit them with null once
@@ -48,14 +48,14 @@ impl Default for TimeTracker {
     }
 }
 
-/// The store of unmatched records, with the right and left value serdes, in that order.
+/// The store for unmatched records, with the right and left value serdes, in that order.
 #[derive(Clone)]
 pub(crate) struct OuterStore {
     pub store: StoreRef,
     pub serdes: [LazySerde; 2],
 }
 
-/// The parameters of one side of a join.
+/// The parameters for one side of a join.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JoinSide {
     pub side: Side,
@@ -256,7 +256,7 @@ pub(crate) struct SelfJoin {
 }
 
 impl SelfJoin {
-    /// Returns the stored records of `key` with timestamps in `from..=to`.
+    /// Returns the stored records for `key` with timestamps in `from..=to`.
     fn matching_records(
         &self,
         context: &mut ProcessorContext<'_>,

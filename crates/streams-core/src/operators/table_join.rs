@@ -1,4 +1,4 @@
-//! The operators of stream-table and table-table joins.
+//! The operators for stream-table and table-table joins.
 
 use super::drop_record;
 use super::getter::{ValueGetter, JoinKind};

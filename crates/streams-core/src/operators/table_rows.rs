@@ -7,7 +7,7 @@ use crate::record::Record;
 use crate::task::{Operator, ProcessorContext};
 use crate::value::Change;
 
-/// Filters or maps the rows of a table, and materializes them if there is a store.
+/// Filters or maps a table's rows, and materializes them if there is a store.
 pub(crate) struct TableRows {
     pub step: RowStep,
     pub store: Option<TableStore>,

@@ -1,4 +1,4 @@
-//! The source operator of a table that is read from a topic or a stream.
+//! The source operator for a table read from a topic or a stream.
 
 use super::drop_record;
 use super::table_store::TableStore;

@@ -8,7 +8,7 @@ use crate::store::{FlushListener, NOT_PUT, StoreShape, VALID_TO_UNDEFINED};
 use crate::task::{ProcessorContext, StoreRef};
 use crate::value::{Change, Stamped, Value};
 
-/// An operator's handle to the store of its table.
+/// An operator's handle to its table's store.
 pub(crate) struct TableStore {
     store: StoreRef,
     pub sends_old: bool,
@@ -31,7 +31,7 @@ impl TableStore {
         Ok(())
     }
 
-    /// Returns the current row of a key.
+    /// Returns the current row for a key.
     pub fn get(&self, context: &mut ProcessorContext<'_>, key: &Value) -> Result<Option<Stamped>> {
         let id = self.id(context)?;
         current_row(context, id, key)

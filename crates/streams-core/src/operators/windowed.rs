@@ -130,7 +130,7 @@ impl Emitter {
         Some(self.last_close.get()).filter(|last| *last == -1 || *last < close_time)
     }
 
-    /// Emits the final results of the windows that start in `from..=to`.
+    /// Emits final results for the windows that start in `from..=to`.
     pub fn emit_windows(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -210,7 +210,7 @@ impl WindowAggregate {
         self.emitter.update(context, record, new, old)
     }
 
-    /// Emits the final results of the windows that closed since the last emit.
+    /// Emits final results for the windows that have closed since the last emit.
     fn emit_closed(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -245,7 +245,7 @@ impl WindowAggregate {
         Ok(())
     }
 
-    /// Emits results that storing the record would expire, regardless of the emit interval.
+    /// Emits results that would expire when the record is stored, regardless of the emit interval.
     ///
     /// Kafka Streams checks for closed windows after the write, so it loses a window that the
     /// record both closes and expires unless the window is cached. This method matches that
@@ -295,7 +295,7 @@ impl Operator for WindowAggregate {
     }
 }
 
-/// Sets the value of a window. `None` deletes it.
+/// Sets the value for a window. `None` deletes it.
 pub(super) fn put_window(
     context: &mut ProcessorContext<'_>,
     id: usize,

@@ -1,4 +1,4 @@
-//! Nodes of the plan and the edges between them.
+//! The plan's nodes and the edges between them.
 
 use super::write::{Repartition, Step};
 use super::{Plan, SharedFlag};
@@ -10,7 +10,7 @@ pub(crate) type NodeId = usize;
 /// The parent of all source nodes.
 pub(crate) const ROOT: NodeId = 0;
 
-/// A step of the plan.
+/// A step in the plan.
 pub(crate) struct GraphNode {
     pub name: String,
     pub step: Step,

@@ -13,7 +13,7 @@ use crate::store::{StoreShape, StoreSpec};
 use crate::task::StreamPartitioner;
 use crate::topology::{OperatorSupplier, SinkSpec, SourceSpec, Topology};
 
-/// The operation of a plan node.
+/// A plan node's operation.
 #[derive(Clone)]
 pub(crate) enum Step {
     Root,

@@ -32,7 +32,7 @@ pub trait Basic: Any + Send + Sync + PartialEq + Sized {
         None
     }
 
-    /// Deserializes a value. The error is the message of Kafka's exception.
+    /// Deserializes a value. The error is the message from Kafka's exception.
     fn read(bytes: &Bytes) -> std::result::Result<Self, String>;
 
     /// Returns the serde for this type.

@@ -1,4 +1,4 @@
-//! Serdes for the subscriptions and responses of a foreign-key join.
+//! Serdes for foreign-key join subscriptions and responses.
 
 use std::sync::Arc;
 

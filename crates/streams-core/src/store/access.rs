@@ -1,4 +1,4 @@
-//! The read and write paths of a store: through the cache to the underlying rows and the changelog.
+//! A store's read and write paths: through the cache to the underlying rows and the changelog.
 
 use std::ops::Bound;
 
@@ -275,7 +275,7 @@ impl ProcessorContext<'_> {
         Ok(())
     }
 
-    /// Flushes the dirty entries of a store's cache.
+    /// Flushes the dirty entries in a store's cache.
     pub(crate) fn flush_cache(&mut self, store: usize) -> Result<()> {
         let started_at = self.start_timer();
         let Some(cache) = &mut self.slot(store).cache else { return Ok(()) };

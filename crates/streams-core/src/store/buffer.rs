@@ -1,4 +1,4 @@
-//! The suppression buffer, which holds the latest update of each key until it is emitted.
+//! The suppression buffer, which holds the latest update for each key until it is emitted.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -108,7 +108,7 @@ pub(super) fn write_context(bytes: &mut BytesMut, context: &RecordContext) {
 }
 
 impl ProcessorContext<'_> {
-    /// Buffers an update, replacing any buffered update of the same key.
+    /// Buffers an update, replacing any buffered update for the same key.
     pub(crate) fn buffer(
         &mut self,
         store: usize,

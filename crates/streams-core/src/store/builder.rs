@@ -9,22 +9,22 @@ use crate::serde::{SerdeChoice, SerdeRef};
 
 const SEGMENT_INTERVAL_MIN: i64 = 60_000;
 
-/// The kind of a store and its parameters.
+/// A store's kind and parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StoreShape {
     /// A key-value store. With a `capacity`, it is an LRU map.
     KeyValue { capacity: Option<usize>, in_memory: bool },
     /// A versioned key-value store.
     Versioned { retention: i64 },
-    /// Values by key and the start of their window.
+    /// Values indexed by key and window start.
     Window { retention: i64, size: i64, duplicates: bool, layout: KeyLayout },
-    /// Aggregates by key, start and end of their session.
+    /// Aggregates indexed by key, session start and session end.
     Session { retention: i64, layout: KeyLayout },
     /// A suppression buffer.
     Suppress,
-    /// The grace period buffer of a stream-table join.
+    /// The grace period buffer for a stream-table join.
     JoinBuffer { grace: i64 },
-    /// The unmatched records of a left or outer stream-stream join.
+    /// The unmatched records in a left or outer stream-stream join.
     Outer,
 }
 

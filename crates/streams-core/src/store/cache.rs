@@ -42,7 +42,7 @@ pub(crate) struct Cache {
     /// Entry slots. Unused slots are listed in `free`.
     entries: Vec<Entry>,
     free: Vec<usize>,
-    /// LRU lists of the settled and the probation segment.
+    /// LRU lists for the settled and probation segments.
     protected: List,
     probation: List,
     /// Dirty entries, ordered by last write.
@@ -468,7 +468,7 @@ mod tests {
             for _ in 0..3 {
                 found = (0..800).filter(|row| visit(&mut cache, first + row, 1_000)).count();
             }
-            assert!(found > 700, "{found} from {first} on");
+            assert!(found > 700, "{found} hits starting at {first}");
         }
     }
 

@@ -103,7 +103,7 @@ fn standby_tasks_have_their_newest_rows_after_a_query() {
     }
 }
 
-/// The latest value of each key, as a consumer of the topic would see it.
+/// The latest value for each key, as a consumer of the topic would see it.
 type Rows = BTreeMap<String, String>;
 
 fn text(bytes: &Bytes) -> String {

@@ -10,7 +10,7 @@ use hashbrown::HashTable;
 
 use super::rows::{Bounds, RowChange};
 
-/// The last change of each row.
+/// The latest change to each row.
 #[derive(Default)]
 pub(super) struct Changes {
     hasher: RandomState,
@@ -27,7 +27,7 @@ impl Changes {
         self.rows.len()
     }
 
-    /// Returns the buffered change of a key, if any. An inner `None` is a deletion.
+    /// Returns the buffered change for a key, if any. An inner `None` is a deletion.
     pub fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
         let is_same = |index: &usize| self.rows[*index].0[..] == *key;
         let index = self.indexes.find(self.hasher.hash_one(key), is_same)?;

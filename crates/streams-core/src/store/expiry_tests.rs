@@ -13,7 +13,7 @@ use super::test_disk::Disk;
 use super::{StoreSupplier, Stores};
 use crate::serde::Basic;
 
-/// Rows between two commits.
+/// Rows written per commit.
 const ROWS: i64 = 20_000;
 
 /// Opens a store with nothing in memory, as after a restart.
@@ -61,7 +61,7 @@ fn expired_windows_are_deleted_at_any_write_rate() {
 fn expired_versions_of_idle_keys_are_deleted() {
     let supplier = Stores::persistent_versioned_key_value_store("v", 60_000).expect("valid");
     let StoreShape::Versioned { retention } = supplier.shape else { panic!("{supplier:?}") };
-    // Every 20 milliseconds a key gets a value, and is deleted a second later.
+    // Every 20 milliseconds, a key is written. Each key is deleted a second later.
     let peak = peak_rows(&supplier, |slot, time| {
         slot.rows.observed_time = time;
         if time % 20 != 0 {
@@ -73,7 +73,7 @@ fn expired_versions_of_idle_keys_are_deleted() {
             slot.rows.put_version(&key, value, observed_time, observed_time - retention).expect("written");
         }
     });
-    // The values and tombstones of 3 commits are live.
+    // Three commits' worth of values and tombstones are live.
     assert!(peak < 14 * ROWS as usize / 20, "{peak} versions on disk");
 }
 

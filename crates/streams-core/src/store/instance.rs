@@ -1,4 +1,4 @@
-//! The runtime state of one store in a task: its rows, cache, serdes and changelog.
+//! A store's runtime state within a task: its rows, cache, serdes and changelog.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

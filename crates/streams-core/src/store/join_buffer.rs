@@ -1,4 +1,4 @@
-//! The grace period buffer of a stream-table join, which delays stream records so that the
+//! The grace period buffer for a stream-table join, which delays stream records so that the
 //! versioned table can catch up.
 
 use std::ops::Bound;

@@ -1,4 +1,4 @@
-//! The processor API of key-value stores.
+//! The processor API for key-value stores.
 
 use std::ops::Bound;
 
@@ -19,7 +19,7 @@ pub struct KeyValueStore<'c, 'a> {
 }
 
 impl KeyValueStore<'_, '_> {
-    /// Returns the row of `key`, or `None` if it is absent.
+    /// Returns the row for `key`, or `None` if it is absent.
     pub fn get(&mut self, key: &Value) -> Result<Option<Row>> {
         let store_key = self.encode_key(key)?;
         let found = self.context.read(self.id, &store_key)?;
@@ -27,7 +27,7 @@ impl KeyValueStore<'_, '_> {
         Ok(found.map(|(value, timestamp)| Row { value, timestamp }))
     }
 
-    /// Returns the row of `key` from the underlying store, bypassing the cache.
+    /// Returns the row for `key` from the underlying store, bypassing the cache.
     pub fn get_uncached(&mut self, key: &Value) -> Result<Option<Row>> {
         let slot = self.context.slot(self.id);
         let key = slot.key_bytes(key)?;
@@ -36,7 +36,7 @@ impl KeyValueStore<'_, '_> {
         Ok(Some(Row { value, timestamp }))
     }
 
-    /// Sets the row of `key`. `None` deletes it. `timestamp` is ignored unless the store is
+    /// Sets the row for `key`. `None` deletes it. `timestamp` is ignored unless the store is
     /// timestamped.
     pub fn put(&mut self, key: &Value, value: Option<&Value>, timestamp: i64) -> Result<()> {
         self.check_writable()?;
@@ -55,7 +55,7 @@ impl KeyValueStore<'_, '_> {
         Ok(store_key)
     }
 
-    /// Sets the row of `key` only if it is absent. Returns the existing row, if any.
+    /// Sets the row for `key` only if it is absent. Returns the existing row, if any.
     pub fn put_if_absent(
         &mut self,
         key: &Value,
@@ -69,7 +69,7 @@ impl KeyValueStore<'_, '_> {
         Ok(found)
     }
 
-    /// Deletes the row of a key and returns it.
+    /// Deletes and returns the row for a key.
     pub fn delete(&mut self, key: &Value) -> Result<Option<Row>> {
         let found = self.get(key)?;
         self.put(key, None, 0)?;

@@ -28,7 +28,7 @@ pub(crate) struct EntryKey {
 }
 
 impl EntryKey {
-    /// Creates the key of a session entry. In-memory stores invert the start so that later starts
+    /// Creates the key for a session entry. In-memory stores invert the start so that later starts
     /// sort first.
     pub fn for_session(layout: KeyLayout, key: Bytes, start: i64, end: i64) -> Self {
         let second = if layout == KeyLayout::Memory { i64::MAX.wrapping_sub(start) } else { start };

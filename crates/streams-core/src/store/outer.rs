@@ -1,4 +1,4 @@
-//! The store for unmatched records of a left or outer join, ordered by time, side and key.
+//! The store for unmatched records in a left or outer join, ordered by time, side and key.
 
 use std::ops::Bound;
 
@@ -17,7 +17,7 @@ pub(crate) enum Side {
     Left = 1,
 }
 
-/// Values of one key, time and side.
+/// The values for a given key, timestamp and side.
 pub(crate) struct OuterEntry {
     pub store_key: Bytes,
     pub timestamp: i64,

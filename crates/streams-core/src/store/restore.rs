@@ -1,4 +1,4 @@
-//! Restoring a store from the records of its changelog.
+//! Restores a store from its changelog.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -12,7 +12,7 @@ use crate::record::{Header, Headers, Record, RecordContext, RecordMetadata};
 use crate::task::InputRecord;
 
 impl StoreInstance {
-    /// Applies a record of the changelog.
+    /// Applies a changelog record.
     pub(crate) fn restore(&mut self, record: &InputRecord) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
         // Copy, because long-lived slices would keep the whole fetch buffer alive.

@@ -1,4 +1,4 @@
-//! Cached row values, which are either serialized already or serialized lazily on flush.
+//! Cached row values, which are either already serialized or serialized lazily on flush.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -10,7 +10,7 @@ use crate::value::Value;
 /// A value, and its timestamp if the store keeps one.
 pub(super) type Stamped = (Value, Option<i64>);
 
-/// Size of the timestamp prefix of a value.
+/// Size of a value's timestamp prefix.
 pub(super) const TIMESTAMP_BYTES: usize = 8;
 
 /// Row value.

@@ -1,5 +1,5 @@
-//! The ordered rows of a store, held either in memory, or on disk with an in-memory overlay of
-//! recent changes.
+//! A store's ordered rows, held either in memory, or on disk with an in-memory overlay of recent
+//! changes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,7 +10,7 @@ use super::changes::Changes;
 use super::versioned::SweepCursor;
 use crate::error::Result;
 
-/// Bounds of a range of keys.
+/// The bounds of a key range.
 pub type Bounds = (Bound<Bytes>, Bound<Bytes>);
 
 /// An iterator over a range of rows, in key order.
@@ -18,7 +18,7 @@ pub type StoredRange<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes)>> + 'a>
 
 /// The rows on disk, as of the last [`Task::take_changes`](crate::task::Task::take_changes).
 pub trait StoredRows: Send + Sync {
-    /// Returns the value of `key`, or `None` if it is absent.
+    /// Returns the value for `key`, or `None` if it is absent.
     fn get(&self, key: &Bytes) -> Result<Option<Bytes>>;
 
     /// Returns the rows within `bounds`, in key order.
@@ -37,7 +37,7 @@ pub type RowChange = (Bytes, Option<Bytes>);
 /// Serialized rows, ordered by key.
 #[derive(Default)]
 pub(crate) struct Rows {
-    /// All rows of an in-memory store. Empty if `disk` is set.
+    /// All rows in an in-memory store. Empty if `disk` is set.
     memory: BTreeMap<Bytes, Bytes>,
     disk: Option<Box<dyn StoredRows>>,
     /// Rows that have changed since the last write to disk.
@@ -45,7 +45,7 @@ pub(crate) struct Rows {
     changed_bytes: usize,
     /// Rows on disk before this key have expired.
     start: Option<Bytes>,
-    /// Rows before this key are already deleted from disk, so expiry scans can skip their
+    /// Rows before this key have already been deleted from disk, so expiry scans can skip their
     /// tombstones.
     deleted: Option<Bytes>,
     /// Progress of a versioned store's sweep for expired versions.
@@ -82,7 +82,7 @@ impl Rows {
         }
     }
 
-    /// Sets a row, or deletes it.
+    /// Sets or deletes a row.
     pub fn set(&mut self, key: &Bytes, value: Option<Bytes>) {
         match (&self.disk, value) {
             (None, None) => {

@@ -1,4 +1,4 @@
-//! The processor API of session stores.
+//! The processor API for session stores.
 
 use bytes::Bytes;
 
@@ -34,7 +34,7 @@ impl SessionStore<'_, '_> {
         Ok(layout.encode(&EntryKey::for_session(layout, key, window.start, window.end)))
     }
 
-    /// Sets the aggregate of a session. `None` deletes it.
+    /// Sets the aggregate for a session. `None` deletes it.
     pub fn put(&mut self, key: &Value, window: Window, aggregate: Option<&Value>) -> Result<()> {
         check_writable(self.is_read_only)?;
         let entry = self.entry(key, window.validate_session()?)?;
@@ -48,13 +48,13 @@ impl SessionStore<'_, '_> {
         self.put(key, window, None)
     }
 
-    /// Returns the aggregate of a session, or `None` if there is no such session.
+    /// Returns the aggregate for a session, or `None` if there is no such session.
     pub fn fetch_session(&mut self, key: &Value, window: Window) -> Result<Option<Value>> {
         let entry = self.entry(key, window)?;
         Ok(self.context.read(self.id, &entry)?.map(|(value, _)| value))
     }
 
-    /// Returns the sessions of `key` that end at or after `earliest_end` and start at or before
+    /// Returns the sessions for `key` that end at or after `earliest_end` and start at or before
     /// `latest_start`.
     pub fn find_sessions(
         &mut self,
@@ -82,8 +82,8 @@ impl SessionStore<'_, '_> {
         self.find_sessions(key, earliest_end, latest_start).map(reversed)
     }
 
-    /// Returns the sessions of all keys that end in `earliest_end..=latest_end`. Fails for
-    /// persistent stores that are ordered by key.
+    /// Returns the sessions that end in `earliest_end..=latest_end`, for all keys. Fails for
+    /// persistent stores ordered by key.
     pub fn find_ended_sessions(
         &mut self,
         earliest_end: i64,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::rows::{Bounds, RowChange, StoredRange, StoredRows};
 use crate::error::Result;
 
-/// Rows that survive closing their store.
+/// Rows that persist after their store is closed.
 #[derive(Clone, Default)]
 pub(crate) struct Disk(Arc<RwLock<BTreeMap<Bytes, Bytes>>>);
 

@@ -16,7 +16,7 @@ pub(crate) const VALID_TO_UNDEFINED: i64 = -1;
 /// Returned by `put` when the timestamp is older than the history retention.
 pub(crate) const NOT_PUT: i64 = i64::MIN;
 
-/// Version of a row.
+/// A version of a row.
 #[derive(Clone, Debug)]
 pub struct VersionedRecord {
     /// The value.
@@ -44,7 +44,8 @@ pub(super) struct SweepCursor {
 /// A timestamp earlier than any version.
 const FIRST: i64 = i64::MIN;
 
-/// Encodes the store key of a version. Versions of the same key are adjacent and sort newest first.
+/// Encodes the store key for a version. Versions of the same key are adjacent and sort newest
+/// first.
 fn version_key(key: &Bytes, timestamp: i64) -> Bytes {
     let length = u32::try_from(key.len()).unwrap_or(u32::MAX);
     let age = i64::MAX.wrapping_sub(timestamp);

@@ -1,4 +1,4 @@
-//! The processor API of window stores.
+//! The processor API for window stores.
 
 use std::ops::Bound;
 
@@ -39,7 +39,7 @@ impl WindowStore<'_, '_> {
         }
     }
 
-    /// Sets the value of a window. `None` deletes it, except in a store that retains duplicates.
+    /// Sets the value for a window. `None` deletes it, except in a store that retains duplicates.
     pub fn put(
         &mut self,
         key: &Value,
@@ -52,7 +52,7 @@ impl WindowStore<'_, '_> {
         self.put_at(key, store_key, value, timestamp)
     }
 
-    /// Returns the row of `key` in the window that starts at `window_start`, if any.
+    /// Returns the row for `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&mut self, key: &Value, window_start: i64) -> Result<Option<Row>> {
         let store_key = self.encode_key(key, window_start)?;
         let found = self.fetch_at(&store_key)?;
@@ -111,7 +111,7 @@ impl WindowStore<'_, '_> {
         Ok(found.map(|(value, timestamp)| Row { value, timestamp }))
     }
 
-    /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
+    /// Returns the windows for `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&mut self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
         let layout = self.shape()?.layout;
         let slot = self.context.slot(self.id);
@@ -191,7 +191,7 @@ impl KeyLayout {
 }
 
 impl ProcessorContext<'_> {
-    /// Returns the entries of one key within a time range, in store order.
+    /// Returns the entries for a key within a time range, in store order.
     pub(super) fn fetch_key(
         &mut self,
         store: usize,
@@ -216,7 +216,7 @@ impl ProcessorContext<'_> {
         Ok(found)
     }
 
-    /// Returns the key ranges to scan for one key and time range. A key-first layout needs one
+    /// Returns the key ranges to scan for a given key and time range. A key-first layout needs one
     /// range per non-empty segment.
     fn key_ranges(
         &mut self,

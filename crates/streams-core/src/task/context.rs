@@ -279,7 +279,7 @@ impl ProcessorContext<'_> {
         Ok(handle)
     }
 
-    /// Returns the kind of a store: `key-value`, `versioned`, `window` or `session`.
+    /// Returns a store's kind: `key-value`, `versioned`, `window` or `session`.
     pub fn store_kind(&self, name: &str) -> Result<&'static str> {
         let (id, _) = self.find_store(name)?;
         Ok(self.state.stores[id].shape.kind())

@@ -19,7 +19,7 @@ enum Kind {
     Sessions,
 }
 
-/// Builds a topology that emits the line count of each window when it closes.
+/// Builds a topology that emits each window's line count when the window closes.
 fn counts(kind: Kind) -> Topology {
     let builder = StreamsBuilder::new(&StreamsConfig::default());
     let lines: KStream<String, String> = builder.stream("lines");
@@ -43,7 +43,7 @@ fn counts(kind: Kind) -> Topology {
     builder.build().expect("a topology")
 }
 
-/// Times that were committed with the offsets.
+/// Which times were committed with the offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Committed {
     All,
@@ -75,7 +75,7 @@ impl Run {
         let mut task = topology.task(&config, &options).expect("a task");
         let store = task.stores_on_disk().remove(0).to_string();
         task.keep_on_disk(&store, Box::new(disk.clone()));
-        task.init().expect("prepared");
+        task.init().expect("initialized");
         Self { topology, config, interval, disk, store, task, sent: Vec::new() }
     }
 
@@ -112,7 +112,7 @@ impl Run {
             task.set_partition_time("lines", self.task.partition_time("lines"));
         }
         task.keep_on_disk(&self.store, Box::new(self.disk.clone()));
-        task.init().expect("prepared");
+        task.init().expect("initialized");
         self.task = task;
     }
 }

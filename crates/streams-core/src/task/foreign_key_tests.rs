@@ -17,7 +17,7 @@ type Table = BTreeMap<String, String>;
 /// value.
 struct Join {
     task: Task,
-    /// Records of the internal topics that were not delivered yet.
+    /// Undelivered records in the internal topics.
     in_flight: BTreeMap<Arc<str>, VecDeque<(Option<Bytes>, Option<Bytes>)>>,
     results: Table,
 }
@@ -57,7 +57,7 @@ impl Join {
         }
     }
 
-    /// Delivers the next record of one of the internal topics. Returns false if there is none.
+    /// Delivers the next record from one of the internal topics. Returns false if there is none.
     fn deliver(&mut self, dice: &SimRng) -> bool {
         self.in_flight.retain(|_, queue| !queue.is_empty());
         let topics: Vec<_> = self.in_flight.keys().cloned().collect();

@@ -20,7 +20,7 @@ const NODE: &str = "stream-processor-node-metrics";
 const TOPIC: &str = "stream-topic-metrics";
 const STORE: &str = "stream-state-metrics";
 const CACHE: &str = "stream-record-cache-metrics";
-/// Bytes that Kafka counts for the timestamp and the partition of a record.
+/// Bytes that Kafka counts for a record's timestamp and partition.
 const TIME_AND_PARTITION: usize = 12;
 
 /// A store operation.
@@ -48,13 +48,13 @@ const OPERATIONS: [(Operation, &str); 8] = [
     (Operation::Flush, "flush"),
 ];
 
-/// Meters of a task.
+/// A task's meters.
 pub(crate) struct TaskMeters {
-    /// Clock for the metrics of `metrics.recording.level=DEBUG`. `None` disables them.
+    /// Clock for the metrics enabled by `metrics.recording.level=DEBUG`. `None` disables them.
     pub stopwatch: Option<Stopwatch>,
     pub process: Meter,
     pub punctuate: Meter,
-    /// Milliseconds by which records are older than the stream time.
+    /// How far records lag behind stream time, in milliseconds.
     pub lateness: Meter,
     /// Records processed while another input had no buffered records.
     pub enforced: Meter,
@@ -64,16 +64,16 @@ pub(crate) struct TaskMeters {
     stores: Vec<StoreMeters>,
 }
 
-/// Meters of a node.
+/// A node's meters.
 struct NodeMeters {
     processed: Meter,
     /// End-to-end latency: milliseconds from a record's timestamp until it reached this node.
     latency: Meter,
-    /// Bytes of the records of each topic that a source reads or a sink writes.
+    /// Record bytes read by a source or written by a sink, per topic.
     topics: Vec<(Arc<str>, Meter)>,
 }
 
-/// Meters of a store and its cache.
+/// Meters for a store and its cache.
 #[derive(Clone, Copy)]
 struct StoreMeters {
     calls: [Meter; OPERATIONS.len()],
@@ -227,7 +227,7 @@ impl MetricsReader<'_> {
         let mut tags = self.tags.clone();
         tags.push((scope(store.shape), store.name.to_string()));
         for ((_, name), calls) in OPERATIONS.iter().zip(&mut meters.calls) {
-            // Kafka Streams only reports the operations that a kind of store supports.
+            // Kafka Streams reports only the operations that each kind of store supports.
             if calls.total() > 0.0 {
                 let rate = calls.rate(self.now);
                 self.metrics.push(Metric::number(STORE, format!("{name}-rate"), &tags, rate));

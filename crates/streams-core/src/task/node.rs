@@ -1,4 +1,4 @@
-//! The source, processor and sink nodes of a task, and the traits for custom processors.
+//! A task's source, processor and sink nodes, and the traits for custom processors.
 
 use std::sync::{Arc, Mutex};
 
@@ -133,7 +133,7 @@ impl Operator for UserFixedKeyProcessor {
     }
 }
 
-/// A node of a task.
+/// A node in a task.
 pub(crate) struct Node {
     pub name: Arc<str>,
     pub role: NodeRole,
@@ -157,7 +157,7 @@ pub(crate) struct SourceNode {
     pub is_global: bool,
 }
 
-/// Topics of a source.
+/// The topics that a source reads.
 #[derive(Clone, Debug)]
 pub(crate) enum SourceTopics {
     Named(Vec<Arc<str>>),

@@ -42,7 +42,7 @@ pub(crate) struct Schedule {
     pub handle: Cancellable,
 }
 
-/// Punctuations of one type, by the time at which they are due.
+/// Punctuations of a single type, ordered by due time.
 pub(crate) struct Punctuations(TimeHeap<Schedule>);
 
 impl Punctuations {

@@ -52,7 +52,7 @@ impl Head {
     }
 }
 
-/// Queue of one topic.
+/// The input queue for a topic.
 pub(super) struct RecordQueue {
     /// Source that reads the topic.
     pub node: usize,
@@ -92,7 +92,7 @@ impl RecordQueue {
         self.buffered.len() + usize::from(self.head.is_some())
     }
 
-    /// True if the records of a partition belong in this queue.
+    /// True if a partition's records belong in this queue.
     pub fn accepts(&self, topic: &str, partition: i32) -> bool {
         self.partition.is_none_or(|own| own == partition) && *self.topic == *topic
     }

@@ -76,7 +76,7 @@ impl<'a> Run<'a> {
                 task.restore(&changelog.store, &record).expect("restored");
             }
         }
-        task.init().expect("prepared");
+        task.init().expect("initialized");
         self.task = task;
     }
 }

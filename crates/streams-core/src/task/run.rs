@@ -32,7 +32,7 @@ pub struct Task {
     /// The non-empty queues, ordered by the timestamp of their head record.
     next: TimeHeap<usize>,
     offsets: Offsets,
-    /// Topic of the last added record, with its queue.
+    /// The last added record's topic, and that topic's queue.
     last_topic: Option<(Arc<str>, usize)>,
     /// Partition of the last processed record, with the next offset.
     last_offset: Option<(Arc<str>, i32, i64)>,
@@ -79,7 +79,7 @@ impl Task {
         ProcessorContext { nodes: &self.nodes, state: &mut self.state, node: NO_NODE }
     }
 
-    /// Applies a record of a store's changelog.
+    /// Applies a record from a store's changelog.
     pub fn restore(&mut self, store: &str, record: &InputRecord) -> Result<()> {
         match self.state.stores.iter_mut().find(|slot| *slot.name == *store) {
             Some(slot) => slot.restore(record),
@@ -87,7 +87,7 @@ impl Task {
         }
     }
 
-    /// True if the task has a store of this name.
+    /// True if the task has a store with this name.
     pub fn has_store(&self, name: &str) -> bool {
         self.state.stores.iter().any(|store| *store.name == *name)
     }
@@ -133,7 +133,7 @@ impl Task {
         self.state.stores.iter().map(|store| store.rows.unwritten_bytes()).sum()
     }
 
-    /// Returns the number of buffered records of a topic.
+    /// Returns the number of buffered records for a topic.
     pub fn waiting_records(&self, topic: &str) -> usize {
         self.queues.iter().filter(|queue| *queue.topic == *topic).map(RecordQueue::len).sum()
     }
@@ -143,10 +143,11 @@ impl Task {
         self.queues.iter().find(|queue| queue.accepts(topic, partition)).map_or(0, RecordQueue::len)
     }
 
-    /// Gives each of the `count` partitions of a topic its own queue, so that the task merges them by timestamp.
+    /// Gives each of a topic's `count` partitions its own queue, so that the task merges them by
+    /// timestamp.
     ///
     /// # Panics
-    /// If records have been added to the task.
+    /// Panics if records have already been added to the task.
     pub fn merge_partitions(&mut self, topic: &str, count: i32) {
         assert!(self.last_topic.is_none(), "partitions must be merged before adding records");
         let Some(index) = self.find_queue(topic) else { return };
@@ -157,7 +158,7 @@ impl Task {
         }));
     }
 
-    /// Sets the number of unfetched records of a topic, or `None` if it is unknown. The task waits
+    /// Sets the number of unfetched records for a topic, or `None` if it is unknown. The task waits
     /// for them before it processes later records from its other topics.
     pub fn set_lag(&mut self, topic: &str, lag: Option<i64>) {
         if let Some(queue) = self.find_queue(topic) {
@@ -216,7 +217,7 @@ impl Task {
         self.state.settings.partition_count = count;
     }
 
-    /// Sets the combined size limit of the task's caches, in bytes.
+    /// Sets the combined size limit for the task's caches, in bytes.
     pub fn limit_caches(&mut self, bytes: usize) {
         self.state.settings.cache_size = bytes;
     }
@@ -232,7 +233,7 @@ impl Task {
     }
 
     /// Replaces the set of input topics, which changes when a new topic matches a pattern or a
-    /// topic is deleted. Discards the buffered records and offsets of removed topics.
+    /// topic is deleted. Discards the buffered records and offsets for removed topics.
     pub fn read_topics(&mut self, topics: &BTreeSet<Arc<str>>) {
         if !self.queues.iter().all(|queue| topics.contains(&queue.topic)) {
             self.queues.retain(|queue| topics.contains(&queue.topic));
@@ -283,7 +284,7 @@ impl Task {
         Some(self.queues.len() - 1)
     }
 
-    /// Adds a record to the queue of its topic.
+    /// Adds a record to its topic's queue.
     pub fn add_record(&mut self, record: InputRecord) -> Result<()> {
         let last = self.last_topic.as_ref().filter(|(topic, _)| Arc::ptr_eq(topic, &record.topic));
         let queue = match last {
@@ -511,7 +512,7 @@ impl Task {
         self.state.captured = Some(Vec::new());
     }
 
-    /// Enables the metrics of `metrics.recording.level=DEBUG`, measured with `stopwatch`.
+    /// Enables the `metrics.recording.level=DEBUG` metrics, measured with `stopwatch`.
     pub fn measure_by(&mut self, stopwatch: Stopwatch) {
         self.state.meters.stopwatch = Some(stopwatch);
     }
@@ -521,7 +522,7 @@ impl Task {
         self.state.meters.punctuate.events()
     }
 
-    /// Returns the metrics of the task and its nodes, stores and caches, with `tags` prepended.
+    /// Returns the metrics for the task and its nodes, stores and caches, with `tags` prepended.
     pub fn metrics(&mut self, mut tags: Vec<(&'static str, String)>) -> Vec<Metric> {
         tags.push(("task-id", self.state.settings.task_id.clone()));
         let now = self.state.wall_clock;

@@ -33,7 +33,7 @@ pub struct ProducerRecord {
     pub headers: Vec<Header>,
 }
 
-/// Chooses the topic of each record.
+/// Chooses the topic for each record.
 #[derive(Clone)]
 pub struct TopicNameExtractor {
     /// Name that `Topology::describe` shows.
@@ -42,11 +42,11 @@ pub struct TopicNameExtractor {
     pub extract: ExtractTopic,
 }
 
-/// Function of a [`TopicNameExtractor`].
+/// The function used by a [`TopicNameExtractor`].
 pub type ExtractTopic =
     Arc<dyn Fn(Nullable<'_>, Nullable<'_>, &RecordMetadata) -> Result<String> + Send + Sync>;
 
-/// Chooses the partitions of each record, like Kafka's `StreamPartitioner`.
+/// Chooses the partitions for each record, like Kafka's `StreamPartitioner`.
 ///
 /// The arguments are the topic, key, value and partition count. The record is sent to every
 /// returned partition, so an empty set drops it. `None` partitions by key.
@@ -54,7 +54,7 @@ pub type StreamPartitioner = Arc<
     dyn Fn(&str, Nullable<'_>, Nullable<'_>, i32) -> Result<Option<BTreeSet<i32>>> + Send + Sync,
 >;
 
-/// Returns the partition count of a topic.
+/// Returns a topic's partition count.
 pub type PartitionCount = Arc<dyn Fn(&str) -> Result<i32> + Send + Sync>;
 
 /// Topic that a sink writes to.
@@ -185,7 +185,7 @@ impl SinkNode {
     }
 }
 
-/// An arena that the serialized keys and values of many records share.
+/// An arena shared by the serialized keys and values of many records.
 #[derive(Default)]
 pub(crate) struct Arena(BytesMut);
 

@@ -1,4 +1,4 @@
-//! The settings and mutable state of a task.
+//! A task's settings and mutable state.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) struct TaskSettings {
     pub config: StreamsConfig,
     pub task_id: String,
     pub partition: i32,
-    /// Combined size limit of the task's caches, in bytes.
+    /// Combined size limit for the task's caches, in bytes.
     pub cache_size: usize,
     /// `max.task.idle.ms`. -1 disables idling.
     pub max_idle_ms: i64,
@@ -42,7 +42,7 @@ pub(crate) struct TaskSettings {
 pub(crate) struct TaskState {
     pub settings: TaskSettings,
     pub stores: Vec<StoreInstance>,
-    /// Context of the record that is being processed.
+    /// Context of the record being processed.
     pub record: Option<RecordContext>,
     pub stream_time: i64,
     pub wall_clock: i64,
@@ -51,20 +51,20 @@ pub(crate) struct TaskState {
     pub produced: Vec<ProducerRecord>,
     /// Arena for the keys and values in `produced`.
     pub output_arena: Arena,
-    /// Arena for flushed rows that are waiting to be written to disk.
+    /// Arena for flushed rows waiting to be written to disk.
     pub flush_arena: Arena,
     /// Scratch buffer for encoding store keys.
     pub key_buffer: BytesMut,
     pub dropped: u64,
     pub wants_commit: bool,
-    /// True while a record of a global store is being processed.
+    /// True while a record for a global store is being processed.
     pub is_global: bool,
     pub meters: TaskMeters,
     /// Forwarded records and their target child, captured when unit testing a processor.
     pub captured: Option<Vec<(Record, Option<String>)>>,
-    /// Processor times that are committed with the offsets, by store name.
+    /// Processor times committed with the offsets, by store name.
     pub processor_metadata: BTreeMap<String, i64>,
-    /// Times that the two sides of a stream join share, by the join's name.
+    /// Times shared by both sides of a stream join, by join name.
     pub join_times: HashMap<String, Arc<TimeTracker>>,
 }
 

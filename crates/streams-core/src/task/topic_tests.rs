@@ -1,4 +1,4 @@
-//! Tests adding and removing the input topics of a running task.
+//! Tests adding and removing input topics on a running task.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

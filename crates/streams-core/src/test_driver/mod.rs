@@ -84,7 +84,7 @@ impl TopologyTestDriver {
         self.0.borrow().output.keys().map(|topic| topic.to_string()).collect()
     }
 
-    /// Takes the records that were written to a topic, as bytes.
+    /// Takes the records written to a topic, as bytes.
     pub fn read_output(&mut self, topic: &str) -> Vec<ProducerRecord> {
         self.0.borrow_mut().output.get_mut(topic).map(std::mem::take).unwrap_or_default().into()
     }

@@ -11,7 +11,7 @@ use crate::record::Header;
 use crate::task::{InputRecord, ProducerRecord, PunctuationType, Task};
 use crate::topology::{TaskOptions, Topology};
 
-/// Key and value of a record as bytes.
+/// A record's serialized key and value.
 pub(super) type RawPair = (Option<Bytes>, Option<Bytes>);
 
 /// The task with its topics.
@@ -19,7 +19,7 @@ pub(super) struct DriverState {
     pub task: Task,
     pub now: i64,
     offsets: BTreeMap<Arc<str>, i64>,
-    /// Records that were written and that the test has not read yet.
+    /// Output records that the test has not read yet.
     pub output: BTreeMap<Arc<str>, VecDeque<ProducerRecord>>,
 }
 

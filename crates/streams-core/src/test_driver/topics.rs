@@ -131,7 +131,7 @@ impl<K: Data, V: Data> TestOutputTopic<K, V> {
         Ok(self.read_records_to_list()?.into_iter().map(|record| record.value).collect())
     }
 
-    /// Takes all records, and returns the last value of each key.
+    /// Takes all records, and returns the last value for each key.
     pub fn read_key_values_to_map(&self) -> Result<BTreeMap<K, V>>
     where
         K: Ord,

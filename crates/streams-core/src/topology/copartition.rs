@@ -1,4 +1,4 @@
-//! Copartition groups, in the form that Kafka Streams sends to the coordinator of a streams group.
+//! Copartition groups, in the form that Kafka Streams sends to the streams group coordinator.
 //!
 //! The coordinator compares members' topologies as ordered lists, and Kafka Streams builds those
 //! lists from hash sets. This module therefore reproduces the iteration order of Java's `HashSet`.
@@ -36,11 +36,11 @@ impl Topology {
     }
 }
 
-/// Adds the topics of each join to the first group that contains any of them. As in Kafka Streams,
-/// a join that connects two groups does not merge them.
+/// Adds each join's topics to the first group that contains any of them. As in Kafka Streams, a
+/// join that connects two groups does not merge them.
 fn merged(joins: impl Iterator<Item = Vec<Arc<str>>>) -> Vec<Vec<Arc<str>>> {
     let mut groups: Vec<Vec<Arc<str>>> = Vec::new();
-    // Topics in the order of their first join, and the latest group of each.
+    // Topics in the order of their first join, and each topic's latest group.
     let mut topics: Vec<Arc<str>> = Vec::new();
     let mut indexes: BTreeMap<Arc<str>, usize> = BTreeMap::new();
     for join in joins {

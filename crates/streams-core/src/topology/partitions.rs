@@ -21,7 +21,7 @@ pub struct InternalTopic {
     pub configs: BTreeMap<String, String>,
 }
 
-/// Partitions of a task.
+/// A task's partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskPartitions {
     /// The input partitions.
@@ -30,7 +30,7 @@ pub struct TaskPartitions {
     pub changelogs: BTreeMap<Arc<str>, (Arc<str>, i32)>,
 }
 
-/// The tasks and internal topics of an application.
+/// An application's tasks and internal topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskPlan {
     /// Repartition topics and changelogs.
@@ -87,7 +87,7 @@ impl TaskPlan {
     }
 }
 
-/// Returns the default configuration of repartition topics.
+/// Returns the default configuration for repartition topics.
 pub(super) fn repartition_configs() -> BTreeMap<String, String> {
     let configs = [
         ("cleanup.policy", "delete"),
@@ -166,8 +166,8 @@ fn resolve_partition_counts(
     Ok(counts)
 }
 
-/// Merges the co-partitioned groups that share a topic. Otherwise a later group could change the partition count of a
-/// repartition topic that an earlier group has settled.
+/// Merges the co-partitioned groups that share a topic. Otherwise a later group could change a
+/// repartition topic's partition count after an earlier group has fixed it.
 fn merged_groups(subtopologies: &[SubtopologyTopics]) -> Vec<BTreeSet<Arc<str>>> {
     let mut merged: Vec<BTreeSet<Arc<str>>> = Vec::new();
     for group in subtopologies.iter().flat_map(|subtopology| &subtopology.copartitioned) {
@@ -191,7 +191,8 @@ fn upstream_partition_count(
     read.filter_map(|topic| counts.get(topic).copied()).max()
 }
 
-/// Sets the repartition topics of a copartition group to the partition count of its other topics.
+/// Gives the repartition topics in a copartition group the same partition count as the group's
+/// other topics.
 fn copartition(
     group: &BTreeSet<Arc<str>>,
     repartitions: &BTreeMap<Arc<str>, Option<i32>>,
@@ -281,7 +282,7 @@ mod tests {
 
     #[test]
     fn missing_source_topics_are_named() {
-        let error = TaskPlan::new(&two_stages(), &counts(&[])).expect_err("missing");
+        let error = TaskPlan::new(&two_stages(), &counts(&[])).expect_err("the source topic is missing");
         assert_eq!(error.kind(), ErrorKind::MissingSourceTopic);
         assert!(error.message().contains("in"), "{error}");
     }
@@ -294,13 +295,13 @@ mod tests {
             ..SubtopologyTopics::default()
         };
         let error =
-            TaskPlan::new(&[join.clone()], &counts(&[("a", 2), ("b", 3)])).expect_err("differ");
+            TaskPlan::new(&[join.clone()], &counts(&[("a", 2), ("b", 3)])).expect_err("the partition counts differ");
         assert_eq!(
             error.message(),
             "Following topics do not have the same number of partitions: [{a=2, b=3}]"
         );
         join.repartitions = BTreeMap::from([("b".into(), Some(3))]);
-        let error = TaskPlan::new(&[join.clone()], &counts(&[("a", 2)])).expect_err("differ");
+        let error = TaskPlan::new(&[join.clone()], &counts(&[("a", 2)])).expect_err("the partition counts differ");
         assert!(error.message().starts_with("Number of partitions [3] of repartition topic [b]"));
     }
 

@@ -161,7 +161,7 @@ impl Topology {
         Ok(self)
     }
 
-    /// Makes a source's topic the changelog of a store.
+    /// Uses a source topic as a store's changelog.
     pub(crate) fn log_to_source(&mut self, name: &str, topic: &str) -> Result<()> {
         let Some(store) = self.stores.iter_mut().find(|store| store.spec.name == name) else {
             return Err(Error::topology(format!("StateStore {name} is not added yet.")));
@@ -174,13 +174,13 @@ impl Topology {
         Ok(())
     }
 
-    /// True if there is a store of this name.
+    /// True if there is a store with this name.
     pub fn has_store(&self, name: &str) -> bool {
         self.stores.iter().any(|store| store.spec.name == name)
     }
 
-    /// Returns the kind of a store (`key-value`, `versioned`, `window` or `session`), or `None` if
-    /// it does not exist.
+    /// Returns a store's kind (`key-value`, `versioned`, `window` or `session`), or `None` if the
+    /// store does not exist.
     pub fn store_kind(&self, name: &str) -> Option<&'static str> {
         let store = self.stores.iter().find(|store| store.spec.name == name);
         store.map(|store| store.spec.shape.kind())
@@ -191,7 +191,7 @@ impl Topology {
         self.stores.iter().any(|store| store.spec.shape.is_on_disk())
     }
 
-    /// Returns the definition of a store.
+    /// Returns a store's definition.
     pub(crate) fn store_spec(&self, name: &str) -> Option<&StoreSpec> {
         self.stores.iter().find(|store| store.spec.name == name).map(|store| &store.spec)
     }

@@ -16,7 +16,7 @@ use crate::task::Destination;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// The topics of a subtopology, by their full names.
+/// A subtopology's topics, by full name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubtopologyTopics {
     /// Index of the subtopology.
@@ -29,7 +29,7 @@ pub struct SubtopologyTopics {
     pub sinks: BTreeSet<Arc<str>>,
     /// Repartition source topics, with their explicit partition counts, if any.
     pub repartitions: BTreeMap<Arc<str>, Option<i32>>,
-    /// Changelogs of its stores.
+    /// Changelogs for the subtopology's stores.
     pub changelogs: Vec<Changelog>,
     /// Topics that must have the same number of partitions.
     pub copartitioned: Vec<BTreeSet<Arc<str>>>,
@@ -47,7 +47,7 @@ pub enum FirstOffset {
     Age(Duration),
 }
 
-/// The changelog topic of a store.
+/// A store's changelog topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changelog {
     /// Name of the store.
@@ -70,7 +70,8 @@ pub struct GlobalStore {
 }
 
 impl Topology {
-    /// Returns the topics of each subtopology, excluding global subtopologies, which have no tasks.
+    /// Returns the topics for each subtopology, excluding global subtopologies, which have no
+    /// tasks.
     pub fn topics(&self, config: &StreamsConfig) -> Result<Vec<SubtopologyTopics>> {
         let mut found = Vec::new();
         for (id, nodes) in self.subtopologies().into_iter().enumerate() {
@@ -82,9 +83,9 @@ impl Topology {
         Ok(found)
     }
 
-    /// Returns the configuration of each repartition and changelog topic, as sent to the
-    /// coordinator of a streams group. Like Kafka Streams, this includes source topics that serve
-    /// as changelogs, even though they are never created.
+    /// Returns the configuration for each repartition and changelog topic, as sent to the streams
+    /// group coordinator. As in Kafka Streams, this includes source topics that serve as
+    /// changelogs, even though they are never created.
     pub fn internal_topic_configs(
         &self,
         config: &StreamsConfig,

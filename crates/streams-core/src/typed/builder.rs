@@ -43,7 +43,7 @@ impl StreamsBuilder {
         KStream::new(Draft::new(&self.0.plan, stream))
     }
 
-    /// Creates a table that holds the latest value of each key in a topic.
+    /// Creates a table that holds the latest value for each key in a topic.
     pub fn table<K: Data, V: Data>(&self, topic: &str) -> KTable<K, V> {
         self.table_with(topic, Consumed::default(), Materialized::default())
     }
@@ -104,7 +104,7 @@ impl StreamsBuilder {
         self
     }
 
-    /// Builds the topology, or returns the error of the first operation that failed.
+    /// Builds the topology, or returns the error from the first operation that failed.
     pub fn build(&self) -> Result<Topology> {
         self.0.build()
     }

@@ -14,7 +14,7 @@ use crate::windows::SessionWindows;
 #[derive(Clone)]
 pub struct CogroupedKStream<K, A> {
     draft: Draft<CogroupedStream>,
-    /// Serde of the first stream's keys.
+    /// The first stream's key serde.
     key: Option<SerdeRef>,
     types: PhantomData<fn() -> (K, A)>,
 }

@@ -25,7 +25,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         Self::new(self.draft.named(name))
     }
 
-    /// Counts the records of each key.
+    /// Counts the records for each key.
     pub fn count(&self) -> KTable<K, i64> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(None, name)))
     }
@@ -35,7 +35,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(Some(options), name)))
     }
 
-    /// Reduces the values of each key to one value. `reducer` receives the current result and the
+    /// Reduces each key's values to a single value. `reducer` receives the current result and the
     /// new value.
     pub fn reduce(
         &self,
@@ -54,7 +54,7 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         KTable::new(self.draft.then(|grouped, name| grouped.reduce(reducer, Some(options), name)))
     }
 
-    /// Aggregates the values of each key. `adder` receives the key, the value and the current
+    /// Aggregates the values for each key. `adder` receives the key, the value and the current
     /// aggregate.
     pub fn aggregate<A: Data>(
         &self,
@@ -106,7 +106,7 @@ impl<K: Data, V: Data> KGroupedTable<K, V> {
         KTable::new(self.draft.then(|grouped, name| grouped.count(Some(options), name)))
     }
 
-    /// Reduces each group to one value. Both functions receive the current result and a value.
+    /// Reduces each group to a single value. Both functions receive the current result and a value.
     pub fn reduce(
         &self,
         adder: impl Fn(V::Ref<'_>, V::Ref<'_>) -> V + Send + Sync + 'static,

@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::serde::{Serde, SerdeRef};
 use crate::value::Value;
 
-/// A key or value that is serialized as JSON. User functions receive `&T` and return `Json<T>`.
+/// A key or value serialized as JSON. User functions receive `&T` and return `Json<T>`.
 ///
 /// ```
 /// # mod ottla_streams { pub use ottla_streams_core::*; }

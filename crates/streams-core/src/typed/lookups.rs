@@ -94,7 +94,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// Inner-joins each record with a row of a global table. `key` derives the lookup key, which
+    /// Inner-joins each record with a row from a global table. `key` derives the lookup key, which
     /// can differ from the record's key.
     pub fn join_global_table<L: Data, T: Data, W: Data, R: Outcome<Value: Into<Option<L>>>>(
         &self,
@@ -132,7 +132,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         }))
     }
 
-    /// Like `join_global_table`, but joins records that have no match with `None`.
+    /// Like `join_global_table`, but unmatched records are joined with `None`.
     pub fn left_join_global_table<L: Data, T: Data, W: Data, R: Outcome<Value: Into<Option<L>>>>(
         &self,
         table: &GlobalKTable<L, T>,

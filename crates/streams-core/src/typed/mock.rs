@@ -105,7 +105,7 @@ impl<K: Data, V: Data> MockProcessorContext<K, V> {
         self.task.punctuate(PunctuationType::WallClockTime)
     }
 
-    /// Takes the records that were forwarded since the last call.
+    /// Takes the records forwarded since the last call.
     pub fn forwarded(&mut self) -> Result<Vec<CapturedForward<K, V>>> {
         let captured = self
             .untyped()

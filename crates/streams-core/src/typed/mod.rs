@@ -1,5 +1,5 @@
-//! Typed streams and tables, built on [`dsl`](crate::dsl). Method names are those of Kafka Streams
-//! in snake case.
+//! Typed streams and tables, built on [`dsl`](crate::dsl). Method names match Kafka Streams,
+//! converted to snake case.
 //!
 //! Serdes are derived from the types; see [`Data`] for the supported types. User functions borrow
 //! their keys and values, receiving strings as `&str` and numbers by value. Individual operations

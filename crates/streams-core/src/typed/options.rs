@@ -11,8 +11,8 @@ use crate::serde::SerdeRef;
 macro_rules! with_serdes {
     ($($options:ident)*) => {$(
         impl $options {
-            /// Creates options with the serdes of `K` and `V`, for use with the untyped methods of
-            /// `Topology`.
+            /// Creates options with the serdes for `K` and `V`, for use with the untyped `Topology`
+            /// methods.
             pub fn with<K: Data, V: Data>() -> Self {
                 let (key_serde, value_serde) = (Some(K::serde()), Some(V::serde()));
                 Self { key_serde, value_serde, ..Self::default() }

@@ -185,13 +185,13 @@ pub struct Context<'a, R> {
     records: PhantomData<fn(R)>,
 }
 
-/// Context of a [`Processor`] that forwards keys of type `K` and values of type `V`.
+/// Context for a [`Processor`] that forwards keys of type `K` and values of type `V`.
 pub type ProcessorContext<'a, K, V> = Context<'a, Record<K, V>>;
 
-/// Context of a [`FixedKeyProcessor`] that forwards values of type `V`.
+/// Context for a [`FixedKeyProcessor`] that forwards values of type `V`.
 pub type FixedKeyProcessorContext<'a, K, V> = Context<'a, FixedKeyRecord<K, V>>;
 
-/// Context of a function that uses stores and forwards nothing.
+/// Context for a function that uses stores and forwards nothing.
 pub type StoreContext<'a> = Context<'a, NoRecord>;
 
 /// An uninhabited record type, for contexts that cannot forward.

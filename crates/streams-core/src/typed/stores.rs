@@ -27,7 +27,7 @@ pub struct ValueAndTimestamp<V> {
     pub timestamp: i64,
 }
 
-/// Version of a row in a versioned store.
+/// A version of a row in a versioned store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionedRecord<V> {
     /// The value.
@@ -81,7 +81,7 @@ typed_stores! {
         "A session store. Times are in milliseconds since the Unix epoch.";
 }
 
-/// Returns the current record's timestamp, the default for rows of timestamped stores.
+/// Returns the current record's timestamp, the default for rows in timestamped stores.
 fn now(context: &ProcessorContext<'_>) -> i64 {
     context.record_context().timestamp
 }
@@ -105,28 +105,28 @@ fn pair<K: Data, V: Data>((key, row): (Value, Row)) -> Result<(K, V)> {
 }
 
 impl<K: Data, V: Data> KeyValueStore<'_, K, V> {
-    /// Returns the value of `key`, or `None` if it is absent.
+    /// Returns the value for `key`, or `None` if it is absent.
     pub fn get(&mut self, key: K::Ref<'_>) -> Result<Option<V>> {
         self.untyped().get(&key_of::<K>(key)?)?.map(value_of).transpose()
     }
 
-    /// Returns the value of `key` with its timestamp, or `None` if it is absent.
+    /// Returns the value and timestamp for `key`, or `None` if it is absent.
     pub fn get_with_timestamp(&mut self, key: K::Ref<'_>) -> Result<Option<ValueAndTimestamp<V>>> {
         self.untyped().get(&key_of::<K>(key)?)?.map(stamped).transpose()
     }
 
-    /// Sets the value of `key`. If `V` is an `Option`, `None` deletes the key.
+    /// Sets the value for `key`. If `V` is an `Option`, `None` deletes the key.
     pub fn put(&mut self, key: K::Ref<'_>, value: V) -> Result<()> {
         let timestamp = now(&self.context);
         self.put_with_timestamp(key, value, timestamp)
     }
 
-    /// Sets the value of a key with a timestamp.
+    /// Sets the value and timestamp for a key.
     pub fn put_with_timestamp(&mut self, key: K::Ref<'_>, value: V, timestamp: i64) -> Result<()> {
         self.untyped().put(&key_of::<K>(key)?, value.into_value().as_ref(), timestamp)
     }
 
-    /// Sets the value of `key` only if it is absent. Returns the existing value, if any.
+    /// Sets the value for `key` only if it is absent. Returns the existing value, if any.
     pub fn put_if_absent(&mut self, key: K::Ref<'_>, value: V) -> Result<Option<V>> {
         let key = key_of::<K>(key)?;
         let value = value.into_value();
@@ -243,7 +243,7 @@ impl<K: Data, V: Data> VersionedKeyValueStore<'_, K, V> {
 }
 
 impl<K: Data, V: Data> WindowStore<'_, K, V> {
-    /// Sets the value of `key` in the window that starts at `window_start`.
+    /// Sets the value for `key` in the window that starts at `window_start`.
     pub fn put(&mut self, key: K::Ref<'_>, value: V, window_start: i64) -> Result<()> {
         let key = key_of::<K>(key)?;
         let value = value.into_value();
@@ -251,12 +251,12 @@ impl<K: Data, V: Data> WindowStore<'_, K, V> {
         self.untyped().put(&key, value.as_ref(), timestamp, window_start)
     }
 
-    /// Returns the value of `key` in the window that starts at `window_start`, if any.
+    /// Returns the value for `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&mut self, key: K::Ref<'_>, window_start: i64) -> Result<Option<V>> {
         self.untyped().fetch(&key_of::<K>(key)?, window_start)?.map(value_of).transpose()
     }
 
-    /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
+    /// Returns the windows for `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&mut self, key: K::Ref<'_>, from: i64, to: i64) -> Result<Vec<(i64, V)>> {
         let found = self.untyped().fetch_range(&key_of::<K>(key)?, from, to)?;
         found.into_iter().map(|(start, row)| Ok((start, value_of(row)?))).collect()
@@ -288,7 +288,7 @@ impl<K: Data, V: Data> WindowStore<'_, K, V> {
 }
 
 impl<K: Data, V: Data> SessionStore<'_, K, V> {
-    /// Sets the aggregate of a session.
+    /// Sets the aggregate for a session.
     pub fn put(&mut self, key: K::Ref<'_>, window: Window, aggregate: V) -> Result<()> {
         self.untyped().put(&key_of::<K>(key)?, window, aggregate.into_value().as_ref())
     }
@@ -298,13 +298,13 @@ impl<K: Data, V: Data> SessionStore<'_, K, V> {
         self.untyped().remove(&key_of::<K>(key)?, window)
     }
 
-    /// Returns the aggregate of a session, or `None` if there is no such session.
+    /// Returns the aggregate for a session, or `None` if there is no such session.
     pub fn fetch_session(&mut self, key: K::Ref<'_>, window: Window) -> Result<Option<V>> {
         let found = self.untyped().fetch_session(&key_of::<K>(key)?, window)?;
         found.map(|value| V::from_value(Some(value))).transpose()
     }
 
-    /// Returns the sessions of `key` that end at or after `earliest_end` and start at or before
+    /// Returns the sessions for `key` that end at or after `earliest_end` and start at or before
     /// `latest_start`.
     pub fn find_sessions(
         &mut self,
@@ -316,7 +316,7 @@ impl<K: Data, V: Data> SessionStore<'_, K, V> {
         found.into_iter().map(session).collect()
     }
 
-    /// Returns all sessions of `key`.
+    /// Returns all sessions for `key`.
     pub fn fetch(&mut self, key: K::Ref<'_>) -> Result<Vec<(Windowed<K>, V)>> {
         self.find_sessions(key, 0, i64::MAX)
     }

@@ -224,7 +224,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         });
     }
 
-    /// Writes each record to the topic that a function returns, like Kafka's `TopicNameExtractor`.
+    /// Writes each record to the topic chosen by a function, like Kafka's `TopicNameExtractor`.
     pub fn to_extracted(
         &self,
         topic: impl Fn(K::Ref<'_>, V::Ref<'_>, &RecordMetadata) -> String + Send + Sync + 'static,
@@ -236,7 +236,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.to_with(TopicNameExtractor { name, extract }, Produced::default());
     }
 
-    /// Converts the stream to a table of the latest value of each key.
+    /// Converts the stream to a table that holds the latest value for each key.
     pub fn to_table(&self) -> KTable<K::NonNull, V::NonNull> {
         KTable::new(self.draft.then(|stream, name| stream.to_table(None, name)))
     }

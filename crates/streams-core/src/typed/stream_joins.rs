@@ -46,7 +46,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::join, other, joiner, windows, StreamJoined::default())
     }
 
-    /// Like `join`, but also emits the unmatched records of this stream.
+    /// Like `join`, but also emits unmatched records from this stream.
     pub fn left_join<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,
@@ -79,7 +79,7 @@ impl<K: Data, V: Data> KStream<K, V> {
         self.join_by(Stream::left_join, other, joiner, windows, StreamJoined::default())
     }
 
-    /// Like `join`, but also emits the unmatched records of both streams.
+    /// Like `join`, but also emits unmatched records from both streams.
     pub fn outer_join<T: Data, W: Data>(
         &self,
         other: &KStream<K, T>,

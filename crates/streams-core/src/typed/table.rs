@@ -211,7 +211,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         KStream::new(self.draft.then(|table, name| table.to_stream_with_key(mapper, name)))
     }
 
-    /// Groups the rows by a new key, with a new value.
+    /// Maps each row to a new key and value, and groups by the new key.
     pub fn group_by<L: Data, W: Data, R: Outcome<Value = (L, W)>>(
         &self,
         selector: impl Fn(K::Ref<'_>, V::Ref<'_>) -> R + Send + Sync + 'static,

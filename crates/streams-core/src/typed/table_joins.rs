@@ -93,7 +93,7 @@ impl<K: Data, V: Data> KTable<K, V> {
 
 /// Foreign-key joins. A function extracts the other table's key from each value, or returns `None`.
 impl<K: Data, V: Data> KTable<K, V> {
-    /// Inner-joins each row of this table with the row of `other` that its foreign key refers to.
+    /// Inner-joins each row in this table with the row in `other` that its foreign key refers to.
     pub fn join_foreign_key<L: Data, T: Data, W: Data, F: Into<Option<L>>>(
         &self,
         other: &KTable<L, T>,
@@ -117,7 +117,7 @@ impl<K: Data, V: Data> KTable<K, V> {
         }))
     }
 
-    /// Like `join_foreign_key`, but joins rows that have no match with `None`.
+    /// Like `join_foreign_key`, but joins unmatched rows with `None`.
     pub fn left_join_foreign_key<L: Data, T: Data, W: Data, F: Into<Option<L>>>(
         &self,
         other: &KTable<L, T>,
@@ -151,7 +151,7 @@ fn selector<V: Data, L: Data, F: Into<Option<L>>>(
     })
 }
 
-/// Defaults a join store's serdes to the left table's key serde and the serde of the joiner's
+/// Sets a join store's default serdes: the left table's key serde and the serde for the joiner's
 /// result.
 fn join_store_options<W: Data>(options: Materialized, table: &Table) -> Option<Materialized> {
     with_default_serdes(options, table.key.as_ref(), Some(&W::serde()))

@@ -9,7 +9,7 @@ use super::{Data, KGroupedStream, KTable, Windowed};
 use crate::dsl::{AnyWindows, Materialized, WindowedStream};
 use crate::windows::{EmitStrategy, SessionWindows, SlidingWindows, TimeWindows, UnlimitedWindows};
 
-/// A stream whose records are grouped by their key and window. `W` is the kind of the windows.
+/// A stream grouped by key and window. `W` is the window type.
 #[derive(Clone)]
 pub struct WindowedKStream<K, V, W> {
     draft: Draft<WindowedStream>,
@@ -52,7 +52,7 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
         Self::new(self.draft.map(|windowed| windowed.emit_strategy(emit)))
     }
 
-    /// Counts the records of each key and window.
+    /// Counts the records for each key and window.
     pub fn count(&self) -> KTable<Windowed<K>, i64> {
         KTable::new(self.draft.then(|windowed, name| windowed.count(None, name)))
     }
@@ -62,7 +62,7 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
         KTable::new(self.draft.then(|windowed, name| windowed.count(Some(options), name)))
     }
 
-    /// Reduces the values of each key and window to one value. `reducer` receives the current
+    /// Reduces the values for each key and window to a single value. `reducer` receives the current
     /// result and the new value.
     pub fn reduce(
         &self,
@@ -83,8 +83,8 @@ impl<K: Data, V: Data, W> WindowedKStream<K, V, W> {
 }
 
 impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
-    /// Aggregates the values of each key and window. `adder` receives the key, the value and the
-    /// current aggregate.
+    /// Aggregates values by key and window. `adder` receives the key, the value and the current
+    /// aggregate.
     pub fn aggregate<A: Data>(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,
@@ -110,8 +110,8 @@ impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
 }
 
 impl<K: Data, V: Data> SessionWindowedKStream<K, V> {
-    /// Aggregates the values of each key and session. When a record connects two sessions, `merger`
-    /// receives the key and both aggregates.
+    /// Aggregates values by key and session. When a record bridges two sessions, `merger` receives
+    /// the key and both aggregates.
     pub fn aggregate<A: Data>(
         &self,
         initializer: impl Fn() -> A + Send + Sync + 'static,

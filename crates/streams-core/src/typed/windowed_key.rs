@@ -15,9 +15,9 @@ use crate::windows::{Window, WindowedKey};
 /// or [`SessionWindowedSerde::of`](crate::serde::SessionWindowedSerde::of).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Windowed<K> {
-    /// Key of the records.
+    /// The record key.
     pub key: K,
-    /// Window that the aggregate is for.
+    /// The window covered by the aggregate.
     pub window: Window,
 }
 

@@ -12,12 +12,12 @@ use ottla_client::{
 use ottla_streams::serde::SerdeRef;
 use ottla_streams::{Data, StreamsConfig};
 
-/// Result of an operation on the cluster.
+/// Result of a cluster operation.
 pub type ExampleResult<T = ()> = Result<T, Box<dyn Error>>;
 
 /// The cluster to connect to, and the application settings from the command line.
 pub struct Cluster {
-    /// Address of a broker.
+    /// Broker address.
     address: String,
     settings: Vec<String>,
 }
@@ -43,7 +43,7 @@ impl Cluster {
         StreamsConfig::new(defaults.into_iter().chain(settings))
     }
 
-    /// Creates the topics that do not exist yet.
+    /// Creates any missing topics.
     pub async fn create_topics(&self, names: &[&str]) -> ExampleResult {
         let admin = Admin::new(ottla_client::Cluster::new(ClientConfig::new(&self.address))?);
         let topic = |name: &&str| NewTopic {
@@ -86,7 +86,7 @@ impl Cluster {
         Ok(producer.close(Duration::from_secs(30)).await?)
     }
 
-    /// Prints the records of the topics from the beginning, until Ctrl-C.
+    /// Prints the topics' records from the beginning, until Ctrl-C.
     #[allow(dead_code, reason = "an example uses this or `print_with`")]
     pub async fn print<K: Data + Debug, V: Data + Debug>(&self, topics: &[&str]) -> ExampleResult {
         self.print_with::<K, V>(topics, K::serde()).await

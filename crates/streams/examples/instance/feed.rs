@@ -9,13 +9,13 @@ use ottla_client::{Error, Producer, ProducerConfig, ProducerRecord};
 
 /// Maximum number of unacknowledged records.
 const IN_FLIGHT_MAX: usize = 20_000;
-/// Time span that the timestamps of stream records cover.
+/// Time span covered by the stream records' timestamps.
 const SPAN_MS: i64 = 300_000;
-/// Maximum amount by which a timestamp is shifted in either direction.
+/// Maximum timestamp shift in either direction.
 const DISORDER_MS: i64 = 30_000;
 const HOUR_MS: i64 = 3_600_000;
 
-/// Percentage of the records that goes to each topic. Tables are written first.
+/// Percentage of records sent to each topic. Tables are written first.
 const TABLES: [(&str, i64); 3] = [("customers", 5), ("profiles", 5), ("orders", 10)];
 const STREAMS: [(&str, i64); 3] = [("lines", 50), ("clicks", 15), ("searches", 15)];
 
@@ -90,8 +90,8 @@ impl Writer {
     }
 }
 
-/// Writes the input of the `judged` topology. The total of `records` is split into `parts`, and
-/// this call writes number `part`. `base` is the timestamp of the first stream record. The tables
+/// Writes input for the `judged` topology. The `records` total is split into `parts` parts, and
+/// `part` selects the one to write. `base` is the timestamp of the first stream record. The tables
 /// are written with the first part.
 pub async fn write_reference_input(settings: &Settings<'_>) -> Result<(), Error> {
     let number = |name| settings.number(name);
@@ -118,7 +118,8 @@ pub async fn write_reference_input(settings: &Settings<'_>) -> Result<(), Error>
             }
         }
     }
-    // All streams advance at the same pace. Each step writes their share of 100 records.
+    // All streams advance at the same pace. In each step, every stream gets its share of 100
+    // records.
     let steps = (records / parts / 100).max(1);
     for step in part * steps..(part + 1) * steps {
         let time = number("base") + step * SPAN_MS / (steps * parts);

@@ -1,4 +1,4 @@
-//! The input records and the topologies of the `streams-instance` example.
+//! Input records and topologies for the `streams-instance` example.
 
 pub mod feed;
 pub mod topologies;

@@ -94,7 +94,7 @@ fn joins(builder: &StreamsBuilder, output: &impl Fn(&str) -> String) -> Result<(
         .to(&output("pairs"));
     clicks.join_table(&customers, pair).to(&output("enriched"));
     customers.join(&profiles, pair).to_stream().to(&output("profiles"));
-    // The value of an order begins with its customer.
+    // An order's value starts with its customer.
     let customer = |order: &str| order.split(':').next().map(str::to_owned);
     orders.join_foreign_key(&customers, customer, pair).to_stream().to(&output("orders"));
     Ok(())

@@ -9,7 +9,8 @@ use ottla_streams_core::{KStream, KTable, StreamsBuilder};
 
 use super::*;
 
-/// More than ten subtopologies, many groups of copartitioned topics in one of them, and a join between two groups.
+/// More than ten subtopologies, one of which has many copartition groups, plus a join across two
+/// groups.
 fn many_joins(builder: &StreamsBuilder) -> Result<()> {
     let pair = |left: &str, right: &str| format!("{left}+{right}");
     let mut merged: KStream<String, String> = builder.stream("first");
@@ -69,10 +70,10 @@ fn topologies_are_described_as_by_kafka_streams() {
             let mut config = StreamsConfig::new([("application.id", "golden")]);
             settings.iter().for_each(|(key, value)| config.set(*key, *value));
             let builder = StreamsBuilder::new(&config);
-            steps(&builder).expect("valid steps");
-            let topology = group_topology(&builder.build().expect("a topology"), &config);
+            steps(&builder).expect("valid operations");
+            let topology = group_topology(&builder.build().expect("valid topology"), &config);
             let heading = format!("# {name}{heading}");
-            for line in [heading.clone()].into_iter().chain(lines(&topology.expect("described"))) {
+            for line in [heading.clone()].into_iter().chain(lines(&topology.expect("a topology description"))) {
                 assert_eq!(Some(line.as_str()), golden.next(), "{heading}");
             }
         }
@@ -93,7 +94,7 @@ fn patterns_and_impossible_ports_are_rejected() {
         let lines: KStream<String, String> = builder.stream(pattern.unwrap_or_else(|| "in".into()));
         lines.to("out");
         let settings = Settings::read(&config).expect("valid");
-        check(&builder.build().expect("a topology"), &settings).err().map(|error| error.kind())
+        check(&builder.build().expect("valid topology"), &settings).err().map(|error| error.kind())
     };
     assert_eq!(error("here:65535", false), None);
     assert_eq!(error("here:65536", false), Some(ErrorKind::Config));

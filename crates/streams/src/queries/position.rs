@@ -27,13 +27,13 @@ impl Position {
         self
     }
 
-    /// Returns the offsets of a topic by partition.
+    /// Returns a topic's offsets by partition.
     pub fn partition_positions(&self, topic: &str) -> BTreeMap<i32, i64> {
         let own = self.0.iter().filter(|((known, _), _)| **known == *topic);
         own.map(|((_, partition), offset)| (*partition, *offset)).collect()
     }
 
-    /// Merges two positions, keeping the larger offset of each partition.
+    /// Merges two positions, keeping the larger offset for each partition.
     #[must_use]
     pub fn merge(self, other: &Self) -> Self {
         other.0.iter().fold(self, |merged, ((topic, partition), offset)| {

@@ -1,4 +1,4 @@
-//! Query types. Each query runs against one partition of a store at a time.
+//! Query types. Each query runs against one store partition at a time.
 
 use std::marker::PhantomData;
 
@@ -19,7 +19,7 @@ pub trait Query {
     fn ask(&self, context: ProcessorContext<'_>, store: &str) -> Result<Self::Answer>;
 }
 
-/// Looks up the value of a key.
+/// Looks up the value for a key.
 #[derive(Clone, Debug)]
 pub struct KeyQuery<K, V> {
     key: Key<K>,
@@ -27,7 +27,7 @@ pub struct KeyQuery<K, V> {
     value: PhantomData<fn() -> V>,
 }
 
-/// Looks up the value of a key and its timestamp.
+/// Looks up the value and timestamp for a key.
 #[derive(Clone, Debug)]
 pub struct TimestampedKeyQuery<K, V>(KeyQuery<K, V>);
 
@@ -172,7 +172,7 @@ impl<K: Data, V: Data> Query for TimestampedRangeQuery<K, V> {
     }
 }
 
-/// Fetches the windows of a key from a window store.
+/// Fetches a key's windows from a window store.
 #[derive(Clone, Debug)]
 pub struct WindowKeyQuery<K, V> {
     key: Key<K>,
@@ -181,7 +181,7 @@ pub struct WindowKeyQuery<K, V> {
 }
 
 impl<K: Data, V: Data> WindowKeyQuery<K, V> {
-    /// Queries the windows of `key` that start in `from..=to`, in milliseconds since the Unix
+    /// Queries the windows for `key` that start in `from..=to`, in milliseconds since the Unix
     /// epoch.
     pub fn with_key_and_window_start_range(key: impl Into<K>, from: i64, to: i64) -> Self {
         Self { key: Key::new(key), starts: (from, to), value: PhantomData }
@@ -197,8 +197,8 @@ impl<K: Data, V: Data> Query for WindowKeyQuery<K, V> {
     }
 }
 
-/// Fetches the windows of all keys from a window store, or the sessions of one key from a session
-/// store.
+/// Fetches the windows for all keys from a window store, or the sessions for a single key from a
+/// session store.
 #[derive(Clone, Debug)]
 pub struct WindowRangeQuery<K, V> {
     selection: Windows<K>,
@@ -217,7 +217,7 @@ impl<K: Data, V: Data> WindowRangeQuery<K, V> {
         Self { selection: Windows::Within(from, to), value: PhantomData }
     }
 
-    /// Queries the sessions of `key`.
+    /// Queries the sessions for `key`.
     pub fn with_key(key: impl Into<K>) -> Self {
         Self { selection: Windows::Sessions(Key::new(key)), value: PhantomData }
     }

@@ -23,7 +23,7 @@ pub struct StateQueryRequest<Q> {
 /// The results of a query on this instance's partitions.
 #[derive(Clone, Debug)]
 pub struct StateQueryResult<A> {
-    /// The result or failure of each partition.
+    /// The result or failure for each partition.
     pub partition_results: BTreeMap<i32, std::result::Result<A, QueryFailure>>,
     /// The merged position of all partitions that ran the query.
     pub position: Position,
@@ -33,7 +33,7 @@ pub struct StateQueryResult<A> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryFailure {
-    /// The category of the failure.
+    /// The failure category.
     pub reason: FailureReason,
     /// A human-readable description.
     pub message: String,
@@ -103,7 +103,7 @@ fn failure<A>(reason: FailureReason, message: String) -> std::result::Result<A, 
     Err(QueryFailure { reason, message })
 }
 
-/// Runs a request against the stores of this instance.
+/// Runs a request against this instance's stores.
 pub(crate) fn execute<Q: Query>(
     application: &Arc<Application>,
     request: &StateQueryRequest<Q>,

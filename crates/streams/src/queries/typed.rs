@@ -24,7 +24,7 @@ macro_rules! queryable {
     ($($name:ident, $kind:literal, $doc:literal;)*) => {$(
         #[doc = $doc]
         ///
-        /// Calls read all partitions of the store that are on this instance, as [`ReadOnlyStore`] does.
+        /// Each call reads all of the store's local partitions, as [`ReadOnlyStore`] does.
         #[derive(Clone)]
         pub struct $name<K, V>(ReadOnlyStore, PhantomData<fn() -> (K, V)>);
 
@@ -45,7 +45,7 @@ queryable! {
     ReadOnlyVersionedStore, "versioned", "A read-only view of a versioned key-value store.";
 }
 
-/// Opens the typed store of each partition and evaluates `$body` on it.
+/// Opens each partition's typed store and evaluates `$body` on it.
 macro_rules! store {
     ($self:ident, $read:ident, $store:ident, |$opened:ident| $body:expr) => {
         $self.0.$read(|context, name| {
@@ -56,12 +56,12 @@ macro_rules! store {
 }
 
 impl<K: Data, V: Data> ReadOnlyKeyValueStore<K, V> {
-    /// Returns the value of `key`, or `None` if it is absent.
+    /// Returns the value for `key`, or `None` if it is absent.
     pub fn get(&self, key: impl Into<K>) -> Result<Option<V>> {
         Ok(self.get_with_timestamp(key)?.map(|row| row.value))
     }
 
-    /// Returns the value of `key` with its timestamp, or `None` if it is absent.
+    /// Returns the value and timestamp for `key`, or `None` if it is absent.
     pub fn get_with_timestamp(&self, key: impl Into<K>) -> Result<Option<ValueAndTimestamp<V>>> {
         let key = key.into().into_value();
         store!(self, find_first, KeyValueStore, |store| store.get_with_timestamp(K::view(key.as_ref())?))
@@ -110,13 +110,13 @@ fn reversed<T>(mut rows: Vec<T>) -> Vec<T> {
 }
 
 impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
-    /// Returns the value of `key` in the window that starts at `window_start`, if any.
+    /// Returns the value for `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&self, key: impl Into<K>, window_start: i64) -> Result<Option<V>> {
         let key = key.into().into_value();
         store!(self, find_first, WindowStore, |store| store.fetch(K::view(key.as_ref())?, window_start))
     }
 
-    /// Returns the windows of `key` that start in `from..=to`, ordered by start time.
+    /// Returns the windows for `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&self, key: impl Into<K>, from: i64, to: i64) -> Result<Vec<(i64, V)>> {
         let key = key.into().into_value();
         store!(self, collect_all, WindowStore, |store| store.fetch_range(
@@ -148,12 +148,12 @@ impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
 }
 
 impl<K: Data, V: Data> ReadOnlySessionStore<K, V> {
-    /// Returns all sessions of `key`.
+    /// Returns all sessions for `key`.
     pub fn fetch(&self, key: impl Into<K>) -> Result<Vec<(Windowed<K>, V)>> {
         self.find_sessions(key, 0, i64::MAX)
     }
 
-    /// Returns the sessions of `key` that end at or after `earliest_end` and start at or before
+    /// Returns the sessions for `key` that end at or after `earliest_end` and start at or before
     /// `latest_start`.
     pub fn find_sessions(
         &self,

@@ -15,8 +15,8 @@ use crate::thread::{TaskRole, StoreReplica};
 
 /// A read-only view of a store across all active tasks of this instance, including cached writes.
 ///
-/// Each call reads the tasks that are assigned at that moment. While any of them is restoring,
-/// calls fail with [`ErrorKind::InvalidStateStore`] and can be retried.
+/// Each call reads from the currently assigned tasks. While any of them is restoring, calls fail
+/// with [`ErrorKind::InvalidStateStore`] and can be retried.
 #[derive(Clone)]
 pub struct ReadOnlyStore {
     application: Arc<Application>,
@@ -44,7 +44,7 @@ fn unavailable(name: &str, reason: impl std::fmt::Display) -> Error {
 /// Reads the next batch of a store's rows.
 type ReadBatch<T> = fn(ProcessorContext<'_>, &str, &mut Cursor) -> Result<Vec<T>>;
 
-/// Iterates over the rows of a store, one partition at a time.
+/// Iterates over a store's rows, one partition at a time.
 ///
 /// Rows are read in small batches and tasks keep processing in between, so the iterator is not a
 /// snapshot. Iteration stops after an error, for example when a task has migrated to another
@@ -150,7 +150,8 @@ impl ReadOnlyStore {
         })
     }
 
-    /// Calls a function with the context of each task that has the store, and the store's name.
+    /// Calls a function for each task that has the store, passing the task's context and the store
+    /// name.
     fn for_each_store(&self, mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<()>) -> Result<()> {
         self.for_each_task(|_, context, name| read(context, name))
     }
@@ -224,7 +225,7 @@ impl ReadOnlyStore {
         Ok(found)
     }
 
-    /// Returns the row of `key` in a key-value store, or `None` if it is absent.
+    /// Returns the row for `key` in a key-value store, or `None` if it is absent.
     pub fn get(&self, key: &Value) -> Result<Option<Row>> {
         self.find_first(|mut context, name| context.key_value_store(name)?.get(key))
     }
@@ -235,7 +236,7 @@ impl ReadOnlyStore {
         self.collect_all(|mut context, name| context.key_value_store(name)?.range(from, to))
     }
 
-    /// Returns all rows of a key-value store.
+    /// Returns all rows in a key-value store.
     pub fn all(&self) -> Result<Vec<(Value, Row)>> {
         self.range(None, None)
     }
@@ -255,7 +256,7 @@ impl ReadOnlyStore {
         self.find_first(|mut context, name| context.versioned_store(name)?.get_as_of(key, time))
     }
 
-    /// Returns the windows of `key` that start in `from..=to` (milliseconds since the Unix epoch).
+    /// Returns the windows for `key` that start in `from..=to` (milliseconds since the Unix epoch).
     pub fn fetch(&self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
         self.collect_all(|mut context, name| context.window_store(name)?.fetch_range(key, from, to))
     }
@@ -266,19 +267,19 @@ impl ReadOnlyStore {
         self.collect_all(|mut context, name| context.window_store(name)?.fetch_all(from, to))
     }
 
-    /// Returns the sessions of `key` in a session store.
+    /// Returns the sessions for `key` in a session store.
     pub fn fetch_sessions(&self, key: &Value) -> Result<Vec<(WindowedKey, Value)>> {
         self.collect_all(|mut context, name| {
             context.session_store(name)?.find_sessions(key, 0, i64::MAX)
         })
     }
 
-    /// Returns the sessions of all keys in a session store.
+    /// Returns the sessions for all keys in a session store.
     pub fn all_sessions(&self) -> Result<Vec<(WindowedKey, Value)>> {
         self.collect_all(|mut context, name| context.session_store(name)?.all())
     }
 
-    /// Returns the aggregate of a session, or `None` if there is no such session.
+    /// Returns a session's aggregate, or `None` if there is no such session.
     pub fn fetch_session(&self, key: &Value, window: Window) -> Result<Option<Value>> {
         self.find_first(|mut context, name| context.session_store(name)?.fetch_session(key, window))
     }

@@ -14,12 +14,12 @@ use super::task_state::TaskState;
 
 /// File that stores the process ID. A running instance holds a lock on it.
 const PROCESS_FILE: &str = "kafka-streams-process-metadata";
-/// Suffix that a directory is renamed with before it is deleted.
+/// Suffix appended to a directory's name before it is deleted.
 const DELETED: &str = ".deleted";
 
 pub(crate) struct StateDirectory {
     path: PathBuf,
-    /// Held locked until the instance shuts down.
+    /// Stays locked until the instance shuts down.
     _process_file: File,
     pub process_id: Uuid,
 }
@@ -125,7 +125,7 @@ impl StateDirectory {
         if !directory.exists() {
             return false;
         }
-        // A task that is reassigned here meanwhile waits for the lock, so files are never deleted
+        // A task reassigned here in the meantime waits for the lock, so files are never deleted
         // from under an open database.
         let Some(lock) = TaskState::lock(&directory) else { return false };
         let modified_at = last_modified(&directory);
@@ -139,8 +139,9 @@ impl StateDirectory {
             self.log(name, fs::remove_dir_all(&deleted));
         }
         if cfg!(windows) {
-            // Windows does not rename a directory that contains an open file, such as the lock file. For the same
-            // reason, releasing the lock is safe: the rename fails if a task has opened its state in the meantime.
+            // Windows cannot rename a directory that contains an open file, such as the lock file.
+            // For the same reason, releasing the lock is safe: the rename fails if a task has
+            // opened its state in the meantime.
             drop(lock);
         }
         let outcome = fs::rename(&directory, &deleted).and_then(|()| fs::remove_dir_all(&deleted));
@@ -211,10 +212,10 @@ mod tests {
         let second = Uuid::from_bytes([9; 16]);
         let directory = StateDirectory::open(dir.path(), "app", first).expect("opened");
         assert_eq!(directory.process_id, first);
-        let error = StateDirectory::open(dir.path(), "app", second).err().expect("locked");
+        let error = StateDirectory::open(dir.path(), "app", second).err().expect("should be locked");
         assert!(error.message().contains("multiple instances"), "{error}");
         drop(directory);
-        let again = StateDirectory::open(dir.path(), "app", second).expect("unlocked");
+        let again = StateDirectory::open(dir.path(), "app", second).expect("should be unlocked");
         assert_eq!(again.process_id, first);
     }
 

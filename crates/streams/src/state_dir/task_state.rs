@@ -1,7 +1,7 @@
-//! The persistent stores of a task, together with the changelog positions that they reflect.
+//! A task's persistent stores, together with the changelog positions they reflect.
 //!
-//! Rows and positions are written in one atomic batch, after the commit that they belong to.
-//! Whenever a task crashes, the disk therefore holds the state of an earlier commit, and the rest
+//! Rows and positions are written in one atomic batch, after the corresponding commit. No matter
+//! when a task crashes, the disk therefore holds the state as of an earlier commit, and the rest
 //! can be restored from the changelog. Uncommitted changes never reach the disk under exactly-once,
 //! so the state does not have to be wiped after a crash.
 //!
@@ -26,14 +26,14 @@ use parking_lot::Mutex;
 const DIRECTORY: &str = "fjall";
 /// Keyspace for the positions. It is not a valid store name, so it cannot collide with a store.
 const POSITIONS: &str = "#positions";
-/// File with the sum of the positions, which can be read while the database is closed.
+/// File containing the sum of the positions. It can be read while the database is closed.
 const OFFSET_SUM: &str = "offset-sum";
 const OFFSET_SUM_INTERVAL: Duration = Duration::from_secs(10);
 const CACHE_BYTES: u64 = 4 * 1024 * 1024;
 const MEMTABLE_BYTES: u64 = 4 * 1024 * 1024;
 const JOURNAL_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Positions in changelogs: offsets of the next records to restore.
+/// Changelog positions: the offsets of the next records to restore.
 pub(crate) type Positions = BTreeMap<TopicPartition, i64>;
 
 /// IDs of the topics that the stores were built from.
@@ -108,7 +108,7 @@ impl TaskState {
         self.stores.contains_key(store) && !self.new_stores.contains(store)
     }
 
-    /// Returns a reader for the rows of a store.
+    /// Returns a reader for a store's rows.
     pub fn rows(&self, store: &str) -> Option<Box<dyn StoredRows>> {
         self.stores.get(store).map(|rows| Box::new(StoreRows(rows.clone())) as _)
     }
@@ -234,7 +234,7 @@ fn decode_position_key(key: &[u8]) -> Option<TopicPartition> {
     Some(TopicPartition::new(std::str::from_utf8(topic).ok()?, i32::from_be_bytes(*index)))
 }
 
-/// Rows of one store.
+/// A store's rows.
 struct StoreRows(Keyspace);
 
 impl StoredRows for StoreRows {
@@ -301,7 +301,7 @@ mod tests {
         assert!(matches!(TaskState::open(directory.path(), &stores), Err(OpenError::Locked)));
         assert!(TaskState::lock(directory.path()).is_none());
         drop(state);
-        let lock = TaskState::lock(directory.path()).expect("unlocked");
+        let lock = TaskState::lock(directory.path()).expect("should be unlocked");
         assert!(matches!(TaskState::open(directory.path(), &stores), Err(OpenError::Locked)));
         drop(lock);
         let state = TaskState::open(directory.path(), &stores).expect("opened");
@@ -325,7 +325,7 @@ mod tests {
         let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
         let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
         state.write(Vec::new(), &positions).expect("written");
-        assert!(state.matches_topic_ids(&ids(1)).expect("readable"), "earlier versions noted no ids");
+        assert!(state.matches_topic_ids(&ids(1)).expect("readable"), "earlier releases did not save topic IDs");
         state.save_topic_ids(&ids(1)).expect("written");
         assert!(state.matches_topic_ids(&ids(1)).expect("readable"));
         assert!(!state.matches_topic_ids(&ids(2)).expect("readable"));

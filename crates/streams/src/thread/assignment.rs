@@ -120,7 +120,8 @@ impl Worker<'_> {
             }
             _ => streams_error("Hit an unexpected exception during task assignment phase of rebalance"),
         };
-        // Only the group leader knows the cause. For other instances, it is in the leader's log.
+        // Only the group leader knows the cause. On other instances, users must check the leader's
+        // log.
         Err(match self.application.assignment_error.lock().clone() {
             Some(reason) => {
                 let message = format!("{}: {}", error.message(), reason.message());
@@ -198,7 +199,7 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Creates a task and starts restoring its stores. Returns its partitions that have no
+    /// Creates a task and starts restoring its stores. Returns the task's partitions that have no
     /// committed offset, or `None` if another thread still has its state open.
     async fn create_task(
         &mut self,
@@ -240,7 +241,7 @@ impl Worker<'_> {
         Ok(Some(uncommitted))
     }
 
-    /// Returns the committed offsets of the partitions that have one. Waits for pending
+    /// Returns the committed offset for each partition that has one. Waits for pending
     /// transactional offset commits.
     async fn committed_offsets(
         &mut self,
@@ -358,7 +359,7 @@ impl Worker<'_> {
         Ok(ids.filter(|(_, id)| *id != Uuid::ZERO).collect())
     }
 
-    /// Runs one restoration step and starts the tasks that are fully restored.
+    /// Runs one restoration step and starts any fully restored tasks.
     pub async fn restore(&mut self) -> Result<()> {
         if !self.restorer.is_idle() {
             let meters = &self.handle.meters;

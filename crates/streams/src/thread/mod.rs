@@ -51,12 +51,12 @@ use crate::task_assignor::ReceivedAssignment;
 /// The part of a stream thread that other threads can access.
 pub(crate) struct ThreadHandle {
     name: String,
-    /// Number in the thread's name.
+    /// The index that appears in the thread's name.
     index: usize,
     state: Mutex<ThreadState>,
     pub tasks: Arc<Mutex<TaskManager>>,
     pub meters: ThreadMeters,
-    /// Last assignment, with the membership that it belongs to.
+    /// The latest assignment and the group membership it belongs to.
     assignment: Mutex<(ReceivedAssignment, Option<GroupMetadata>)>,
     joins: AtomicU8,
     /// When the thread started catching up. `None` if it is up to date.
@@ -83,7 +83,7 @@ impl ThreadHandle {
         }
     }
 
-    /// Starts a thread with the lowest index that no live thread uses.
+    /// Starts a thread with the lowest index not used by a live thread.
     pub fn start(application: &Arc<Application>) -> Result<Arc<Self>> {
         let mut threads = application.threads.lock();
         threads.retain(|thread| thread.is_alive());

@@ -11,12 +11,12 @@ const VERSION: u8 = 2;
 /// Original format version, which has only the partition time.
 const FIRST_VERSION: u8 = 1;
 
-/// Times that are committed with the offset of a partition.
+/// Timestamps committed along with a partition's offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OffsetMetadata {
     /// Highest record timestamp seen in the partition, or -1 if unknown.
     pub partition_time: i64,
-    /// Times of the task's processors, by the name of their store.
+    /// The task's processor times, by store name.
     pub processors: BTreeMap<String, i64>,
 }
 

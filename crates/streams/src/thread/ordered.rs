@@ -1,10 +1,10 @@
 //! Task scheduling that preserves timestamp order across repartition topics
 //! (`ottla.repartition.keep.order`).
 //!
-//! A partition of a repartition topic merges the records of all tasks that write to it. If those
-//! tasks work through a backlog independently, the first task advances the reader's stream time so
-//! far that the other tasks' records are dropped as late. Two rules prevent this among the tasks of
-//! one thread:
+//! Each partition of a repartition topic merges the records from all tasks that write to it. If
+//! those tasks work through a backlog independently, the first task advances the reader's stream
+//! time so far that the other tasks' records are dropped as late. Two rules prevent this within a
+//! thread:
 //!
 //! 1. The tasks that write to a repartition topic process their records in a single merged
 //!    timestamp order.
@@ -31,19 +31,21 @@ use crate::state_dir::Positions;
 /// For each repartition topic, the smallest timestamp that its writers have yet to process.
 type Watermarks = BTreeMap<Arc<str>, i64>;
 
-/// Scheduling state of a thread that preserves timestamp order.
+/// Scheduling state for a thread that preserves timestamp order.
 pub(super) struct OrderedScheduler {
     stages: Vec<Stage>,
-    /// Repartition topics whose last record had the timestamp 0, which gives it priority over all other input of its reader.
+    /// Repartition topics whose last record had timestamp 0, which gives it priority over the
+    /// reader's other input.
     with_priority: BTreeSet<Arc<str>>,
-    /// Offsets after the last written records, for the partitions in which the consumer has not reached them yet.
+    /// The offset after the last written record, for each partition where the consumer has not yet
+    /// reached it.
     in_flight: Positions,
     /// True if the last turn processed a record. If not, the tasks are waiting for new records or
     /// for a timeout.
     pub has_progressed: bool,
 }
 
-/// The clients and tasks of a thread, for one turn.
+/// A thread's clients and tasks, borrowed for one turn.
 pub(super) struct TurnContext<'a> {
     pub tasks: &'a Mutex<TaskManager>,
     pub consumer: &'a mut Consumer,
@@ -67,7 +69,7 @@ impl OrderedScheduler {
         self.in_flight.clear();
     }
 
-    /// Gives each sub-topology its turn, and sends the records that it produces.
+    /// Gives each subtopology a turn and sends the records it produces.
     pub async fn process(&mut self, context: TurnContext<'_>, now: i64) -> Result<Turn> {
         let TurnContext { tasks, consumer, output } = context;
         let mut turn = Turn::default();
@@ -123,7 +125,7 @@ fn is_before(consumer: &mut Consumer, partition: &TopicPartition, offset: i64) -
     }
 }
 
-/// Runs one turn of a stage's tasks. Returns the lowest timestamp of their remaining input.
+/// Runs a stage's tasks for one turn. Returns the lowest timestamp in their remaining input.
 fn process_stage(
     tasks: &mut TaskManager,
     stage: &Stage,
@@ -157,12 +159,12 @@ fn process_stage(
     Ok(earliest.chain(is_restoring.then_some(i64::MIN)).min())
 }
 
-/// Processes the records of several tasks in timestamp order, until one of the tasks has to wait or has had its share of the
-/// turn. Returns the number of records.
+/// Processes records from several tasks in timestamp order, until a task has to wait or has used up
+/// its share of the turn. Returns the number of records processed.
 fn process_merged(tasks: &mut [&mut Task], produced: &mut Vec<ProducerRecord>) -> Result<u64> {
     let mut next = BinaryHeap::new();
     for (index, task) in tasks.iter_mut().enumerate() {
-        // Starts `max.task.idle.ms` for all tasks at once.
+        // Starts the `max.task.idle.ms` timer for all tasks at once.
         task.is_ready();
         next.extend(task.earliest_timestamp().map(|timestamp| Reverse((timestamp, index))));
     }

@@ -33,7 +33,7 @@ struct PendingSend {
     has_explicit_partition: bool,
     /// A copy of the record, kept only if there is a production exception handler.
     record: Option<Box<task::ProducerRecord>>,
-    /// True for a dead-letter record that the handler returned.
+    /// True for a dead-letter record returned by the handler.
     is_dead_letter: bool,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct RecordCollector {
     handler: Option<StreamsConfig>,
     /// Dead-letter records waiting to be sent.
     dead_letters: Vec<task::ProducerRecord>,
-    /// Offset after the last acknowledged record of each explicitly addressed partition, including
+    /// Offset after the last acknowledged record in each explicitly addressed partition, including
     /// changelogs.
     written: Positions,
     /// Like `written`, for all partitions. Only tracked if the thread preserves order across
@@ -85,7 +85,8 @@ impl RecordCollector {
         Ok(())
     }
 
-    /// True once [`init`](Self::init) was called: a new membership needs a new producer.
+    /// True once [`init`](Self::init) has been called. Rejoining the group then requires a new
+    /// producer.
     pub fn is_initialized(&self) -> bool {
         self.is_initialized
     }
@@ -163,7 +164,7 @@ impl RecordCollector {
         Ok(())
     }
 
-    /// Tracks a delivery, merging it into a pending delivery of the same batch if possible.
+    /// Tracks a delivery, merging it into a pending delivery for the same batch if possible.
     fn track(&mut self, mut delivery: Delivery, has_explicit_partition: bool) {
         for sent in self.deliveries.iter_mut().rev().take(OPEN_BATCHES) {
             match sent.delivery.absorb(delivery) {
@@ -287,7 +288,7 @@ impl RecordCollector {
         std::mem::take(&mut self.written)
     }
 
-    /// Returns and clears the offsets in `repartitioned`. The first call enables their tracking.
+    /// Returns and clears the offsets in `repartitioned`. The first call enables tracking.
     pub fn take_repartitioned(&mut self) -> Positions {
         self.repartitioned.replace(Positions::new()).unwrap_or_default()
     }

@@ -55,7 +55,7 @@ impl Shared {
         Ok(Vec::new())
     }
 
-    /// Writes the stores of the running tasks to disk. Their changelogs must have been flushed.
+    /// Writes the running tasks' stores to disk. Their changelogs must have been flushed.
     pub async fn save(&self) -> Result<()> {
         let written = self.output.lock().await.take_written();
         self.tasks.lock().save(&written)
@@ -113,7 +113,7 @@ impl RebalanceListener for Listener {
 
     fn lost(&mut self, partitions: &[TopicPartition]) {
         self.shared.tasks.lock().revoke(partitions);
-        // The open transaction and the producer's records belong to the membership that has ended.
+        // The open transaction and the producer's records belong to the lost membership.
         let message = "the thread was removed from the group";
         self.shared.record_error(Error::new(ErrorKind::TaskMigrated, message));
     }
@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    /// The first join of a group may take longer than `commit.interval.ms`.
+    /// Joining a group for the first time may take longer than `commit.interval.ms`.
     #[tokio::test]
     async fn threads_without_tasks_have_nothing_to_commit() {
         let broker = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -148,7 +148,7 @@ mod tests {
                 assigned: Notify::new(),
                 error: Mutex::default(),
             };
-            assert_eq!(shared.commit().await.expect("nothing to do"), []);
+            assert_eq!(shared.commit().await.expect("an empty commit should succeed"), []);
         }
     }
 }

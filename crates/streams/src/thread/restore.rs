@@ -24,7 +24,7 @@ const UNWRITTEN_MAX: usize = 4 * 1024 * 1024;
 /// Maximum time that restored rows are buffered before they are written to disk.
 const UNWRITTEN_AGE: Duration = Duration::from_secs(10);
 
-/// The range of a changelog that a store still has to restore.
+/// The changelog range that a store still has to restore.
 #[derive(Clone, Debug)]
 pub(super) struct Changelog {
     partition: TopicPartition,
@@ -32,7 +32,7 @@ pub(super) struct Changelog {
     start: i64,
     /// Exclusive end offset. `None` for a standby task, which keeps reading.
     end: Option<i64>,
-    /// True if the changelog is also a source topic of the task.
+    /// True if the changelog is also one of the task's source topics.
     is_source: bool,
     /// Number of records restored so far.
     records: u64,
@@ -122,7 +122,7 @@ impl Restorer {
         Ok(topics::offsets(&self.application.admin, &queries).await?.into_iter().collect())
     }
 
-    /// Starts reading the changelogs of a task.
+    /// Starts reading a task's changelogs.
     pub async fn register(
         &mut self,
         task: TaskId,
@@ -225,7 +225,7 @@ impl Restorer {
         self.consumer.assign(&partitions).await.map_err(|error| client_error(&error))
     }
 
-    /// Returns true while any changelog of the task is being read.
+    /// Returns true while any of the task's changelogs is being read.
     pub fn is_restoring(&self, task: TaskId) -> bool {
         self.changelogs.values().any(|(owner, _)| *owner == task)
     }
@@ -283,7 +283,7 @@ impl Restorer {
     ) -> Result<()> {
         let mut applied: Vec<(TopicPartition, u64)> = Vec::new();
         let mut records = records.into_iter().peekable();
-        // The records of a partition are contiguous.
+        // Records from the same partition are contiguous.
         while let Some(partition) = records.peek().map(ConsumerRecord::topic_partition) {
             let is_next = |record: &ConsumerRecord| {
                 record.partition == partition.partition && record.topic == partition.topic

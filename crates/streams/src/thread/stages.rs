@@ -1,19 +1,19 @@
-//! Pure. Orders the subtopologies by the flow of records through them.
+//! Orders the subtopologies by the flow of records through them. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_streams_core::topology::SubtopologyTopics;
 
-/// A sub-topology and the repartition topics that it writes.
+/// A subtopology and the repartition topics it writes to.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Stage {
     pub subtopology: i32,
     pub outputs: BTreeSet<Arc<str>>,
 }
 
-/// Sorts the sub-topologies so that the writers of a repartition topic come before its reader. A cycle, as in a foreign-key
-/// join, is entered at its first sub-topology.
+/// Sorts the subtopologies so that a repartition topic's writers come before its reader. A cycle,
+/// as in a foreign-key join, is entered at its first subtopology.
 pub(super) fn stages(subtopologies: &[SubtopologyTopics]) -> Vec<Stage> {
     let is_repartition_topic =
         |topic: &&Arc<str>| subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(*topic));
@@ -54,7 +54,7 @@ mod tests {
             subtopology(2, &[], &["right"]),
         ];
         assert_eq!(order(&subtopologies), [1, 2, 0]);
-        assert!(stages(&subtopologies)[2].outputs.is_empty(), "a result topic is no repartition topic");
+        assert!(stages(&subtopologies)[2].outputs.is_empty(), "an output topic is not a repartition topic");
     }
 
     #[test]

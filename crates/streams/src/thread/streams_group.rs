@@ -34,7 +34,7 @@ pub(super) const OTHER_PROTOCOL: &str = "The application's group is not a stream
 pub(super) const SAME_INSTANCE_ID: &str =
     "Another member of the application's group has this instance's group.instance.id.";
 
-/// Membership of a thread in a streams group.
+/// A thread's membership in a streams group.
 pub(super) struct StreamsGroup {
     pub member: StreamsMember,
     progress: MembershipState,
@@ -51,7 +51,7 @@ struct MembershipState {
     offsets_reported_at: Option<Instant>,
 }
 
-/// The tasks of an assignment, with the input partitions of the active tasks.
+/// The assigned tasks, with the active tasks' input partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct AssignedTasks {
     active: BTreeMap<TaskId, Vec<Partition>>,
@@ -94,7 +94,7 @@ pub(super) async fn heartbeat(
         Err(error) => error,
     };
     if application.shuts_down_all() {
-        // The group would also reject the next thread started to request the shutdown.
+        // Any new thread started to request the shutdown would be rejected by the group too.
         Application::on_shutdown_requested(application);
     }
     Err(match error.code() {

@@ -1,4 +1,4 @@
-//! The tasks of a thread, with their input partitions, offsets and local state.
+//! A thread's tasks, with their input partitions, offsets and local state.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Processes up to `RECORDS_PER_TURN` records of a task.
+    /// Processes up to `RECORDS_PER_TURN` records for a task.
     pub fn process(&mut self, task: &mut Task) -> Result<()> {
         for _ in 0..RECORDS_PER_TURN {
             if !task.process()? {
@@ -52,7 +52,7 @@ impl Turn {
         Ok(())
     }
 
-    /// Calls the punctuations of a task that are due.
+    /// Runs any of the task's punctuations that are due.
     pub fn punctuate(&mut self, task: &mut Task) -> Result<()> {
         let before = task.punctuations();
         let started_at = Instant::now();
@@ -81,7 +81,7 @@ pub(crate) struct LocalTask {
     pub role: TaskRole,
     /// Every topic ID seen for each partition, used to detect recreated topics.
     topic_ids: BTreeMap<TopicPartition, Vec<Uuid>>,
-    /// Offsets of processed records that are not committed.
+    /// Offsets of processed but uncommitted records.
     offsets: BTreeMap<TopicPartition, i64>,
     /// Last known committed offsets.
     committed: BTreeMap<TopicPartition, i64>,
@@ -91,7 +91,7 @@ pub(crate) struct LocalTask {
     changelogs: BTreeMap<Arc<str>, TopicPartition>,
     /// The changelog positions that the stores reflect.
     positions: Positions,
-    /// Stores on disk, if the task has any.
+    /// On-disk stores, if the task has any.
     state: Option<TaskState>,
     /// Number of changelog records left to restore.
     pub records_to_restore: i64,
@@ -135,7 +135,8 @@ impl LocalTask {
         self.partitions = partitions;
     }
 
-    /// Discards the records, offsets and times of recreated topics. Returns their partitions.
+    /// Discards the records, offsets and times for recreated topics. Returns the affected
+    /// partitions.
     fn reset_recreated_topics(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
         let mut recreated = Vec::new();
         for partition in &self.partitions {
@@ -211,8 +212,8 @@ impl LocalTask {
         }
     }
 
-    /// Writes the changes of the persistent stores together with their changelog positions.
-    /// Positions of in-memory stores are not saved, because those stores are empty after a restart.
+    /// Writes the persistent stores' changes together with their changelog positions. Positions are
+    /// not saved for in-memory stores, because those stores are empty after a restart.
     pub fn save(&mut self, positions: &Positions) -> Result<()> {
         self.advance(positions);
         let Some(state) = &self.state else { return Ok(()) };
@@ -283,7 +284,7 @@ impl TaskManager {
         self.tasks.values_mut().filter(|task| task.role == TaskRole::Running)
     }
 
-    /// Returns the tasks of a subtopology, in any role.
+    /// Returns a subtopology's tasks, regardless of role.
     pub fn in_subtopology(&mut self, subtopology: i32) -> impl Iterator<Item = &mut LocalTask> {
         let ids = TaskId::new(subtopology, 0)..=TaskId::new(subtopology, i32::MAX);
         self.tasks.range_mut(ids).map(|(_, task)| task)
@@ -317,7 +318,7 @@ impl TaskManager {
         active.flat_map(|task| task.reset_recreated_topics(image)).collect()
     }
 
-    /// Sets the starting offsets of partitions that the application has not read before. Returns
+    /// Sets the starting offsets for partitions that the application has not read before. Returns
     /// the offsets to commit.
     pub fn set_start_offsets(&mut self, offsets: Vec<(TopicPartition, i64)>) -> CommitOffsets {
         let new: Vec<_> = offsets.iter().map(|(partition, _)| partition.clone()).collect();
@@ -395,7 +396,7 @@ impl TaskManager {
         self.running().any(|task| task.task.has_records() && task.task.is_ready())
     }
 
-    /// Returns the IDs of the active tasks and of the standby tasks.
+    /// Returns the active and standby task IDs.
     pub fn by_role(&self) -> (BTreeSet<TaskId>, BTreeSet<TaskId>) {
         self.tasks.keys().partition(|id| self.tasks[id].role != TaskRole::Standby)
     }
@@ -422,7 +423,7 @@ impl TaskManager {
         self.tasks.iter().map(|(id, task)| (*id, sum(task))).collect()
     }
 
-    /// Returns the metrics of all tasks, with the thread's tags prepended.
+    /// Returns the metrics for all tasks, with the thread's tags prepended.
     pub fn metrics(&mut self, thread: &[(&'static str, String)]) -> Vec<Metric> {
         let mut metrics = Vec::new();
         for (id, task) in &mut self.tasks {
@@ -437,7 +438,7 @@ impl TaskManager {
         metrics
     }
 
-    /// Runs one turn of each running task. `spare` supplies reusable output buffers.
+    /// Gives each running task a turn. `spare` supplies reusable output buffers.
     pub fn process(&mut self, now: i64, spare: &mut Vec<Vec<ProducerRecord>>) -> Result<Turn> {
         let mut turn = Turn::default();
         for LocalTask { task, .. } in self.running() {

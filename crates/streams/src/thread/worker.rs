@@ -55,9 +55,9 @@ pub(super) struct Worker<'a> {
     pub restorer: Restorer,
     pub backlog: Backlog,
     pub subtopologies: Vec<SubtopologyTopics>,
-    /// Set if the thread keeps the timestamp order across repartition topics.
+    /// Set if the thread preserves timestamp order across repartition topics.
     ordered: Option<OrderedScheduler>,
-    /// The metadata image that was last checked for recreated topics.
+    /// The last metadata image checked for recreated topics.
     pub checked_image: Option<Arc<MetadataImage>>,
     /// Wall-clock time at which this member triggers a follow-up rebalance.
     pub next_rebalance_ms: Option<i64>,
@@ -84,7 +84,7 @@ pub(super) struct Worker<'a> {
 /// The result of the poll at the start of a loop iteration.
 enum PollEvent {
     Records(Vec<ConsumerRecord>),
-    /// A classic group has assigned tasks.
+    /// A task assignment from a classic group.
     Assignment,
     /// A heartbeat response from the streams group coordinator.
     Heartbeat(Box<StreamsGroupView>),
@@ -271,8 +271,8 @@ impl<'a> Worker<'a> {
         let _ = tokio::time::timeout(duration, self.handle.stop.notified()).await;
     }
 
-    /// Backs off before retrying a join that the members described by `others` prevent. Returns
-    /// false once they have outlasted the session timeout. Until then they may be stopped
+    /// Backs off before retrying a join that is blocked by the members described in `others`.
+    /// Returns false once they have outlasted the session timeout. Until then they may be stopped
     /// instances, because Kafka Streams does not leave the group on shutdown.
     async fn wait_for_conflicting_members(&mut self, others: &str) -> bool {
         let session = self.application.settings.consumer.session_timeout;
@@ -426,7 +426,7 @@ impl<'a> Worker<'a> {
         );
     }
 
-    /// Runs one turn of each task and sends the output to the producer.
+    /// Gives each task a turn and sends the output to the producer.
     async fn process(&mut self) -> Result<()> {
         let now = self.now();
         let started_at = Instant::now();
@@ -544,14 +544,15 @@ impl<'a> Worker<'a> {
             if is_possible && (self.commit().await? != CommitOutcome::Rebalancing || is_late) {
                 break;
             }
-            // Records are left to the next owner of the tasks.
+            // Leave the records for the tasks' next owner.
             let polled = self.consumer.poll(self.application.settings.poll_timeout).await;
             polled.map_err(|error| client_error(&error))?;
         }
         Ok(())
     }
 
-    /// Deletes processed records of repartition topics, which keep them forever otherwise.
+    /// Deletes processed records from repartition topics, which would otherwise retain them
+    /// forever.
     fn purge(&mut self) {
         if self.purged_at.elapsed() < self.application.settings.purge_interval {
             return;
@@ -605,7 +606,7 @@ impl<'a> Worker<'a> {
     }
 }
 
-/// Returns the per-topic overrides of `auto.offset.reset`. Repartition topics always start at the
+/// Returns the per-topic `auto.offset.reset` overrides. Repartition topics always start at the
 /// earliest offset, because another instance may write to them before this instance has its tasks.
 fn offset_reset_overrides(
     application: &Application,

@@ -1,4 +1,4 @@
-//! Runs one case and returns its results in the format of the results recorded from Kafka Streams.
+//! Runs a case and returns its results in the same format as those recorded from Kafka Streams.
 
 use bytes::Bytes;
 use ottla_streams::handlers::{ErrorHandler, Failure, HandlerResponse};
@@ -70,7 +70,7 @@ fn attempt(
     if !stores.is_empty() {
         recorded.insert("stores".to_owned(), stores.into());
     }
-    let calls = steps.calls.lock().expect("a lock").clone();
+    let calls = steps.calls.lock().expect("lock not poisoned").clone();
     if !calls.is_empty() {
         recorded.insert("calls".to_owned(), calls.into());
     }
@@ -186,7 +186,7 @@ fn add_headers(node: &mut Map<String, Json>, headers: &[Header]) {
     }
 }
 
-/// Returns the rows of a store, or `None` if the store is unused or versioned.
+/// Returns a store's rows, or `None` if the store is unused or versioned.
 fn contents(context: &mut ProcessorContext<'_>, name: &str) -> Result<Option<Json>> {
     let Ok(kind) = context.store_kind(name) else { return Ok(None) };
     let row = |(key, row): (Value, Row)| {

@@ -1,4 +1,4 @@
-//! Evaluates the expressions and combiners in cases, which consist of variables and a fixed set of
+//! Evaluates a case's expressions and combiners, which are built from variables and a fixed set of
 //! functions.
 
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ fn parse(expression: &str) -> Vec<Call<'_>> {
         rest = &rest[end..];
         let mut argument = None;
         if let Some(inner) = rest.strip_prefix('(') {
-            let close = inner.find(')').expect("a parenthesis is closed");
+            let close = inner.find(')').expect("expected a closing parenthesis");
             argument = Some(&inner[..close]);
             rest = &inner[close + 1..];
         }

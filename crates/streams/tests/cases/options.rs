@@ -1,5 +1,5 @@
-//! Parses the options of a step: names, serdes, stores and windows. An option is `None` if the step
-//! sets none of its fields.
+//! Parses a step's options: names, serdes, stores and windows. An option is `None` if the step sets
+//! none of its fields.
 
 use std::sync::Arc;
 
@@ -138,7 +138,7 @@ pub fn materialized(step: &Json) -> Result<Option<Materialized>> {
     }))
 }
 
-/// Options of `reduce` and `aggregate`, which take a name only together with a store.
+/// Options for `reduce` and `aggregate`, which accept a name only if a store is also given.
 pub fn aggregate_store(step: &Json) -> Result<Option<Materialized>> {
     match materialized(step)? {
         None if step.get("name").is_some() => Ok(Some(Materialized::default())),
@@ -161,7 +161,7 @@ pub fn store_builder(store: &Json) -> Result<StoreBuilder> {
 }
 
 fn supplier(store: &Json) -> Result<StoreSupplier> {
-    let name = text(store, "name").expect("a store has a name");
+    let name = text(store, "name").expect("expected a store name");
     let retention = millis(store, "retention").unwrap_or_default();
     let size = millis(store, "size").unwrap_or_default();
     let duplicates = store["duplicates"] == true;

@@ -1,7 +1,7 @@
-//! Runs a topology with several partitions and without a cluster. The tests of SQL include this file too.
+//! Runs a multi-partition topology without a cluster. The SQL tests also include this file.
 //!
-//! Each partition has a task, and records are routed as a producer routes them. A record is processed completely before the
-//! next one, so the order of the results does not depend on the number of partitions.
+//! Each partition has a task, and records are routed as a producer would route them. Each record is
+//! fully processed before the next, so the result order does not depend on the partition count.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use ottla_streams_core::{Result, StreamsConfig, Topology};
 
 /// Runs the inputs with one partition and with four. Returns the results, or describes their first difference.
 ///
-/// An input with a partition goes to that partition, modulo the number of partitions. Results are compared after
-/// `normalize`.
+/// An input with an explicit partition goes to that partition, modulo the partition count. Results
+/// are compared after `normalize`.
 pub fn compare(
     topology: &Topology,
     config: &StreamsConfig,
@@ -74,14 +74,14 @@ fn run(
 struct Cluster {
     tasks: Vec<Task>,
     partitions: i32,
-    /// The next offset of each topic, which its partitions share.
+    /// The next offset for each topic, shared by all its partitions.
     offsets: BTreeMap<Arc<str>, i64>,
     /// Counter for distributing keyless records round-robin.
     keyless: i32,
 }
 
 impl Cluster {
-    /// Processes a record in the task of its partition, and returns the records that the task produces.
+    /// Processes a record in its partition's task and returns the task's output.
     fn deliver(&mut self, record: ProducerRecord) -> Result<Vec<ProducerRecord>> {
         let partition = self.partition_of(&record);
         let ProducerRecord { topic, key, value, timestamp, headers, .. } = record;

@@ -5,13 +5,15 @@ use serde_json::Value as Json;
 const JOINS_AND_AGGREGATIONS: [&str; 7] =
     ["join", "leftJoin", "outerJoin", "aggregate", "count", "reduce", "cogroup"];
 
-/// Steps whose results depend on the stream time of a task, or on the other keys in its stores.
+/// Steps whose results depend on a task's stream time or on the other keys in its stores.
 const PER_TASK: [&str; 4] = ["suppress", "emitStrategy", "process", "processValues"];
 
-/// Returns true if a case joins or aggregates, does not fail, and has results that do not depend on the partitions.
+/// Returns true if a case joins or aggregates, does not fail, and has results that do not depend on
+/// partitioning.
 ///
-/// Each partition has its own stream time. It decides when the unmatched records of a windowed outer join and the records in a
-/// join's grace period are sent, and whether an out-of-order record is too late for a window or a versioned store.
+/// Each partition has its own stream time. It determines when a windowed outer join emits unmatched
+/// records, when records held for a join's grace period are emitted, and whether an out-of-order
+/// record is too late for a window or a versioned store.
 pub fn is_comparable(case: &Json) -> bool {
     let steps = || case["steps"].as_array().into_iter().flatten();
     let has =
@@ -29,7 +31,7 @@ pub fn is_comparable(case: &Json) -> bool {
         && case["recorded"]["error"].is_null()
         && !has(&PER_TASK)
         && !steps().any(waits)
-        // An LRU store evicts a key because of the other keys in its partition.
+        // Eviction from an LRU store depends on the other keys in the partition.
         && !steps().any(|step| step["store"]["supplier"] == "lruMap")
         && (is_in_order || !drops_late_records)
 }

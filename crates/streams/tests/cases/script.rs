@@ -59,7 +59,7 @@ impl Script {
             set("wall_clock", Some(Value::new(context.current_system_time_ms())));
             let runs = action
                 .get("if")
-                .map_or(Ok(true), |test| functions::test(test.as_str().expect("a test"), scope))?;
+                .map_or(Ok(true), |test| functions::test(test.as_str().expect("a predicate"), scope))?;
             if runs {
                 self.act(context, action, scope, headers)?;
             }
@@ -86,7 +86,7 @@ impl Script {
             }
             "remove_header" => headers.remove(&named("name")),
             "schedule" => self.schedule(context, action)?,
-            "cancel" => self.schedules.lock().expect("a lock")[&named("name")].cancel(),
+            "cancel" => self.schedules.lock().expect("lock not poisoned")[&named("name")].cancel(),
             "scan" => self.scan(context, action, scope, headers)?,
             operation => {
                 let result = store(context, action, operation, scope)?;
@@ -142,7 +142,7 @@ impl Script {
             None => context.schedule(every, kind, punctuator)?,
         };
         let name = action["name"].as_str().unwrap_or_default().to_owned();
-        self.schedules.lock().expect("a lock").insert(name, handle);
+        self.schedules.lock().expect("lock not poisoned").insert(name, handle);
         Ok(())
     }
 
@@ -222,7 +222,7 @@ fn version_result(version: Option<VersionedRecord>) -> StoreResult {
     version.map_or((None, None), |version| (Some(version.value), Some(version.timestamp)))
 }
 
-/// Kind of a store, which decides what an action means.
+/// The store type, which determines what an action means.
 enum StoreKind {
     Rows,
     Versions,

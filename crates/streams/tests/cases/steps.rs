@@ -1,4 +1,4 @@
-//! Translates the steps of a case into calls to the topology builders.
+//! Translates a case's steps into calls to the topology builders.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -55,7 +55,7 @@ pub struct Steps<'a> {
     topology: Option<Topology>,
     /// The stores that the case names explicitly.
     pub stores: Vec<String>,
-    /// Lines that `peek` and `foreach` wrote.
+    /// Lines written by `peek` and `foreach`.
     pub calls: Arc<Mutex<Vec<String>>>,
 }
 
@@ -96,7 +96,7 @@ impl<'a> Steps<'a> {
         if self.topology.is_none() {
             self.topology = Some(self.builder.build()?);
         }
-        Ok(self.topology.as_mut().expect("it was just built"))
+        Ok(self.topology.as_mut().expect("the topology was just built"))
     }
 
     fn step(&mut self, step: &'a Json, op: &str, on: StepOutput) -> Result<StepOutput> {
@@ -261,7 +261,7 @@ impl<'a> Steps<'a> {
             "suppress" => table.suppress(suppressed(step)?)?,
             "groupBy" => return table.group_by(pair(step), grouped(step)).map(StepOutput::GroupedTable),
             _ => {
-                let StepOutput::Table(other) = self.with(step) else { panic!("a table joins a table") };
+                let StepOutput::Table(other) = self.with(step) else { panic!("a table can only be joined with a table") };
                 let joiner = joiner(step, false);
                 match (step.get("foreign_key"), op) {
                     (Some(_), "join") => {
@@ -281,7 +281,7 @@ impl<'a> Steps<'a> {
     }
 
     fn with(&self, step: &Json) -> StepOutput {
-        self.results[text(step, "with").expect("the other side")].clone()
+        self.results[text(step, "with").expect("expected a `with` field")].clone()
     }
 
     fn log(&self, step: &Json) -> Action {
@@ -289,7 +289,7 @@ impl<'a> Steps<'a> {
         let word = text(step, "log").unwrap_or_default().to_owned();
         Arc::new(move |key, value| {
             let line = format!("{word} {}={}", functions::text(key), functions::text(value));
-            calls.lock().expect("a lock").push(line);
+            calls.lock().expect("lock not poisoned").push(line);
             Ok(())
         })
     }
@@ -364,7 +364,7 @@ fn cogrouped_step(
 ) -> Result<StepOutput> {
     Ok(match op {
         "cogroup" => {
-            let StepOutput::Grouped(other) = steps.with(step) else { panic!("cogroup takes groups") };
+            let StepOutput::Grouped(other) = steps.with(step) else { panic!("cogroup takes grouped streams") };
             StepOutput::Cogrouped(cogrouped.cogroup(&other, aggregator(step, "adder")))
         }
         "windowedBy" => StepOutput::WindowedCogrouped(cogrouped.windowed_by(windows(step)?)),
@@ -417,7 +417,7 @@ fn windowed_step(step: &Json, op: &str, windowed: &WindowedStream) -> Result<Ste
     table.map(StepOutput::Table)
 }
 
-// Functions of the case.
+// Functions defined by the case.
 
 fn expression(step: &Json, field: &str) -> String {
     text(step, field).unwrap_or_else(|| panic!("{step} has no {field}")).to_owned()

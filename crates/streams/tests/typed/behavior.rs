@@ -34,7 +34,7 @@ fn build_returns_the_first_step_error() {
         .to_table()
         .to_stream()
         .to("out");
-    let error = builder.build().err().expect("the names are illegal");
+    let error = builder.build().err().expect("illegal names should be rejected");
     assert_eq!(error.kind(), ErrorKind::Topology);
     assert!(error.message().contains("no name!"), "{error}");
 }
@@ -42,7 +42,7 @@ fn build_returns_the_first_step_error() {
 #[test]
 fn rejected_settings_come_out_of_build() {
     let config = StreamsConfig::new([("application.id", "a"), ("topology.optimization", "most")]);
-    let error = StreamsBuilder::new(&config).build().err().expect("an unknown optimization");
+    let error = StreamsBuilder::new(&config).build().err().expect("an unknown optimization should be rejected");
     assert_eq!(error.kind(), ErrorKind::Config);
 }
 
@@ -55,7 +55,7 @@ fn null_keys_fail_when_passed_to_a_typed_function() -> Result<()> {
         Ok(())
     })?;
     let input = driver.create_input_topic::<Option<String>, String>("in");
-    let error = input.pipe_input(None, "a").expect_err("the filter is given a null key");
+    let error = input.pipe_input(None, "a").expect_err("the filter should fail on a null key");
     let cause = error.cause().expect("a cause");
     assert_eq!(cause.kind(), ErrorKind::NullPointer);
     assert!(cause.message().contains("Option<String>"), "{cause}");
@@ -129,7 +129,7 @@ fn joins_by_foreign_key_follow_the_partitioners_of_their_tables() -> Result<()> 
         driver.create_output_topic::<String, String>("out").read_values_to_list()
     };
     assert_eq!(outcome(&[0])?, ["ann+Ann"]);
-    let error = outcome(&[0, 1]).expect_err("a subscription has one partition");
+    let error = outcome(&[0, 1]).expect_err("a subscription must go to exactly one partition");
     assert!(format!("{error:?}").contains("should be a singleton set"), "{error:?}");
     Ok(())
 }

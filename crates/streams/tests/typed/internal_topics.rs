@@ -1,4 +1,4 @@
-//! Partition counts and configurations of the internal topics of joins.
+//! Partition counts and configurations for the internal topics that joins create.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use ottla_streams::topology::{InternalTopic, PartitionCounts, TaskPlan};
 use ottla_streams::windows::JoinWindows;
 use ottla_streams::{Result, StreamsConfig};
 
-/// Returns the internal topics of steps over the streams `two`, `three` and `four`, which have that many partitions.
+/// Applies the steps to the streams `two`, `three` and `four`, each named for its partition count,
+/// and returns the internal topics.
 fn internal_topics(steps: impl FnOnce([Stream; 3]) -> Result<()>) -> Result<Vec<InternalTopic>> {
     let config = StreamsConfig::new([("application.id", "app")]);
     let builder = StreamsBuilder::new(config.clone())?;

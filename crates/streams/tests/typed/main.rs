@@ -36,7 +36,7 @@ fn typed_topologies_equal_those_of_kafka_streams() {
         if let Some((number, (theirs, ours))) = lines.find(|(_, (theirs, ours))| theirs != ours) {
             panic!("{name}, line {}:\nKafka {theirs}\nhere  {ours}", number + 1);
         }
-        assert_eq!(theirs.lines().count(), ours.lines().count(), "lines of {name}");
+        assert_eq!(theirs.lines().count(), ours.lines().count(), "line count for {name}");
     }
 }
 
@@ -103,7 +103,7 @@ fn round_trip_with<T: Data + std::fmt::Debug>(
     let bytes =
         serde.serialize("topic", &value.clone().into_value().expect("a value")).expect("bytes");
     let read = serde.deserialize("topic", &bytes).expect("a value");
-    assert_eq!(T::from_value(Some(read)).expect("the type"), value);
+    assert_eq!(T::from_value(Some(read)).expect("the type should match"), value);
     escape(Some(&bytes))
 }
 

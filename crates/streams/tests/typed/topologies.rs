@@ -1,4 +1,4 @@
-//! The topologies of `Golden.java`, written with the typed API.
+//! The topologies from `Golden.java`, written with the typed API.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub const SCENARIOS: [Scenario; 11] = [
 ];
 
 fn number(text: &str) -> i64 {
-    text.parse().expect("the input holds numbers")
+    text.parse().expect("expected numeric input")
 }
 
 /// Joins two strings with a plus sign.

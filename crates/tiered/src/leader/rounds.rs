@@ -17,7 +17,7 @@ use crate::storage::{RemoteStorage, with_tiered};
 /// starved.
 const ROUND_SEGMENTS_MAX: usize = 16;
 
-/// The tiering state of one partition in one leader epoch. A round calls [`Leader::copy`] and then,
+/// A partition's tiering state for a single leader epoch. A round calls [`Leader::copy`] and then,
 /// even if that failed, [`Leader::expire`]. Run a round immediately after an election, because
 /// local retention and ListOffsets wait for it.
 #[derive(Debug)]
@@ -31,8 +31,8 @@ pub struct Leader {
     is_caught_up: bool,
     /// Whether the last copy failed with an object storage error.
     should_probe_store: bool,
-    /// Whether the bucket was searched for unlisted segments. Once is enough, because the in-memory
-    /// catalog never loses events.
+    /// Whether the bucket has been searched for unlisted segments. Once is enough, because the
+    /// in-memory catalog never loses events.
     has_searched: bool,
     /// Whether the listed copies of local segments were confirmed to exist.
     has_confirmed_copies: bool,
@@ -46,7 +46,7 @@ pub struct CopyOutcome {
     pub has_more: bool,
 }
 
-/// Gauges of a partition.
+/// Per-partition gauges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TieringStatus {
     /// `RemoteCopyLagSegments`: closed segments that have not been copied.
@@ -57,15 +57,15 @@ pub struct TieringStatus {
     pub delete_lag_segments: u64,
     /// `RemoteDeleteLagBytes`.
     pub delete_lag_bytes: u64,
-    /// `RemoteLogMetadataCount`: segments in any state whose objects were not deleted.
+    /// `RemoteLogMetadataCount`: segments in any state whose objects have not been deleted.
     pub segments: u64,
     /// `RemoteLogSizeBytes`: total size of the fully copied segments.
     pub remote_bytes: u64,
 }
 
 impl Leader {
-    /// Creates the state for a replica that leads in `leader_epoch`. The log must already be in
-    /// that epoch.
+    /// Creates the state for a replica that is the leader in `leader_epoch`. The log must already
+    /// be in that epoch.
     #[must_use]
     pub fn new(
         storage: Arc<RemoteStorage>,
@@ -106,7 +106,7 @@ impl Leader {
         self.storage.init_remote_offset(&self.partition, log)
     }
 
-    /// Copies the closed segments below the last stable offset that are due, oldest first.
+    /// Copies closed segments that are due and below the last stable offset, oldest first.
     ///
     /// # Errors
     /// See [`Leader::init_remote_offset`]. [`Leader::expire`] cleans up after a failed copy.
@@ -287,7 +287,7 @@ impl Leader {
 }
 
 /// Returns true if a segment should be deleted. A leader never copies and deletes concurrently, so
-/// an unfinished copy is abandoned.
+/// an unfinished copy must have been abandoned.
 fn should_delete(entry: &SegmentEntry, lineage: &Lineage) -> bool {
     entry.state != SegmentState::CopyFinished || lineage.has_passed(&entry.segment)
 }

@@ -101,9 +101,9 @@ impl<'a> SegmentCopy<'a> {
         storage.append(self.partition, SegmentChange::Added(self.segment.clone()), self.writer).await?;
         self.upload_records(log).await?;
         storage.request(&keys.indexes, store.put(&keys.indexes, indexes)).await?;
-        // A leader never truncates its log, so if this replica is still the leader, it read the
-        // segment's true bytes. The manifest proves that to anyone who finds the objects without
-        // the events.
+        // A leader never truncates its log, so if this replica is still the leader, the bytes it
+        // read are the segment's real contents. The manifest proves that to anyone who finds the
+        // objects without the events.
         self.require(log, SegmentState::CopyStarted)?;
         storage.request(&keys.manifest, store.put(&keys.manifest, manifest)).await?;
         self.require(log, SegmentState::CopyStarted)?;

@@ -1,4 +1,4 @@
-//! A node's in-memory catalog of the remote segments of all partitions.
+//! A node's in-memory catalog of remote segments for all partitions.
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::LeaderEpoch;
@@ -19,7 +19,7 @@ pub struct Catalog {
     loaded: watch::Sender<LoadedPartitions>,
 }
 
-/// The partitions of the topic that have completed their initial catch-up.
+/// The metadata topic partitions that have completed their initial catch-up.
 #[derive(Debug, Default)]
 struct LoadedPartitions {
     all_loaded: bool,
@@ -42,7 +42,7 @@ impl Catalog {
         Self::default()
     }
 
-    /// Applies the next committed event from a partition of the topic. Each event must be applied
+    /// Applies the next committed event from a metadata topic partition. Each event must be applied
     /// once. Invalid state transitions are ignored consistently on every node.
     pub fn apply(&self, event: &SegmentEvent) {
         let mut indexes = self.indexes.write();
@@ -90,7 +90,7 @@ impl Catalog {
         indexes.iter().filter(|(_, index)| index.len() > 0).map(|(id, _)| id.clone()).collect()
     }
 
-    /// Returns the number of a partition's segments, in any state.
+    /// Returns the number of segments in a partition, regardless of state.
     #[must_use]
     pub fn segment_count(&self, partition: &PartitionId) -> usize {
         self.with_index(partition, SegmentIndex::len)

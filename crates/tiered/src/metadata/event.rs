@@ -1,4 +1,4 @@
-//! The records of `__remote_log_metadata`, in Kafka's format. Performs no I/O.
+//! `__remote_log_metadata` records, in Kafka's format. Performs no I/O.
 //!
 //! Ottla adds one tagged field, which Kafka ignores. It holds the writer's leader epoch and whether
 //! a deletion applies only to an unfinished copy. This lets every reader of the topic consistently
@@ -16,13 +16,13 @@ use ottla_wire::{EncodeError, Uuid};
 
 use super::{PartitionId, RemoteSegment, SegmentState};
 
-/// Name of the topic.
+/// The topic name.
 pub const METADATA_TOPIC: &str = "__remote_log_metadata";
 
 /// Chosen to be far from Kafka's tags, which count up from 0.
 const WRITER_TAG: u32 = 0x4f74;
 
-/// A change to one remote segment.
+/// A change to a remote segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentEvent {
     pub partition: PartitionId,
@@ -36,9 +36,9 @@ pub struct SegmentEvent {
 /// The change that an event describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SegmentChange {
-    /// A copy starts.
+    /// A copy has started.
     Added(RemoteSegment),
-    /// A segment has a new state.
+    /// A segment has changed state.
     Updated { segment_id: Uuid, state: SegmentState },
 }
 

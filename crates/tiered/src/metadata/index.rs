@@ -1,4 +1,4 @@
-//! The remote segments of one partition, built by applying its events. Performs no I/O.
+//! A partition's remote segments, built by applying its events. Performs no I/O.
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) struct SegmentEntry {
 pub(crate) struct SegmentIndex {
     entries: BTreeMap<(i64, Uuid), SegmentEntry>,
     start_offsets: HashMap<Uuid, i64>,
-    /// Largest distance between the first and the last offset of a segment.
+    /// Largest distance between any segment's first and last offsets.
     span_max: i64,
     /// Largest leader epoch among the writers.
     leader_epoch: LeaderEpoch,
@@ -109,7 +109,7 @@ impl SegmentIndex {
         around.filter(move |segment| segment.end_offset >= offset)
     }
 
-    /// Returns when the copy of a listed segment started.
+    /// Returns the copy start time for a listed segment.
     pub(crate) fn started_ms(&self, segment: &RemoteSegment) -> Option<i64> {
         self.entries.get(&(segment.start_offset, segment.id)).map(|entry| entry.started_ms)
     }

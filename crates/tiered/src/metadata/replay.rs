@@ -1,4 +1,4 @@
-//! Generates the minimal events that rebuild an index, for snapshots. Performs no I/O.
+//! Generates the minimal set of events needed to rebuild an index, for snapshots. Performs no I/O.
 use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 

@@ -67,16 +67,16 @@ impl SegmentState {
 /// One attempt to copy a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RemoteSegment {
-    /// A random ID that is unique to each attempt.
+    /// A random ID, unique to each attempt.
     pub id: Uuid,
     /// Base offset.
     pub start_offset: i64,
-    /// The offset before the base offset of the next segment.
+    /// The offset just before the next segment's base offset.
     pub end_offset: i64,
     pub max_timestamp_ms: i64,
     /// The leader epochs of the segment's records, in ascending order.
     pub leader_epochs: Vec<EpochStart>,
-    /// Bytes of records.
+    /// Size of the records, in bytes.
     pub bytes: u64,
     /// Whether the segment is known to contain no abort markers.
     pub is_transaction_index_empty: bool,

@@ -12,7 +12,7 @@ use super::manifest::{member, number};
 
 /// Maximum decompressed chunk size. The plugin's documentation recommends 4 MiB.
 const CHUNK_BYTES_MAX: u64 = 256 << 20;
-/// Maximum size of the list of chunk sizes, the same as in the plugin.
+/// Maximum size of the chunk size list. The plugin has the same limit.
 const LIST_BYTES_MAX: u64 = 10 << 20;
 
 /// Positions of a segment's compressed chunks in its object.
@@ -24,7 +24,7 @@ pub(crate) struct Chunks {
 }
 
 impl Chunks {
-    /// Reads the `chunkIndex` of a manifest.
+    /// Parses a manifest's `chunkIndex`.
     pub(super) fn parse(index: &Json) -> Result<Self, String> {
         let original_bytes = number(index, "originalChunkSize")?;
         if !(1..=CHUNK_BYTES_MAX).contains(&original_bytes) {
@@ -49,7 +49,7 @@ impl Chunks {
         size_of_val(self.positions.as_slice())
     }
 
-    /// Returns the object byte range of the chunk that contains a position in the original segment.
+    /// Maps a position in the original segment to its chunk's byte range in the object.
     pub(crate) fn stored_range(&self, position: u64) -> Option<Range<u64>> {
         let index = usize::try_from(position / self.original_bytes).ok()?;
         Some(*self.positions.get(index)?..*self.positions.get(index + 1)?)

@@ -1,4 +1,4 @@
-//! The object keys of a segment.
+//! A segment's object keys.
 use ottla_wire::Uuid;
 
 use crate::metadata::{PartitionId, RemoteSegment};

@@ -12,7 +12,7 @@ use crate::metadata::{PartitionId, RemoteSegment};
 /// The chunk size that Aiven's plugin uses to read a segment written by Ottla.
 const CHUNK_BYTES: u64 = 4 << 20;
 
-/// The indexes, in their order in `.indexes`. The last one may be null.
+/// The indexes, in the order they appear in `.indexes`. The last one may be null.
 const INDEX_NAMES: [&str; 5] =
     ["offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction"];
 

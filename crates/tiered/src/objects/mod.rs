@@ -1,5 +1,5 @@
-//! The three objects of a segment, in the format of Aiven's tiered storage plugin for Kafka.
-//! Performs no I/O.
+//! The three objects that make up a segment, in the format used by Aiven's tiered storage plugin
+//! for Kafka. Performs no I/O.
 //!
 //! Ottla writes segments unmodified. It can read segments that the plugin compressed, but not
 //! segments that it encrypted.

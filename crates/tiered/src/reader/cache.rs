@@ -13,7 +13,7 @@ use crate::storage::RemoteStorage;
 /// is meant for an on-disk cache.
 pub const INDEX_CACHE_BYTES_MAX: u64 = 128 << 20;
 
-/// Memory overhead of an entry, excluding its indexes.
+/// Per-entry memory overhead, excluding the indexes.
 const ENTRY_BYTES: usize = 512;
 
 /// An LRU cache of manifests, keyed by segment ID.

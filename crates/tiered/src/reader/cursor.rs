@@ -1,4 +1,4 @@
-//! Iterates over the batches of a remote segment using ranged reads.
+//! Iterates over a remote segment's batches using ranged reads.
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::storage::RemoteStorage;
 /// times the default `index.interval.bytes`.
 const SEEK_SLACK_BYTES: usize = 16 << 10;
 
-/// A cursor over the batches of a piece.
+/// A cursor over the batches in a piece.
 pub(super) struct Cursor<'a> {
     storage: &'a RemoteStorage,
     keys: SegmentKeys,
@@ -53,7 +53,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Uses the time index to skip the leading records that are older than `timestamp`.
+    /// Uses the time index to skip leading records older than `timestamp`.
     pub(super) fn skip_to_time(&mut self, timestamp: i64) {
         let offset = self.manifest.indexes.offset_before(self.base_offset, timestamp);
         self.offsets.start = self.offsets.start.max(offset);
@@ -141,7 +141,7 @@ impl<'a> Cursor<'a> {
         if self.manifest.chunks.is_some() {
             let manifest = Arc::clone(&self.manifest);
             let unpack =
-                move || manifest.chunks.as_ref().expect("seen above").unpack(&bytes, start);
+                move || manifest.chunks.as_ref().expect("checked above").unpack(&bytes, start);
             bytes = storage.blocking(unpack).await?.map_err(|detail| self.damaged(detail))?;
         }
         if bytes.is_empty() { Err(self.damaged("the object ends too early")) } else { Ok(bytes) }

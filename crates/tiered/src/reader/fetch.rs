@@ -89,7 +89,7 @@ impl RemoteStorage {
         segment_range.filter(|segment_range| segment_range.offsets.start == offset)
     }
 
-    /// Returns the next readable offset after an offset that no known segment contains. A gap at
+    /// Returns the next readable offset after an offset that is not in any known segment. A gap at
     /// the start of the log is an error until the leader advances the log start offset. A later gap
     /// is skipped, because a consumer that resets to the beginning would never get past it.
     async fn end_of_gap(

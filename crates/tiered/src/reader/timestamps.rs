@@ -11,7 +11,7 @@ use crate::metadata::PartitionId;
 use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
 
-/// Bytes that a search reads at once.
+/// Number of bytes a search reads at a time.
 const SEARCH_BYTES: usize = 256 << 10;
 
 impl RemoteStorage {

@@ -1,4 +1,4 @@
-//! A test broker with one replica, which stands in for the replica manager.
+//! A single-replica test broker that stands in for the replica manager.
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +51,7 @@ pub fn batch(options: BatchOptions, timestamps: &[i64], value: &[u8]) -> Bytes {
     builder.build().unwrap().freeze()
 }
 
-/// The parts that all nodes share.
+/// Components shared by all nodes.
 #[derive(Clone)]
 pub struct World {
     pub store: Arc<MemoryStore>,
@@ -96,7 +96,7 @@ pub struct Replica {
     pub log: Log,
     /// The latest leader epoch known to this replica.
     pub epoch: LeaderEpoch,
-    /// The log start offsets that rounds have set.
+    /// The log start offsets set by rounds.
     pub raised: Vec<RaisedLogStart>,
 }
 

@@ -1,4 +1,4 @@
-//! Tests of the individual rules for copying, expiring and reading segments.
+//! Tests for the individual rules that govern copying, expiring and reading segments.
 use std::path::Path;
 use std::time::Duration;
 
@@ -37,7 +37,8 @@ fn produce(node: &Node, batches: usize) {
     node.log(|log| log.update_high_watermark(i64::MAX)).unwrap();
 }
 
-/// Copies, expires and runs local retention. Returns log start and local log start.
+/// Copies and expires segments, then runs local retention. Returns the log start offset and local
+/// log start offset.
 pub async fn round(node: &Node, leader: &mut Leader) -> (i64, i64) {
     leader.copy(&node.handle()).await.unwrap();
     leader.expire(&node.handle()).await.unwrap();

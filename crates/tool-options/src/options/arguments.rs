@@ -32,7 +32,7 @@ pub(super) enum Action {
     Help,
 }
 
-/// One flag of a command.
+/// A command-line flag.
 #[derive(Clone, Debug)]
 pub struct Argument {
     pub(super) flags: Vec<&'static str>,
@@ -70,7 +70,7 @@ impl Argument {
         }
     }
 
-    /// Sets the name of the value in the help. The default is the flag's name in uppercase.
+    /// Sets the value's placeholder in the help. The default is the flag's name in uppercase.
     pub fn placeholder(mut self, placeholder: &'static str) -> Self {
         self.placeholder = Some(placeholder);
         self
@@ -220,7 +220,7 @@ impl Command {
         self
     }
 
-    /// Sets the description of this subcommand in the help of its parent.
+    /// Sets this subcommand's description in its parent's help.
     pub fn help(mut self, text: impl Into<String>) -> Self {
         self.help = text.into();
         self
@@ -232,7 +232,7 @@ impl Command {
         self
     }
 
-    /// Sets the exit code after `--help`. Some of Apache's tools treat it as a failure.
+    /// Sets the exit code for `--help`. Some Apache tools treat it as a failure.
     pub fn help_code(mut self, code: u8) -> Self {
         self.help_code = code;
         self
@@ -251,7 +251,7 @@ impl Command {
         self
     }
 
-    /// Adds flags in a section at the end of the help, with title and description.
+    /// Adds flags in a section at the end of the help, with a title and description.
     pub fn section(
         mut self,
         title: &'static str,

@@ -5,7 +5,7 @@
 //! its separators), a run of dashes or closing punctuation, and trailing spaces. The longest match
 //! wins, so all possible parses are tracked at once. Only ASCII characters have special classes.
 
-/// A character class of the line breaking rules.
+/// A character class used by the line-breaking rules.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     /// Ends a piece: tab, line feed, form feed.

@@ -32,7 +32,7 @@ mod tests {
 
     #[test]
     fn settings_override_the_localhost_default() {
-        let directory = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("client.properties");
         std::fs::write(&path, "bootstrap.servers=file:1\n").expect("written");
         let path = path.display();

@@ -66,7 +66,7 @@ impl From<std::io::Error> for EarlyExit {
 pub fn finish(outcome: Result<(), EarlyExit>) -> ExitCode {
     let Err(mut exit) = outcome else { return ExitCode::from(u8::from(output::has_failed())) };
     let is_failure = Mode::current() == Mode::Ottla && exit.code != 0;
-    // Some of Apache's tools print their errors on standard output.
+    // Some Apache tools print their errors to standard output.
     if is_failure && exit.err.is_empty() && exit.out.trim_start().starts_with("Error") {
         std::mem::swap(&mut exit.out, &mut exit.err);
     }

@@ -6,12 +6,12 @@ use super::parser::{OptionSpec, Parser, Arity};
 use super::early_exit::EarlyExit;
 use crate::mode::Mode;
 
-/// The parsed options of a command line. Looking up a name that the parser did not declare is a bug
-/// in the tool and panics.
+/// Parsed command-line options. Looking up a name that the parser did not declare is a bug in the
+/// tool and panics.
 #[derive(Clone, Debug)]
 pub struct Options<'a> {
     parser: &'a Parser,
-    /// The values of each declared option, or `None` if the option was not given.
+    /// The values for each declared option, or `None` if the option was not given.
     values: Vec<Option<Vec<String>>>,
     /// Options in the order given, each with its value.
     sequence: Vec<(usize, Option<String>)>,
@@ -101,13 +101,13 @@ impl<'a> Options<'a> {
         specified.map(|(index, value)| (self.parser.specs[*index].name, value.as_deref())).collect()
     }
 
-    /// Returns all values of an option in order, or its defaults if it was not given.
+    /// Returns all values for an option in order, or its defaults if it was not given.
     pub fn values(&self, name: &str) -> &[String] {
         let index = self.index(name);
         self.values[index].as_deref().unwrap_or(&self.parser.specs[index].defaults)
     }
 
-    /// Returns the value of an option, or its default. Fails if there are multiple values.
+    /// Returns an option's value or default. Fails if there are multiple values.
     pub fn value(&self, name: &str) -> Result<Option<&str>, EarlyExit> {
         match self.values(name) {
             [] => Ok(None),
@@ -119,7 +119,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// Returns the value of an option, or its default, as a number.
+    /// Returns an option's value or default as a number.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, EarlyExit> {
         let Some(text) = self.value(name)? else { return Ok(None) };
         let parsed = text.strip_prefix('+').unwrap_or(text).parse();
@@ -129,7 +129,7 @@ impl<'a> Options<'a> {
         })
     }
 
-    /// Rejects the command line with a message and the help.
+    /// Rejects the command line with a message and the help text.
     pub fn usage(&self, message: &str) -> EarlyExit {
         let is_option = |word: &&String| self.parser.specs.iter().any(|spec| spec.name == *word);
         match self.positional.iter().find(is_option).filter(|_| self.parser.mode == Mode::Ottla) {
@@ -178,7 +178,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// Returns true if an option whose value is optional was given with a value.
+    /// Returns true if the option's optional value was supplied.
     pub fn has_value(&self, name: &str) -> bool {
         let index = self.index(name);
         self.parser.specs[index].arity != Arity::NoValue

@@ -21,7 +21,7 @@ pub(super) enum Arity {
     OptionalValue,
 }
 
-/// One option: its name, its value and its description in the help.
+/// An option's name, value and help text.
 #[derive(Clone, Debug)]
 pub struct OptionSpec {
     pub(super) name: &'static str,
@@ -48,7 +48,7 @@ impl OptionSpec {
         self
     }
 
-    /// Sets the default, which the help shows.
+    /// Sets the default, which is shown in the help.
     pub fn defaults_to(&mut self, value: impl ToString) -> &mut Self {
         self.defaults.push(value.to_string());
         self
@@ -86,7 +86,7 @@ impl OptionSpec {
     }
 }
 
-/// The options of a tool, which always include `--help` and `--version`.
+/// A tool's options, which always include `--help` and `--version`.
 ///
 /// ```
 /// # use ottla_tool_options::options::{Parser, Stop};
@@ -122,17 +122,17 @@ impl Parser {
         parser
     }
 
-    /// Declares an option without a value.
+    /// Declares an option that takes no value.
     pub fn flag(&mut self, name: &'static str, description: impl Into<String>) -> &mut OptionSpec {
         self.declare(name, description.into(), Arity::NoValue)
     }
 
-    /// Declares an option with a value.
+    /// Declares an option that takes a value.
     pub fn value(&mut self, name: &'static str, description: impl Into<String>) -> &mut OptionSpec {
         self.declare(name, description.into(), Arity::Value)
     }
 
-    /// Declares an option whose value may be left out.
+    /// Declares an option whose value is optional.
     pub fn optional_value(
         &mut self,
         name: &'static str,
@@ -205,7 +205,7 @@ impl Parser {
         }
     }
 
-    /// Lists the names of all options, one per line.
+    /// Lists all option names, one per line.
     fn completions(&self) -> EarlyExit {
         EarlyExit::with_output(
             self.specs.iter().map(|spec| format!("--{}\n", spec.name)).collect::<String>(),
@@ -320,7 +320,7 @@ impl Parser {
                 self.find(name).map(|index| (offset, index)).ok_or_else(|| self.unrecognized(name))
             })
             .scan(false, |ended, outcome| {
-                // The first letter that takes a value takes the rest as that value.
+                // The first letter that takes a value consumes the rest of the argument.
                 let take = !*ended;
                 *ended |=
                     matches!(&outcome, Ok((_, index)) if self.specs[*index].arity != Arity::NoValue);
@@ -369,10 +369,10 @@ mod tests {
 
     #[test]
     fn help_succeeds_except_in_apache_mode() {
-        let help = parse(Mode::Apache, "--help").expect_err("ends the tool");
+        let help = parse(Mode::Apache, "--help").expect_err("the tool should exit");
         assert!(help.err.starts_with("About.\nOption ") && help.code == 1, "{help:?}");
         for line in ["--help", "-h"] {
-            let help = parse(Mode::Ottla, line).expect_err("ends the tool");
+            let help = parse(Mode::Ottla, line).expect_err("the tool should exit");
             assert!(help.out.starts_with("About.\nOption ") && help.code == 0, "{help:?}");
         }
         assert_eq!(parse(Mode::Apache, "-h"), Err(EarlyExit::error("h is not a recognized option")));
@@ -384,14 +384,14 @@ mod tests {
         assert_eq!(error.err, "No --topic.\n  hint: `ottla VERB --help` lists the options\n");
         assert!(parser(Mode::Apache).usage("No topic.").err.starts_with("No topic.\nOption "));
         for (typed, suggested) in [("lst", "list"), ("bootstrap-servr", "bootstrap-server")] {
-            let error = parse(Mode::Ottla, &format!("--{typed}")).expect_err("unknown");
+            let error = parse(Mode::Ottla, &format!("--{typed}")).expect_err("an unknown option should be rejected");
             assert!(error.err.contains(&format!("did you mean --{suggested}?\n")), "{error:?}");
         }
     }
 
     #[test]
     fn completion_lists_options_for_any_command_line() {
-        let listed = parse(Mode::Complete, "--topic x --nonsense").expect_err("ends the tool");
+        let listed = parse(Mode::Complete, "--topic x --nonsense").expect_err("the tool should exit");
         assert_eq!(listed.out, "--help\n--version\n--list\n--topic\n--bootstrap-server\n");
         assert_eq!(parser(Mode::Complete).usage("No topic."), listed);
     }

@@ -7,9 +7,9 @@ use super::breaks::pieces;
 use crate::mode::{self, Mode};
 
 const WIDTH: usize = 75;
-/// Column at which the description of a flag begins.
+/// Column at which a flag's description starts.
 const HELP_COLUMN: usize = 25;
-/// After a longer program name, the arguments start on a new line.
+/// If the program name is longer than this, the arguments start on a new line.
 const PROGRAM_WIDTH_MAX: usize = 30;
 
 /// Returns the usage line of a command. `parents` holds its parent commands.

@@ -57,7 +57,7 @@ pub(super) fn acls_to_add(options: &Options<'_>) -> Result<Vec<ResourceAcls>, Ar
     Ok(resource_acls)
 }
 
-/// Returns the ACLs to remove, grouped by resource. An empty list means all ACLs of the resource.
+/// Returns the ACLs to remove, grouped by resource. An empty list means all ACLs on the resource.
 pub(super) fn acls_to_remove(options: &Options<'_>) -> Result<Vec<ResourceAcls>, ArgumentError> {
     use AclOperation::{Create, Describe, IdempotentWrite, Read, Write};
     let produces = options.has("producer");
@@ -102,7 +102,7 @@ pub(super) fn acls_to_remove(options: &Options<'_>) -> Result<Vec<ResourceAcls>,
 fn add(resource_acls: &mut Vec<ResourceAcls>, resource: Resource, entries: &[AccessControlEntry]) {
     let pattern = match resource.pattern {
         PatternFilter::Exactly(pattern) => pattern,
-        // These occur only in filters, where the pattern type of an entry is never shown.
+        // These occur only in filters, where an entry's pattern type is never shown.
         PatternFilter::Any | PatternFilter::Match => PatternType::Literal,
     };
     let acl = |entry: &AccessControlEntry| Acl {
@@ -175,12 +175,12 @@ fn parse_entries(options: &Options<'_>, operations: &[AclOperation]) -> Result<V
     Ok(entries)
 }
 
-/// Returns the principals of `--allow-principal` and `--deny-principal`.
+/// Returns the principals from `--allow-principal` and `--deny-principal`.
 fn principals(options: &Options<'_>) -> Result<Vec<Principal>, ArgumentError> {
     Ok([parse_principals(options, "allow-principal")?, parse_principals(options, "deny-principal")?].concat())
 }
 
-/// Parses the values of an option as principals.
+/// Parses an option's values as principals.
 pub(super) fn parse_principals(options: &Options<'_>, name: &str) -> Result<Vec<Principal>, ArgumentError> {
     let texts = options.values(name).iter();
     let parsed = texts.map(|text| text.trim().parse::<Principal>());

@@ -1,4 +1,4 @@
-//! The options of `kafka-acls.sh` and their valid combinations.
+//! The `kafka-acls.sh` options and their valid combinations.
 
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::permissions::operation_name;

@@ -151,7 +151,7 @@ fn is_confirmed(question: &str) -> Result<bool, EarlyExit> {
     Ok(io::stdin().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y"))
 }
 
-/// Returns the ACLs of `resources`, or all ACLs if the list is empty.
+/// Returns the ACLs for `resources`, or all ACLs if the list is empty.
 async fn find(admin: &Admin, resources: &[Resource]) -> Result<Vec<Acl>, Error> {
     if resources.is_empty() {
         return admin.describe_acls(&AclFilter::ANY).await;

@@ -13,13 +13,13 @@ pub(super) struct Resource {
 }
 
 impl Resource {
-    /// Returns the resource of an ACL.
+    /// Returns an ACL's resource.
     pub(super) fn from_acl(acl: &Acl) -> Self {
         let pattern = PatternFilter::Exactly(acl.pattern);
         Self { kind: acl.resource, name: acl.name.to_string(), pattern }
     }
 
-    /// Returns a filter that matches all ACLs of the resource.
+    /// Returns a filter that matches all ACLs on the resource.
     pub(super) fn filter(&self) -> AclFilter {
         AclFilter {
             resource: Some(self.kind),

@@ -229,7 +229,7 @@ fn parse_feature_level(setting: &str) -> Result<(&str, i16), EarlyExit> {
 }
 
 /// Features that some clusters advertise but do not implement, each with the API key that indicates
-/// an implementation: ShareGroupHeartbeat and StreamsGroupHeartbeat.
+/// actual support: ShareGroupHeartbeat and StreamsGroupHeartbeat.
 const OPTIONAL_FEATURES: [(&str, i16); 2] = [(SHARE_VERSION, 76), (STREAMS_VERSION, 88)];
 
 /// Returns true if `--release-version` changes a feature. An unimplemented feature is changed only

@@ -310,7 +310,7 @@ fn controller_id(file: &Properties) -> Result<i32, String> {
     Ok(id)
 }
 
-/// Reads the ID of the metadata log directory from its `meta.properties`.
+/// Reads the metadata log directory's ID from its `meta.properties`.
 fn directory_id(file: &Properties) -> Result<Uuid, String> {
     let listed = file.get("log.dirs").and_then(|list| list.trim().split(',').next());
     let directory = file.get("metadata.log.dir").map(String::as_str).or(listed).ok_or(
@@ -325,7 +325,7 @@ fn directory_id(file: &Properties) -> Result<Uuid, String> {
     id.value.trim().parse().map_err(|_| format!("No directory id found in {directory}"))
 }
 
-/// Returns the endpoints of the controller's listeners.
+/// Returns the controller's listener endpoints.
 fn endpoints(file: &Properties) -> Result<Vec<QuorumEndpoint>, String> {
     let names = file.get("controller.listener.names").ok_or(
         "controller.listener.names was not found. Is this a valid controller configuration file?",
@@ -498,6 +498,6 @@ mod tests {
         assert_eq!(rows[3][3..7], ["20", "-1", "-1", "Observer"]);
         let formatted = replication(&quorum(), Some(1500)).expect("a leader");
         assert!(formatted.contains("500 ms ago") && formatted.contains("600 ms ago"), "{formatted}");
-        assert!(replication(&quorum(), Some(950)).is_err(), "the clocks differ");
+        assert!(replication(&quorum(), Some(950)).is_err(), "clock skew should be an error");
     }
 }

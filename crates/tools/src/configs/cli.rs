@@ -1,4 +1,4 @@
-//! The options of `kafka-configs.sh`.
+//! The `kafka-configs.sh` options.
 
 use ottla_metadata::config::group::{CLIENT_METRICS_KEYS, GROUP_KEYS, INTERNAL_GROUP_KEYS};
 use ottla_metadata::config::{broker, topic};

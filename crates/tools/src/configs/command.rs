@@ -64,7 +64,7 @@ fn redact_secrets(argument: &str) -> String {
     let credentials = r"(\[(?:iterations=[^,\]]*,)?password=)[^\]]*";
     let settings =
         r"((?:jaas\.config|password|ssl\.keystore\.key|secret\.key)=)(?:\[[^\]]*\]|[^,]+)";
-    let secrets = Regex::new(&format!("{credentials}|{settings}")).expect("a valid expression");
+    let secrets = Regex::new(&format!("{credentials}|{settings}")).expect("a valid regex");
     secrets.replace_all(argument, "${1}${2}[hidden]").into_owned()
 }
 

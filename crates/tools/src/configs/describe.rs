@@ -40,7 +40,7 @@ pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> R
     Ok(())
 }
 
-/// Returns the settings of an entity, sorted by name. Unless `all` is true, only the entity's own
+/// Returns an entity's settings, sorted by name. Unless `all` is true, only the entity's own
 /// overrides are included.
 pub(super) async fn entries(
     admin: &Admin,

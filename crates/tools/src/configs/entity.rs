@@ -17,7 +17,7 @@ const NAMED: [(&str, EntityType); 8] = [
     ("group", EntityType::Groups),
 ];
 
-/// Options that select the default entity of a type.
+/// Options that select a type's default entity.
 const DEFAULTS: [(&str, EntityType); 4] = [
     ("client-defaults", EntityType::Clients),
     ("user-defaults", EntityType::Users),
@@ -25,7 +25,7 @@ const DEFAULTS: [(&str, EntityType); 4] = [
     ("ip-defaults", EntityType::Ips),
 ];
 
-/// The type of an entity.
+/// An entity type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntityType {
     Topics,
@@ -91,7 +91,7 @@ impl EntityType {
     }
 }
 
-/// The entities selected on the command line. An empty name means the default entity of the type.
+/// The entities selected on the command line. An empty name means the type's default entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entities {
     pub(super) kinds: Vec<EntityType>,

@@ -1,4 +1,4 @@
-//! The error type of `ottla configs`.
+//! The error type for `ottla configs`.
 
 use ottla_client::{ApiError, Error};
 use ottla_tool_options::failure::ToolError;

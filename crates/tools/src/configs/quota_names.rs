@@ -1,4 +1,4 @@
-//! The quota and credential names listed in the help of `kafka-configs.sh`.
+//! The quota and credential names listed in the `kafka-configs.sh` help.
 
 /// Settings for users.
 pub(super) const USER: [&str; 6] = [

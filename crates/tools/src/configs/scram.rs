@@ -38,7 +38,7 @@ pub(super) async fn describe(admin: &Admin, users: &[String]) -> Result<(), Conf
     Ok(())
 }
 
-/// Sets a user's passwords for the `added` mechanisms and removes the credentials of the `deleted`
+/// Sets a user's passwords for the `added` mechanisms and removes the credentials for the `deleted`
 /// mechanisms.
 pub(super) async fn alter(
     admin: &Admin,
@@ -73,7 +73,7 @@ fn credential(mechanism: ScramMechanism, text: &str) -> Result<(i32, &str), Stri
     let name = mechanism.name();
     let malformed = || {
         let constant = name.replace('-', "_");
-        // Apache's tool prints the value, which may hold a password.
+        // The Apache tool prints the value, which may contain a password.
         format!("Invalid credential property {constant}=[hidden]")
     };
     let (iterations, rest) = match text.strip_prefix("iterations=") {

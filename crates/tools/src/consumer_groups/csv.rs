@@ -7,7 +7,7 @@ use ottla_tool_options::files::Mistake;
 /// Longer fields are always quoted.
 const UNQUOTED_MAX: usize = 24;
 
-/// One line of an offsets file.
+/// A line in an offsets file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
     /// The group, if the line has a group column.
@@ -86,7 +86,7 @@ impl<'a> Row<'a> {
         !fields.any(|field| is_number(field.trim_matches([' ', '"'])))
     }
 
-    /// Returns each field together with the suffix of the line that starts at that field.
+    /// Returns each field together with the rest of the line from that field onward.
     fn fields(&self) -> Result<Vec<(String, &'a str)>, Mistake> {
         let mut fields = Vec::new();
         let mut rest = self.text;

@@ -51,7 +51,7 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
 /// The result for each partition. Partition -1 represents a topic whose partitions are unknown.
 pub(crate) type Results = Vec<(TopicPartition, Result<(), ApiError>)>;
 
-/// Deletes offsets of a group.
+/// Deletes a group's offsets.
 pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     let (keys, unknown) = named_partitions(admin, options.values("topic")).await?;

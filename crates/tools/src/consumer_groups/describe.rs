@@ -1,4 +1,4 @@
-//! `--describe`: offsets and lag, members, or state of groups.
+//! `--describe`: shows each group's offsets and lag, members, or state.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write as _;
@@ -82,7 +82,7 @@ fn print(table: &str) -> Result<(), EarlyExit> {
 fn report_state(group: &GroupDescription, rows: usize) -> Result<bool, GroupCommandError> {
     let id = &group.group_id;
     let warn = |text: String| {
-        // A closed standard error can't be reported anywhere.
+        // If standard error is closed, there is nowhere to report it.
         let _ = writeln!(std::io::stderr().lock(), "\n{text}");
     };
     match group.state.as_str() {

@@ -1,4 +1,4 @@
-//! The errors of this tool and how each is reported.
+//! This tool's errors and how each is reported.
 
 use ottla_client::{ApiError, Error};
 use ottla_tool_options::options::EarlyExit;

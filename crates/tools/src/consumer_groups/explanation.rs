@@ -1,5 +1,5 @@
 //! Formats the tables for `--rebalances`, `--expiry` and `--rates`, whose data comes from Ottla's
-//! extension of the Kafka protocol. Performs no I/O.
+//! extension to the Kafka protocol. Performs no I/O.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -36,7 +36,7 @@ pub(super) fn rate(millis: i64) -> String {
     format!("{:.1}", millis as f64 / 1e3)
 }
 
-/// Formats the expiry time of an offset.
+/// Formats an offset's expiry time.
 pub(super) fn expiry(offset: &ExplainedOffset) -> String {
     match offset.expires_at_ms {
         ..0 => "in use".to_owned(),

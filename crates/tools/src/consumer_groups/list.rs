@@ -7,7 +7,7 @@ use ottla_tool_options::output;
 
 use super::error::GroupCommandError;
 
-/// States that a consumer group may be in.
+/// Possible consumer group states.
 const STATES: [&str; 7] = [
     "Empty",
     "PreparingRebalance",

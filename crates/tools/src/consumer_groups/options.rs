@@ -1,4 +1,4 @@
-//! The options of `consumer-groups` and their valid combinations.
+//! The `consumer-groups` options and their valid combinations.
 
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
@@ -9,7 +9,7 @@ const ABOUT: &str =
 pub(super) const ACTIONS: [&str; 6] =
     ["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
 
-/// Targets of `--reset-offsets`.
+/// Targets for `--reset-offsets`.
 const SCENARIOS: [&str; 8] = [
     "to-offset",
     "to-datetime",

@@ -30,7 +30,7 @@ pub(crate) async fn describe(
     Ok(described)
 }
 
-/// Lists the offsets of partitions. Fails if any of them cannot be retrieved.
+/// Lists offsets for the given partitions. Fails if any of them cannot be retrieved.
 pub(crate) async fn offsets(
     admin: &Admin,
     partitions: &[TopicPartition],

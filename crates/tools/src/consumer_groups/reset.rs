@@ -17,7 +17,7 @@ use super::error::{GroupCommandError, print_error};
 use super::{list, options as rules, partitions};
 use crate::datetime;
 
-/// New offsets of one group.
+/// A group's new offsets.
 pub(crate) type ResetPlan = Vec<(TopicPartition, i64)>;
 
 /// Runs the action.

@@ -1,10 +1,10 @@
-//! Formats the tables of `--describe`. Performs no I/O.
+//! Formats the `--describe` tables. Performs no I/O.
 
 use std::fmt::Write as _;
 
 use ottla_client::TopicPartition;
 
-/// Text of an empty cell.
+/// Placeholder for an empty cell.
 pub(super) const EMPTY_CELL: &str = "-";
 
 /// A partition and the member that consumes it.
@@ -49,7 +49,7 @@ pub(super) struct MemberRow {
     pub is_upgraded: Option<bool>,
 }
 
-/// The summary of a group.
+/// A group summary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct StateRow {
     pub coordinator: String,
@@ -70,7 +70,7 @@ pub(super) fn width<'a>(min: usize, texts: impl Iterator<Item = &'a str>) -> usi
     texts.map(|text| text.chars().count()).fold(min, usize::max)
 }
 
-/// Formats the offsets of a group. As in the Apache tool, each row starts with a newline.
+/// Formats a group's offsets. As in the Apache tool, each row starts with a newline.
 pub(super) fn offsets(group: &str, rows: &[OffsetRow], shown: Columns) -> String {
     let topic = |row: &OffsetRow| or_dash(row.partition.as_ref().map(|key| key.topic.clone()));
     let member = |row: &OffsetRow| match &row.member {
@@ -165,7 +165,7 @@ const MEMBER_HEADERS: [&str; 10] = [
     "UPGRADED",
 ];
 
-/// Formats the members of a group.
+/// Formats a group's members.
 pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String {
     let has_instances = rows.iter().any(|row| !row.instance_id.is_empty());
     let uses_protocol = |upgraded| rows.iter().any(|row| row.is_upgraded == Some(upgraded));
@@ -222,7 +222,7 @@ pub(super) fn members(group: &str, rows: &[MemberRow], verbose: bool) -> String 
     table
 }
 
-/// Formats the state of a group.
+/// Formats a group's state.
 pub(super) fn state(group: &str, row: &StateRow, verbose: bool) -> String {
     let group_width = width(15, [group].into_iter());
     let coordinator_width = width(25, [row.coordinator.as_str()].into_iter());

@@ -1,4 +1,4 @@
-//! The options of `kafka-delegation-tokens.sh` and their valid combinations.
+//! The `kafka-delegation-tokens.sh` options and their valid combinations.
 
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
 

@@ -57,8 +57,8 @@ async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError>
         [] => "Calling describe token operation for current user.".to_owned(),
         owners => format!("Calling describe token operation for owners: {}", format_principals(owners)),
     })?;
-    // Without owners, the Apache tool sends an empty owner list and therefore never shows any
-    // tokens.
+    // If no owners are given, the Apache tool sends an empty owner list and therefore never shows
+    // any tokens.
     let owners = (!owners.is_empty()).then_some(owners.as_slice());
     let tokens = admin.describe_delegation_tokens(owners).await?;
     output::text(format_args!("Total number of tokens : {}", tokens.len()))?;

@@ -1,4 +1,4 @@
-//! Reads the batches of a segment file sequentially.
+//! Reads batches sequentially from a segment file.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -76,7 +76,7 @@ impl Batches {
     }
 }
 
-/// Decodes the records of a batch without verifying its checksum.
+/// Decodes a batch's records without verifying its checksum.
 pub(super) fn records(batch: &Batch) -> Result<Vec<Record>> {
     Ok(batch.records(RECORDS_BYTES_MAX)?.iter().collect::<Result<_, _>>()?)
 }

@@ -1,4 +1,4 @@
-//! The command line of `dump-log`.
+//! The `dump-log` command line.
 
 use std::io::{self, BufWriter, Write};
 use std::path::Path;

@@ -12,20 +12,20 @@ use ottla_wire::{DecodeError, Message, Reader};
 
 use super::remote;
 
-/// Decoder of keys and values.
+/// A key and value decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decoder {
     /// Separate decoders for keys and values.
     Plain { key: PlainDecoder, value: PlainDecoder },
-    /// Records of `__consumer_offsets`.
+    /// `__consumer_offsets` records.
     Offsets,
-    /// Records of `__transaction_state`.
+    /// `__transaction_state` records.
     TransactionLog,
-    /// Records of `__cluster_metadata`.
+    /// `__cluster_metadata` records.
     ClusterMetadata,
-    /// Records of `__remote_log_metadata`.
+    /// `__remote_log_metadata` records.
     RemoteLogMetadata,
-    /// Records of `__share_group_state`.
+    /// `__share_group_state` records.
     ShareGroupState,
 }
 
@@ -147,7 +147,7 @@ fn unreadable(offset: i64, key: &Bytes, error: DecodeError) -> String {
     }
 }
 
-/// Decodes a record of `__cluster_metadata`.
+/// Decodes a `__cluster_metadata` record.
 fn metadata(bytes: &Bytes) -> Result<String, DecodeError> {
     let (record, version) = MetadataRecord::decode(bytes)?;
     Ok(json(&Tree::Struct(vec![

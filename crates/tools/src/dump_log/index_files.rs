@@ -42,7 +42,7 @@ impl<const N: usize> IndexEntries<N> {
 
 /// Reads a big-endian `i32` from the start of `bytes`.
 fn number(bytes: &[u8]) -> i32 {
-    i32::from_be_bytes(*bytes.first_chunk().expect("an entry holds its numbers"))
+    i32::from_be_bytes(*bytes.first_chunk().expect("the entry is long enough for its fields"))
 }
 
 impl IndexEntries<OFFSET_ENTRY_BYTES> {
@@ -102,7 +102,7 @@ impl IndexEntries<OFFSET_ENTRY_BYTES> {
 impl IndexEntries<TIME_ENTRY_BYTES> {
     fn timestamp_and_offset(&self, index: usize) -> (i64, i64) {
         let entry = self.entry(index);
-        let timestamp = i64::from_be_bytes(*entry.first_chunk().expect("twelve bytes"));
+        let timestamp = i64::from_be_bytes(*entry.first_chunk().expect("a time index entry is 12 bytes long"));
         (timestamp, self.base_offset + i64::from(number(&entry[8..])))
     }
 
@@ -156,7 +156,7 @@ pub(super) fn dump_offsets(
     }
     for start in 0..index.len() {
         let (offset, position) = index.offset_and_position(start);
-        // The file of an active segment ends in zeros.
+        // An active segment's index file ends in zeros.
         if offset == index.base_offset && start > 0 {
             return Ok(());
         }

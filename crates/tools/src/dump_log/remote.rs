@@ -1,4 +1,4 @@
-//! Formats records of `__remote_log_metadata` as Kafka's Java classes print them.
+//! Formats `__remote_log_metadata` records as Kafka's Java classes print them.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const SEGMENT_STATES: [&str; 4] = [
 const PARTITION_STATES: [&str; 3] =
     ["DELETE_PARTITION_MARKED", "DELETE_PARTITION_STARTED", "DELETE_PARTITION_FINISHED"];
 
-/// Formats one record.
+/// Formats a record.
 pub(super) fn describe(bytes: &Bytes) -> Result<String, DecodeError> {
     use RemoteLogMetadataRecord as Remote;
     Ok(match RemoteLogMetadataRecord::decode(bytes)?.0 {

@@ -17,7 +17,7 @@ pub(super) struct Settings {
     pub prints_contents: bool,
     /// Whether to omit each record's offset, sizes and other metadata.
     pub skips_record_metadata: bool,
-    /// Decoder of keys and values.
+    /// A key and value decoder.
     pub decoder: Decoder,
     /// The maximum number of bytes to read from each segment.
     pub bytes_max: u32,
@@ -44,9 +44,9 @@ type Pairs = BTreeMap<String, Vec<(i64, i64)>>;
 pub(super) struct Findings {
     /// The offset in an index entry, and the offset found at that position in the log.
     pub index_mismatches: BTreeMap<String, BTreeMap<i64, i64>>,
-    /// Timestamp in an index and in the log.
+    /// The timestamp in an index entry, and the timestamp found in the log.
     pub time_mismatches: Pairs,
-    /// An index timestamp, and the preceding timestamp that is not smaller.
+    /// An out-of-order index timestamp, and the equal or larger timestamp before it.
     pub times_out_of_order: Pairs,
     /// The offset in a time index entry, and the offset found in the log instead.
     pub offsets_not_found: Pairs,
@@ -111,7 +111,7 @@ pub(super) fn base_offset(path: &Path) -> Result<i64> {
     digits.parse().with_context(|| format!("{name} does not begin with an offset"))
 }
 
-/// Returns the path of the same segment's file with a different suffix.
+/// Returns the path to a sibling file for the same segment, with a different suffix.
 pub(super) fn sibling_path(path: &Path, suffix: &str) -> PathBuf {
     let name = file_name(path);
     let digits = name.split('.').next().unwrap_or_default();

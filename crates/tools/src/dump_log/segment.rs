@@ -1,4 +1,4 @@
-//! Prints the batches, records and control records of segment files and snapshots.
+//! Prints the batches, records and control records in segment files and snapshots.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -19,7 +19,7 @@ use super::batches::{Batches, records};
 use super::decode::Decoder;
 use super::{Findings, Settings, absolute, base_offset, file_name};
 
-/// Prints a segment file, or a snapshot of the metadata log.
+/// Prints a segment file or a metadata log snapshot.
 pub(super) fn dump(
     out: &mut dyn Write,
     path: &Path,
@@ -208,7 +208,7 @@ fn print_control(out: &mut dyn Write, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// Formats the value of a control record as JSON. The value's first field is its version.
+/// Formats a control record's value as JSON. The value's first field is its version.
 fn message<M: Message>(bytes: &Bytes) -> Result<String> {
     let version = Reader::new(bytes).i16()?;
     let version = version.clamp(*M::VERSIONS.start(), *M::VERSIONS.end());

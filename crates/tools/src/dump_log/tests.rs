@@ -18,24 +18,24 @@ fn printed(files: &Path, arguments: &[String]) -> String {
     }
     let text = [out, b"--- standard error\n".to_vec(), stderr].concat();
     let root = format!("{}/", files.display());
-    String::from_utf8(text).expect("text").replace(&root, "")
+    String::from_utf8(text).expect("valid UTF-8").replace(&root, "")
 }
 
 #[test]
 fn output_matches_kafka_for_golden_files() {
     let files = golden().join("files");
-    let cases = std::fs::read_to_string(golden().join("cases.txt")).expect("cases");
+    let cases = std::fs::read_to_string(golden().join("cases.txt")).expect("cases.txt should be readable");
     let mut seen = 0;
     for case in cases.lines().filter(|line| !line.starts_with('#')) {
         let mut words = case.split(' ').map(str::to_owned);
         let name = words.next().expect("a name");
-        let listed = words.next().expect("files");
+        let listed = words.next().expect("a file list");
         let paths: Vec<String> =
             listed.split(',').map(|file| files.join(file).display().to_string()).collect();
         let mut arguments = vec!["--files".to_owned(), paths.join(",")];
         arguments.extend(words);
         let expected = golden().join("expected").join(format!("{name}.txt"));
-        let expected = std::fs::read_to_string(expected).expect("what Kafka printed");
+        let expected = std::fs::read_to_string(expected).expect("Kafka's recorded output should be readable");
         let actual = printed(&files, &arguments);
         for (index, (ours, theirs)) in actual.lines().zip(expected.lines()).enumerate() {
             assert_eq!(ours, theirs, "line {} of {name}", index + 1);
@@ -43,7 +43,7 @@ fn output_matches_kafka_for_golden_files() {
         assert_eq!(actual, expected, "{name}");
         seen += 1;
     }
-    assert!(seen >= 25, "{seen} cases");
+    assert!(seen >= 25, "only {seen} cases ran");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn unreadable_files_stop_the_tool() {
         (file("snapshot.checkpoint", b""), "is not the name of a snapshot"),
     ] {
         let exit = dump_log(&["--files".to_owned(), path], &mut Vec::new(), &mut Vec::new())
-            .expect_err("unreadable");
+            .expect_err("an unreadable file should be an error");
         assert!(exit.code == 1 && exit.err.contains(message), "{}", exit.err);
     }
 }

@@ -1,4 +1,4 @@
-//! The time zone of a Unix machine.
+//! The system time zone on Unix.
 
 use jiff::tz::TimeZone;
 

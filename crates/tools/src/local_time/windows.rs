@@ -1,4 +1,4 @@
-//! The time zone of a Windows machine.
+//! The system time zone on Windows.
 
 use jiff::tz::TimeZone;
 

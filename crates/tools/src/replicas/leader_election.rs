@@ -271,7 +271,7 @@ mod tests {
             (format!(r#"{{"partitions":[{item},{item}]}}"#), "duplicate partitions: [a-1]"),
             ("[]".to_owned(), "Expected JSON object"),
         ] {
-            let error = read(&text).expect_err("wrong");
+            let error = read(&text).expect_err("invalid input should be rejected");
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

@@ -12,7 +12,7 @@ use crate::consumer_groups::error::{GroupCommandError, report_undeleted, print_e
 /// The package of the Java exceptions that the tool prints.
 const ERRORS_PACKAGE: &str = "org.apache.kafka.common.errors";
 
-/// Deletes groups without members.
+/// Deletes groups that have no members.
 pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
     let known = list::groups(admin, Vec::new()).await?;
     let mut deleted = Vec::new();

@@ -1,4 +1,4 @@
-//! `--describe`: offsets and lag, members, or state of groups.
+//! `--describe`: shows each group's offsets and lag, members, or state.
 
 use std::io::Write as _;
 
@@ -49,7 +49,7 @@ fn report_state(group: &GroupDescription) -> Result<bool, GroupCommandError> {
     match group.state.as_str() {
         "Dead" => print_error(&format!("Share group '{id}' does not exist."))?,
         "Empty" => {
-            // A closed standard error can't be reported anywhere.
+            // If standard error is closed, there is nowhere to report it.
             let _ =
                 writeln!(std::io::stderr().lock(), "\nShare group '{id}' has no active members.");
         }

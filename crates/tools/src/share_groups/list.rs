@@ -7,7 +7,7 @@ use ottla_tool_options::output;
 
 use crate::consumer_groups::error::GroupCommandError;
 
-/// States that a share group may be in.
+/// Possible share group states.
 const STATES: [&str; 3] = ["Dead", "Empty", "Stable"];
 
 /// Returns the share groups in the same order as the Apache tool.

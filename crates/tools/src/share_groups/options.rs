@@ -1,4 +1,4 @@
-//! The options of `share-groups` and their valid combinations.
+//! The `share-groups` options and their valid combinations.
 
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
 

@@ -3,7 +3,7 @@
 //!
 //! The records stay in the dead-letter topic. Progress is stored in the offsets of a separate share
 //! group, `GROUP.redrive`, because share group offsets, unlike consumer group offsets, never
-//! expire. The offsets advance only after the resent records are acknowledged. A run that is killed
+//! expire. The offsets advance only after the re-sent records are acknowledged. Killing a run
 //! therefore loses nothing, although the next run may resend the last batch.
 
 mod letter;
@@ -26,7 +26,7 @@ use crate::table::table;
 
 const TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 
-/// Counts of the dead-letter records from one partition.
+/// Dead-letter record counts for a partition.
 #[derive(Default)]
 struct RedriveCounts {
     sent: u64,
@@ -35,7 +35,7 @@ struct RedriveCounts {
     skipped: u64,
 }
 
-/// One run of the action.
+/// State for a single redrive run.
 struct Redrive<'a> {
     admin: &'a Admin,
     group: &'a str,
@@ -88,8 +88,8 @@ async fn dead_letter_topic(admin: &Admin, group: &str) -> Result<String, GroupCo
 }
 
 impl Redrive<'_> {
-    /// Redrives the records that are currently in the dead-letter topic. A record that fails again
-    /// in the meantime is left for the next run.
+    /// Redrives the records currently in the dead-letter topic. A record that fails again in the
+    /// meantime is left for the next run.
     async fn topic(&mut self, topic: &str) -> Result<(), GroupCommandError> {
         let progress_group = format!("{}.redrive", self.group);
         let partitions = whole_topics(self.admin, &[&topic.to_owned()]).await?;

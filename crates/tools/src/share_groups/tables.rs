@@ -1,4 +1,4 @@
-//! Formats the tables of `--describe`. Performs no I/O.
+//! Formats the `--describe` tables. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{GroupDescription, GroupMember, SharePartitionOffset};
 
-/// Text of an empty cell.
+/// Placeholder for an empty cell.
 const EMPTY_CELL: &str = "-";
 
 /// Formats the start offset and lag of each partition.
@@ -84,7 +84,7 @@ fn assignment(partitions: &[TopicPartition]) -> String {
     topics.collect::<Vec<_>>().join(";")
 }
 
-/// Formats the state of a group.
+/// Formats a group's state.
 pub(super) fn state(group: &GroupDescription, is_verbose: bool) -> String {
     let node = &group.coordinator;
     let coordinator = format!("{}:{}  ({})", node.host, node.port, node.id);

@@ -4,7 +4,7 @@ use ottla_cluster_view::format::{bytes, count};
 use ottla_cluster_view::health::{Facts, Finding, Health, NodeFacts, Urgency};
 use ottla_cluster_view::text::visible;
 
-/// The number of findings per rule that are shown in full. The rest are listed by name only.
+/// The number of findings shown in full per rule. The rest are listed by name only.
 const DETAILED_MAX: usize = 2;
 const NAMES_MAX: usize = 6;
 /// The maximum number of nodes shown. Nodes that are down take priority.

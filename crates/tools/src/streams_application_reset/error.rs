@@ -1,4 +1,4 @@
-//! The error type of `ottla streams-application-reset`.
+//! The error type for `ottla streams-application-reset`.
 
 use ottla_client::{ApiError, Error};
 use ottla_tool_options::failure::ToolError;

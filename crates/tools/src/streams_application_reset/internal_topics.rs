@@ -13,7 +13,7 @@ const SUFFIXES: [&str; 4] = [
     "-subscription-registration-topic",
     "-subscription-response-topic",
 ];
-/// The topics of unnamed foreign-key joins have a number between one of these infixes and `-topic`.
+/// Topics for unnamed foreign-key joins have a number between one of these infixes and `-topic`.
 const FOREIGN_KEY_JOINS: [&str; 2] =
     ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"];
 
@@ -63,7 +63,8 @@ pub(super) async fn delete(
     Ok(output::line("Done.")?)
 }
 
-/// Returns true if the name matches Kafka Streams' naming of this application's internal topics.
+/// Returns true if the name follows the Kafka Streams naming convention for this application's
+/// internal topics.
 fn is_internal(application: &str, topic: &str) -> bool {
     let has_prefix = topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'));
     let has_number = |infix: &&str| {

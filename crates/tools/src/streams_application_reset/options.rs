@@ -1,4 +1,4 @@
-//! The options of `streams-application-reset` and their valid combinations.
+//! The `streams-application-reset` options and their valid combinations.
 
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
@@ -129,7 +129,7 @@ pub(super) fn text<'a>(options: &'a Options<'_>, name: &str) -> Result<Option<&'
     options.value(name).map_err(|exit| ResetError::Failed(ToolError::from(exit)))
 }
 
-/// Returns the value of an option as a number.
+/// Returns an option's value as a number.
 pub(super) fn number(options: &Options<'_>, name: &str) -> Result<Option<i64>, ResetError> {
     options.number(name).map_err(|exit| ResetError::Failed(ToolError::from(exit)))
 }

@@ -1,5 +1,5 @@
-//! Resets the offsets of the application's group: input topics to a chosen position, and
-//! intermediate topics to the end.
+//! Resets the application's group offsets: input topics to a chosen position, and intermediate
+//! topics to the end.
 
 use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -18,7 +18,7 @@ use super::error::ResetError;
 use super::command::unreadable;
 use crate::datetime;
 
-/// Sets the offsets of input and intermediate topics. Returns false if any of the topics is not in
+/// Sets the offsets for input and intermediate topics. Returns false if any of the topics is not in
 /// `existing`.
 pub(super) async fn reset(
     mut consumer: Consumer,
@@ -60,7 +60,7 @@ pub(super) async fn reset(
     }
     let input = partitions(&mut consumer, &input).await?;
     let mut intermediate = partitions(&mut consumer, &intermediate).await?;
-    // A topic that is listed as both is treated as an input topic.
+    // A topic in both lists is treated as an input topic.
     intermediate.retain(|key| !input.contains(key));
     let all = [&input[..], &intermediate].concat();
     consumer.assign(&all).await?;
@@ -99,7 +99,7 @@ fn split_existing(topics: &[String], existing: &[String]) -> (Vec<String>, Vec<S
     topics.iter().cloned().partition(|topic| existing.contains(topic))
 }
 
-/// Returns the partitions of the topics in the iteration order of a Java `HashSet`.
+/// Returns the topics' partitions in Java `HashSet` iteration order.
 async fn partitions(
     consumer: &mut Consumer,
     topics: &[String],
@@ -162,7 +162,7 @@ async fn seek(
     Ok(consumer.seek_to_beginning(input)?)
 }
 
-/// Checks that the offsets from a file cover exactly the partitions of the input topics.
+/// Checks that the offsets from a file cover exactly the input topics' partitions.
 fn check_input_offsets(
     path: &str,
     input: &[TopicPartition],
@@ -181,7 +181,7 @@ fn check_input_offsets(
     Ok(requested)
 }
 
-/// Prints the line that precedes an invalid file or date error in the Apache tool.
+/// Prints the line that the Apache tool prints before reporting an invalid file or date.
 fn report_reset_failure(error: ResetError) -> ResetError {
     if Mode::current() == Mode::Apache {
         output::plain_error("ERROR: Resetting offsets failed.");
@@ -247,7 +247,7 @@ mod tests {
         let key = TopicPartition::new;
         let input = [key("clicks", 0), key("clicks", 1)];
         let named = |keys: &[TopicPartition]| keys.iter().map(|key| (key.clone(), 7)).collect();
-        assert_eq!(check_input_offsets("f", &input, named(&input)).expect("complete").len(), 2);
+        assert_eq!(check_input_offsets("f", &input, named(&input)).expect("all partitions are covered").len(), 2);
         for (keys, error) in [
             (&input[..1], "f has no offset for clicks-1"),
             (
@@ -255,7 +255,7 @@ mod tests {
                 "f names other-0, which is not a partition of the --input-topics",
             ),
         ] {
-            let rejected = check_input_offsets("f", &input, named(keys)).expect_err("refused").into_stop();
+            let rejected = check_input_offsets("f", &input, named(keys)).expect_err("should be rejected").into_stop();
             assert!(rejected.err.ends_with(&format!("{error}\n")), "{}", rejected.err);
         }
     }

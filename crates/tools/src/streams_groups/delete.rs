@@ -113,7 +113,7 @@ async fn delete_topics(
     Ok(())
 }
 
-/// Deletes offsets of a group.
+/// Deletes a group's offsets.
 pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     if !options.has("all-input-topics") {

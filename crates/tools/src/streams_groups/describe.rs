@@ -1,4 +1,4 @@
-//! `--describe`: offsets and lag, members, state, or topology of groups.
+//! `--describe`: shows each group's offsets and lag, members, state, or topology.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;

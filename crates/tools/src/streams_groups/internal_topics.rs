@@ -1,5 +1,5 @@
-//! The internal topics of a streams group: topics in the topology that follow the Kafka Streams
-//! naming convention.
+//! A streams group's internal topics: topics in the topology that follow the Kafka Streams naming
+//! convention.
 
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use ottla_tool_options::output;
 
 use crate::consumer_groups::error::GroupCommandError;
 
-/// States that a streams group may be in.
+/// Possible streams group states.
 const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"];
 
 /// Returns the streams groups in the same order as the Apache tool.

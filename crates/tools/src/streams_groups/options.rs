@@ -1,4 +1,4 @@
-//! The options of `streams-groups` and their valid combinations.
+//! The `streams-groups` options and their valid combinations.
 
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
@@ -8,7 +8,7 @@ const ABOUT: &str =
 /// The tool's actions. Exactly one must be given.
 const ACTIONS: [&str; 5] = ["list", "describe", "delete", "reset-offsets", "delete-offsets"];
 
-/// Targets of `--reset-offsets`.
+/// Targets for `--reset-offsets`.
 const SCENARIOS: [&str; 8] = [
     "to-offset",
     "shift-by",

@@ -24,7 +24,7 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Gr
     for (group, result) in described.map_err(GroupCommandError::wrapped)? {
         let description = match result {
             Ok(description) => Some(description),
-            // Offsets of explicitly listed topics can be set before a group has ever had a member.
+            // Offsets for explicitly listed topics can be set before a group has ever had a member.
             Err(error) if error.code == ErrorCode::GroupIdNotFound && !takes_inputs => None,
             Err(error) => return Err(GroupCommandError::wrapped(error)),
         };
@@ -89,7 +89,7 @@ async fn scope(
         let is_from_file = options.has("from-file");
         return if is_from_file { Ok(Vec::new()) } else { Err(GroupCommandError::Usage(message.to_owned())) };
     }
-    // A partition that is listed twice is reset only once.
+    // A partition listed twice is reset only once.
     let mut keys = BTreeSet::new();
     let (listed, whole): (Vec<&String>, Vec<&String>) =
         options.values("input-topic").iter().partition(|argument| argument.contains(':'));

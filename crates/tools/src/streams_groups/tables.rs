@@ -1,4 +1,4 @@
-//! Formats the tables of `--describe`. Performs no I/O.
+//! Formats the `--describe` tables. Performs no I/O.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use ottla_wire::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Member, TaskIds,
 };
 
-/// Text of an empty cell.
+/// Placeholder for an empty cell.
 const EMPTY_CELL: &str = "-";
 /// The minimum width of variable-width columns.
 const WIDTH_MIN: usize = 15;
@@ -31,7 +31,7 @@ fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| EMPTY_CELL.to_owned(), |value| value.to_string())
 }
 
-/// Formats the offsets of the partitions that tasks consume.
+/// Formats the offsets for the partitions that tasks consume.
 pub(super) fn offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
     let groups = width(std::iter::once(group));
     let topics = width(rows.iter().map(|row| &*row.partition.topic));
@@ -135,7 +135,7 @@ fn format_task_ids(ids: &TaskIds) -> String {
     format!("{}:[{}]; ", ids.subtopology_id, partitions.join(","))
 }
 
-/// Formats the state of a group.
+/// Formats a group's state.
 pub(super) fn state(description: &StreamsGroupDescription, verbose: bool) -> String {
     let group = &description.group;
     let node = &description.coordinator;

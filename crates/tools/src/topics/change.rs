@@ -151,7 +151,7 @@ fn duplicates(brokers: &[i32]) -> String {
     duplicates.iter().map(i32::to_string).collect::<Vec<String>>().join(",")
 }
 
-/// Parses the `--config` settings, and validates them as far as is possible without a broker.
+/// Parses the `--config` settings, and validates them as far as possible without a broker.
 fn configs(options: &Options<'_>) -> Result<BTreeMap<String, String>, ToolError> {
     let mut configs = BTreeMap::new();
     for pair in options.values("config") {

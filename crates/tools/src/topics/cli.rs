@@ -1,4 +1,4 @@
-//! The options of `kafka-topics.sh` and their valid combinations.
+//! The `kafka-topics.sh` options and their valid combinations.
 
 use ottla_metadata::config::topic;
 use ottla_tool_options::options::{Options, Parser, EarlyExit};

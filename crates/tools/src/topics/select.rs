@@ -13,7 +13,7 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Too
     Ok(output::line(names.join("\n"))?)
 }
 
-/// Returns the topics that match `--topic`, or all topics without that option, sorted by name.
+/// Returns the topics that match `--topic`, or all topics if it is not given, sorted by name.
 pub(super) async fn matching(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, ToolError> {
     let exclude_internal = options.has("exclude-internal");
     let listings = admin.list_topics(!exclude_internal).await?;

@@ -1,4 +1,4 @@
-//! The subcommands of `kafka-transactions.sh` and their flags.
+//! The `kafka-transactions.sh` subcommands and their flags.
 
 use ottla_tool_options::options::{Argument, Command};
 

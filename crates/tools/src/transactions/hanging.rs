@@ -81,7 +81,7 @@ async fn open_transactions(
     error.map_or(Ok(open), |error| Err(error.into()))
 }
 
-/// Aborts any open transaction of a transactional ID.
+/// Aborts any open transaction for a transactional ID.
 pub(super) async fn force_terminate(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let id = arguments.value("transactionalId").unwrap_or_default();
     let what = format!("Failed to force terminate transactionalId `{id}`");

@@ -32,7 +32,7 @@ pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), Ear
     output::line(table(headers, &rows))
 }
 
-/// Describes one transactional id.
+/// Describes a transactional ID.
 pub(super) async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let id = arguments.value("transactional-id").unwrap_or_default().to_owned();
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
@@ -88,7 +88,7 @@ pub(super) fn named_partition(arguments: &Arguments) -> TopicPartition {
     TopicPartition::new(topic, arguments.number("partition").unwrap_or_default())
 }
 
-/// Describes the active producers of a partition.
+/// Describes a partition's active producers.
 pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     let key = named_partition(arguments);
     let broker: Option<i32> = arguments.number("broker-id");

@@ -25,7 +25,7 @@ use crate::request_context::{PageResult, PageRequest, RequestContext, WAIT_FOR_A
 pub(crate) const SERVICE: &str = "log-in-to-service";
 /// Form action and field name for logging in with a pasted token.
 const BEARER: &str = "bearer";
-/// The principal of a bearer token that the cluster has not accepted.
+/// The principal used for a bearer token that the cluster has not accepted.
 const UNKNOWN_BEARER: &str = "BearerToken:unknown";
 /// The console's name in the audit log.
 pub(crate) const CONSOLE: &str = "the console";

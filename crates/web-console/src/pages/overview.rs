@@ -13,7 +13,7 @@ use crate::parts::layout::deferred_fragment;
 use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
-/// The default of `ottla.console.connect.url`. It is not an error if no worker is running there.
+/// The default for `ottla.console.connect.url`. It is not an error if no worker is running there.
 const DEFAULT_WORKER_URL: &str = "http://localhost:8083";
 /// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 15;

@@ -21,7 +21,7 @@ use crate::parts::layout::deferred_fragment;
 use crate::parts::table::LIST;
 use crate::request_context::{PageResult, RequestContext};
 
-/// Maximum number of users and of quotas shown. Only ACLs are paginated, so the remaining rows are
+/// Maximum number of users or quotas shown. Only ACLs are paginated, so the remaining rows are
 /// reached through the filter.
 const ROWS_MAX: usize = 100;
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -118,7 +118,7 @@ fn security_warnings(context: &RequestContext, lacks_authorizer: bool) -> Markup
     }
 }
 
-/// Returns the first rows of a list, and a note that counts the rest.
+/// Returns the first rows of a list, and a note saying how many were omitted.
 fn first_rows<T>(rows: &[T]) -> (&[T], Markup) {
     let (shown, others) = rows.split_at(rows.len().min(ROWS_MAX));
     let more = count(others.len());

@@ -1,4 +1,4 @@
-//! `/topics/NAME/…`: the shared layout and router of a topic's pages.
+//! `/topics/NAME/…`: the shared layout and router for a topic's pages.
 
 mod configuration;
 mod flow;
@@ -39,7 +39,7 @@ const TABS: [(&str, &str); 7] = [
 /// Maximum time that a page waits for the record count.
 const COUNT_TIMEOUT: Duration = Duration::from_millis(150);
 
-/// A topic that exists, and that the user may describe.
+/// An existing topic that the user may describe.
 pub(super) struct Topic {
     pub(super) name: Arc<str>,
     pub(super) metadata: TopicMetadata,

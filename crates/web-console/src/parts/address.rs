@@ -1,7 +1,8 @@
-//! Builds page URLs. Pages never hard-code a URL, so all links work behind a reverse proxy. No I/O.
+//! Builds page URLs. Pages never hard-code a URL, so all links work behind a reverse proxy.
+//! Performs no I/O.
 //!
-//! Topic names are safe in a path. The names of groups, subjects, connectors and users can be
-//! arbitrary strings, so they go in the query string.
+//! Topic names are safe in a path. Group, subject, connector and user names can be arbitrary
+//! strings, so they go in the query string.
 
 use std::fmt::{self, Display};
 
@@ -13,7 +14,7 @@ use crate::request_context::PageRequest;
 /// Characters that are percent-encoded in path segments, parameters and forms.
 pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
-/// The URL builder of one console.
+/// The console's URL builder.
 #[derive(Clone, Debug)]
 pub(crate) struct UrlBuilder {
     prefix: String,
@@ -31,7 +32,7 @@ impl UrlBuilder {
         Self { prefix }
     }
 
-    /// Returns the base path of all pages, which is the cookie path.
+    /// Returns the base path for all pages, which is also the cookie path.
     pub(crate) fn root(&self) -> &str {
         if self.prefix.is_empty() { "/" } else { &self.prefix }
     }

@@ -1,4 +1,4 @@
-//! Server-rendered SVG charts. No I/O.
+//! Server-rendered SVG charts. Performs no I/O.
 //!
 //! A series has evenly spaced values, oldest first, with `None` for a gap. Labels are outside the
 //! SVG, because the SVG is stretched to fill the available space.
@@ -11,7 +11,7 @@ const HEIGHT: f64 = 60.0;
 
 /// A time series that ends now.
 pub(crate) struct Chart<'a> {
-    /// Such as `Records in`.
+    /// The title, such as `Records in`.
     pub(crate) title: &'a str,
     /// Time of the first value, such as `2 h ago`.
     pub(crate) since: &'a str,
@@ -66,7 +66,7 @@ fn highest(values: &[Option<f64>]) -> f64 {
     values.iter().flatten().copied().filter(|value| value.is_finite()).fold(0.0, f64::max)
 }
 
-/// Returns the SVG path of a series, scaled from zero to `top`.
+/// Returns the SVG path for a series, scaled from zero to `top`.
 fn line(values: &[Option<f64>], top: f64) -> String {
     let step = WIDTH / (values.len().max(2) - 1) as f64;
     let mut path = String::new();

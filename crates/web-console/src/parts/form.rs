@@ -31,7 +31,7 @@ impl RequestContext {
         post(to, &self.console.sessions.token(&self.request.browser_id), action, fields)
     }
 
-    /// Renders a form that is collapsed under `summary`, unless its submission just failed.
+    /// Renders a form collapsed under `summary`, or expanded if its submission just failed.
     pub(crate) fn collapsed_form(&self, summary: &str, action: &str, fields: Markup) -> Markup {
         html! {
             details.action open[self.action() == action] {
@@ -60,7 +60,7 @@ impl RequestContext {
         }
     }
 
-    /// Renders a drop-down from value and label pairs. The first option is the default.
+    /// Renders a drop-down from value-label pairs. The first option is the default.
     pub(crate) fn select(
         &self,
         label: &str,
@@ -80,7 +80,7 @@ impl RequestContext {
         }
     }
 
-    /// Renders the type-to-confirm field and the submit button of a deletion form.
+    /// Renders a deletion form's type-to-confirm field and submit button.
     pub(crate) fn confirmation(&self, name: &str, button: &str) -> Markup {
         html! {
             (self.field(&format!("Type {} to confirm", visible(name)), CONFIRMATION, ""))

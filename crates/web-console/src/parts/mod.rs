@@ -1,4 +1,4 @@
-//! Components that pages share.
+//! Shared page components.
 
 pub(crate) mod address;
 pub(crate) mod chart;

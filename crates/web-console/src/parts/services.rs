@@ -1,4 +1,4 @@
-//! Components of the connector, query and schema pages.
+//! Components for the connector, query and schema pages.
 
 use std::collections::HashMap;
 
@@ -15,7 +15,7 @@ use super::values::{link, or_dash};
 use crate::error::PageError;
 use crate::request_context::RequestContext;
 
-/// Maximum number of topics in one list of links.
+/// Maximum number of topics in a list of links.
 const TOPICS_MAX: usize = 10;
 
 /// Renders a state name as reported by its server.
@@ -56,7 +56,7 @@ pub(crate) fn curl(service: &Service, method: &Method, path: &str, data: Option<
     format!("curl -X {method} {}{}", shell_quote(&url), data.unwrap_or_default())
 }
 
-/// Returns the lag of each group whose lag is known.
+/// Returns each group's lag, where known.
 pub(crate) async fn lags(admin: &Admin) -> HashMap<String, i64> {
     let all = groups::all(admin).await.unwrap_or_default();
     all.groups.into_iter().filter_map(|group| group.lag().map(|lag| (group.id, lag))).collect()

@@ -14,7 +14,7 @@ use super::table::table;
 use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
-/// The action of the form.
+/// The form action.
 pub(crate) const SAVE: &str = "save";
 /// Field name prefixes for the submitted value and for the value that the form originally showed.
 const SUBMITTED_PREFIX: &str = "value.";

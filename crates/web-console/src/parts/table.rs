@@ -7,7 +7,7 @@ use crate::request_context::RequestContext;
 
 /// Maximum rows per page.
 const ROWS_MAX: usize = 100;
-/// Id of the element that the script replaces while a filter is typed.
+/// ID of the element that the script replaces as the user types a filter.
 pub(crate) const LIST: &str = "list";
 
 /// Renders a table that scrolls horizontally if it is too wide. `head` holds `th` elements, and
@@ -52,7 +52,7 @@ impl RequestContext {
         }
     }
 
-    /// Returns the rows of the requested page and the pagination links.
+    /// Returns the rows on the requested page, along with the pagination links.
     pub(crate) fn paged<'a, T>(&self, rows: &'a [T]) -> (&'a [T], Markup) {
         let pages = rows.len().div_ceil(ROWS_MAX).max(1);
         let page = self.text("page").parse().unwrap_or(1).clamp(1, pages);

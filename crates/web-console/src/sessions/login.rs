@@ -15,8 +15,7 @@ pub(crate) struct Credentials<'a> {
 }
 
 /// Tries each mechanism, because a user may have credentials for only some of them. Returns `None`
-/// if all fail. Brokers log every failure, so the mechanism of the last successful login is tried
-/// first.
+/// if all fail. Brokers log every failure, so the last successful mechanism is tried first.
 pub(crate) async fn log_in(
     console: &Console,
     Credentials { user, password, is_token }: Credentials<'_>,

@@ -1,5 +1,5 @@
 //! OpenID Connect logins in progress. Any visitor can start a login, so their number and age are
-//! limited. No I/O.
+//! limited. Performs no I/O.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     fn started_login(number: usize, address: usize, started_at: Instant) -> StartedLogin<usize> {
-        let peer = [10, 0, 0, u8::try_from(address).expect("small")].into();
+        let peer = [10, 0, 0, u8::try_from(address).expect("the value fits")].into();
         StartedLogin {
             state: number.to_string(),
             browser_id: "own".to_owned(),

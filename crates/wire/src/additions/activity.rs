@@ -9,8 +9,8 @@ const EVENT_BYTES_MIN: usize = 34;
 /// The recent events that a broker has retained. Requested and returned in DescribeCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeActivity {
-    /// The time since which the list is complete, in milliseconds since the Unix epoch. This is the
-    /// broker's start time, or the latest time of an evicted event.
+    /// The list is complete from this time onward, in milliseconds since the Unix epoch. This is
+    /// the broker's start time, or the timestamp of the newest evicted event.
     pub complete_since_ms: i64,
     /// The events, oldest first within each kind.
     pub events: Vec<Event>,
@@ -19,7 +19,7 @@ pub struct NodeActivity {
 /// The outcome of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EventKind {
-    /// A change that was made.
+    /// A successful change.
     #[default]
     Change = 0,
     /// A request that the authorizer denied, or a change that failed.
@@ -28,7 +28,7 @@ pub enum EventKind {
     RefusedLogin = 2,
 }
 
-/// Something that a client did or tried, once or several times.
+/// An action that a client performed or attempted, one or more times.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Event {
     /// The outcome of the event.
@@ -39,9 +39,9 @@ pub struct Event {
     pub last_ms: i64,
     /// The number of occurrences.
     pub count: i64,
-    /// The error of a change that failed; otherwise 0.
+    /// The error code for a failed change; otherwise 0.
     pub error_code: i16,
-    /// The code of the ACL operation that the client lacked.
+    /// The code for the ACL operation that the client was denied.
     pub missing_operation: Option<i8>,
     /// The ACL resource type code, or 0 for an authentication failure.
     pub resource_type: i8,
@@ -50,7 +50,7 @@ pub struct Event {
     /// The principal, such as `User:alice`. For an authentication failure, the claimed user, or
     /// empty.
     pub principal: String,
-    /// The network address of the client.
+    /// The client's network address.
     pub address: String,
     /// The API name. For an authentication failure, the SASL mechanism, or empty.
     pub request: String,

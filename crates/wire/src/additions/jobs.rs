@@ -1,4 +1,4 @@
-//! Background jobs of a node that keep failing.
+//! A node's persistently failing background jobs.
 
 use super::Addition;
 use crate::codec::{DecodeError, EncodeError, Reader, Writer};
@@ -9,14 +9,14 @@ const JOB_BYTES_MIN: usize = 29;
 /// The failing background jobs that a node knows of. Requested and returned in DescribeCluster and BrokerHeartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobFailures {
-    /// One entry for each failing kind of job on each node.
+    /// One entry per failing job kind per node.
     pub jobs: Vec<JobFailure>,
 }
 
-/// One kind of background job that keeps failing on one node.
+/// A kind of background job that keeps failing on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobFailure {
-    /// The node that runs the job. A broker also reports the jobs of the active controller.
+    /// The node that runs the job. A broker also reports the active controller's jobs.
     pub node_id: i32,
     /// The `job_name` label of the job's metric, such as `remote-copy`.
     pub name: String,
@@ -32,7 +32,7 @@ pub struct JobFailure {
     pub failing_for_ms: i64,
     /// The number of failed attempts.
     pub attempts: i64,
-    /// The error message of the latest failed attempt.
+    /// The error message from the latest failed attempt.
     pub last_error: String,
 }
 

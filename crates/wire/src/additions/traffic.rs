@@ -30,7 +30,7 @@ pub struct NodeReport {
     pub now: Point,
     /// One point per minute since the node started, oldest first, covering at most 26 hours.
     pub history: Vec<Point>,
-    /// The certificates of the broker's listeners.
+    /// The broker's listener certificates.
     pub certificates: Vec<Certificate>,
     /// Clients whose last request was throttled by a quota, longest delay first.
     pub throttled: Vec<ThrottledClient>,
@@ -54,16 +54,16 @@ pub struct Point {
     pub free_bytes: i64,
 }
 
-/// The certificate of a listener.
+/// A listener's certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Certificate {
-    /// The name of the listener.
+    /// The listener name.
     pub listener: String,
     /// The expiration time, in milliseconds since the Unix epoch.
     pub expires_at_ms: i64,
 }
 
-/// A client that is throttled by a quota.
+/// A client throttled by a quota.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ThrottledClient {
     /// The user, or empty if the quota is not per user.
@@ -72,7 +72,7 @@ pub struct ThrottledClient {
     pub client_id: String,
     /// The quota name, such as `producer_byte_rate`.
     pub quota: String,
-    /// The throttle time of the client's last request, in milliseconds.
+    /// The throttle time for the client's last request, in milliseconds.
     pub delay_ms: i64,
 }
 

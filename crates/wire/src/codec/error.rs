@@ -11,7 +11,7 @@ pub enum DecodeError {
         offset: usize,
         /// The length of the value in bytes.
         needed: usize,
-        /// The number of bytes that are left.
+        /// The number of bytes remaining.
         remaining: usize,
     },
     /// A variable-length integer is unterminated or overflows its type.
@@ -33,7 +33,7 @@ pub enum DecodeError {
         offset: usize,
         /// The count.
         count: usize,
-        /// The number of bytes that are left.
+        /// The number of bytes remaining.
         remaining: usize,
     },
     /// An element count would exceed the reader's memory limit.
@@ -44,7 +44,7 @@ pub enum DecodeError {
         /// The count.
         count: usize,
     },
-    /// A string of more than 32767 bytes.
+    /// A string longer than 32767 bytes.
     #[error("string of {length} bytes at offset {offset} is too long")]
     StringTooLong {
         /// Offset of the string.
@@ -62,7 +62,7 @@ pub enum DecodeError {
         /// The previous tag.
         previous: u32,
     },
-    /// A known tag in a version that does not have it.
+    /// A known tag that is not valid in this version.
     #[error("tag {tag} at offset {offset} is not valid for version {version}")]
     TagNotValid {
         /// Offset of the field's content.
@@ -79,10 +79,10 @@ pub enum DecodeError {
         offset: usize,
         /// The tag.
         tag: u32,
-        /// The bytes that are left.
+        /// The number of unread bytes.
         unread: usize,
     },
-    /// A version that the schema does not have.
+    /// A version that the schema does not define.
     #[error("{message} has no version {version}")]
     UnsupportedVersion {
         /// The schema.
@@ -128,7 +128,7 @@ pub enum EncodeError {
         /// The version.
         version: i16,
     },
-    /// Unknown tagged fields in a version without tagged fields.
+    /// Unknown tagged fields in a version that does not support tagged fields.
     #[error("Tagged fields were set, but version {version} of this message does not support them.")]
     TaggedFieldsNotSupported {
         /// The version.
@@ -140,13 +140,13 @@ pub enum EncodeError {
         /// The tag.
         tag: u32,
     },
-    /// A string of more than 32767 bytes.
+    /// A string longer than 32767 bytes.
     #[error("a string of {length} bytes is too long to be serialized")]
     StringTooLong {
         /// The length of the string in bytes.
         length: usize,
     },
-    /// A byte field, an array or a frame that does not fit into a signed 32-bit length.
+    /// A byte field, array or frame whose length does not fit in a signed 32-bit integer.
     #[error("a length of {length} is too large to be serialized")]
     TooLarge {
         /// The length or count.
@@ -155,7 +155,7 @@ pub enum EncodeError {
     /// A message with a record slot cannot be encoded into a contiguous buffer.
     #[error("a record slot cannot be written to a contiguous buffer")]
     SlotNotAllowed,
-    /// A version that the schema does not have.
+    /// A version that the schema does not define.
     #[error("Can't write version {version} of {message}")]
     UnsupportedVersion {
         /// The schema.

@@ -20,8 +20,8 @@ pub trait Message: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
     /// Decodes one message and advances the reader past it.
     fn decode(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError>;
 
-    /// Encodes the message. Fails if a field that `version` lacks has a non-default value and is
-    /// not ignorable.
+    /// Encodes the message. Fails if a non-ignorable field has a non-default value but does not
+    /// exist in `version`.
     fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError>;
 
     /// Returns the fields present in `version`, with Kafka's field names.

@@ -1,4 +1,4 @@
-//! The record format of internal topics: a 16-bit number followed by a message.
+//! The record format for internal topics: a 16-bit number followed by a message.
 //!
 //! In a key, the number is the record type or version. In a value, it is the value's version.
 

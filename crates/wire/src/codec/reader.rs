@@ -57,7 +57,7 @@ impl<'a> Reader<'a> {
 
     fixed_width! { i8 i16 u16 i32 u32 i64 f64 }
 
-    /// Reads a boolean: any byte but 0 is true.
+    /// Reads a boolean. Any nonzero byte is true.
     pub fn bool(&mut self) -> Result<bool, DecodeError> {
         Ok(self.i8()? != 0)
     }
@@ -94,7 +94,7 @@ impl<'a> Reader<'a> {
         self.nullable_string(flexible)?.ok_or(DecodeError::Null { offset })
     }
 
-    /// Reads a string or null.
+    /// Reads a nullable string.
     pub fn nullable_string(&mut self, flexible: bool) -> Result<Option<String>, DecodeError> {
         let length = if flexible { self.compact_length()? } else { self.string_length()? };
         let Some(length) = length else { return Ok(None) };
@@ -116,7 +116,7 @@ impl<'a> Reader<'a> {
         self.nullable_bytes(flexible)?.ok_or(DecodeError::Null { offset })
     }
 
-    /// Reads a byte field or null.
+    /// Reads a nullable byte field.
     pub fn nullable_bytes(&mut self, flexible: bool) -> Result<Option<Bytes>, DecodeError> {
         let Some(length) = self.length(flexible)? else { return Ok(None) };
         let bytes = self.take(length)?;
@@ -128,7 +128,7 @@ impl<'a> Reader<'a> {
         Ok(Records::Bytes(self.bytes(flexible)?))
     }
 
-    /// Reads record data or null.
+    /// Reads nullable record data.
     pub fn nullable_records(&mut self, flexible: bool) -> Result<Option<Records>, DecodeError> {
         Ok(self.nullable_bytes(flexible)?.map(Records::Bytes))
     }
@@ -147,7 +147,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads an array or null.
+    /// Reads a nullable array.
     pub fn nullable_array<T>(
         &mut self,
         flexible: bool,

@@ -1,4 +1,4 @@
-//! Tagged fields (KIP-482): optional fields at the end of a structure, in ascending order of tag.
+//! Tagged fields (KIP-482): optional fields at the end of a structure, in ascending tag order.
 
 use super::{DecodeError, EncodeError, Reader, Writer};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ pub struct RawTaggedField {
     pub data: Bytes,
 }
 
-/// A tagged field of the schema, ready to be written.
+/// A tagged field defined by the schema, ready to be written.
 pub struct KnownTaggedField<'a> {
     /// The tag.
     pub tag: u32,

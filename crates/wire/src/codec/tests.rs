@@ -1,4 +1,4 @@
-//! Tests of the codec, one primitive at a time.
+//! Tests for each codec primitive.
 
 use bytes::Bytes;
 

@@ -4,7 +4,7 @@ use super::Records;
 use crate::Uuid;
 use bytes::Bytes;
 
-/// A value of a message.
+/// A value in a message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Tree {
     /// No value.
@@ -25,7 +25,7 @@ pub enum Tree {
     Uuid(Uuid),
     /// An array.
     List(Vec<Tree>),
-    /// A structure: Kafka's field names, in the order of the schema.
+    /// A structure, with Kafka's field names in schema order.
     Struct(Vec<(&'static str, Tree)>),
 }
 

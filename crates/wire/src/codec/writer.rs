@@ -120,7 +120,7 @@ impl Writer {
     /// # Panics
     /// Panics if the writer is chunked or counting.
     pub fn into_bytes(self) -> Bytes {
-        assert_eq!(self.mode, Mode::Contiguous, "only a contiguous writer has one piece");
+        assert_eq!(self.mode, Mode::Contiguous, "only a contiguous writer produces a single buffer");
         Bytes::from(self.buffer)
     }
 
@@ -131,7 +131,7 @@ impl Writer {
         Frame { position, len_before: self.len() }
     }
 
-    /// Ends a frame: sets its length to what was written since it was started.
+    /// Ends a frame by setting its length to the number of bytes written since it was started.
     pub fn end_frame(&mut self, frame: Frame) -> Result<(), EncodeError> {
         let length = signed_length(self.len() - frame.len_before)?;
         if self.mode != Mode::Counting {
@@ -196,7 +196,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes a string or null.
+    /// Writes a nullable string.
     pub fn nullable_string(
         &mut self,
         flexible: bool,
@@ -217,7 +217,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes a byte field or null.
+    /// Writes a nullable byte field.
     pub fn nullable_bytes(
         &mut self,
         flexible: bool,
@@ -248,7 +248,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes record data or null.
+    /// Writes nullable record data.
     pub fn nullable_records(
         &mut self,
         flexible: bool,
@@ -277,7 +277,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes an array or null.
+    /// Writes a nullable array.
     pub fn nullable_array<T>(
         &mut self,
         flexible: bool,

@@ -136,7 +136,7 @@ impl Deref for BatchView<'_> {
     }
 }
 
-/// A whole batch that owns its slice of a buffer. Derefs to its [`BatchHeader`].
+/// A complete batch that owns its slice of a buffer. Derefs to its [`BatchHeader`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     header: BatchHeader,
@@ -240,7 +240,7 @@ mod tests {
     fn old_messages_are_recognized_when_they_are_complete() {
         let message = old_message();
         assert!(is_old_message(&message));
-        assert!(is_old_message(&[&message[..], &[7; 9]].concat()), "more may follow");
+        assert!(is_old_message(&[&message[..], &[7; 9]].concat()), "trailing bytes are allowed");
         for len in 0..message.len() {
             assert!(!is_old_message(&message[..len]), "{len} bytes");
         }
@@ -249,6 +249,6 @@ mod tests {
             damaged[at] ^= 0x10;
             assert!(!is_old_message(&damaged), "byte {at}");
         }
-        assert!(!is_old_message(&[0; 100]), "half a batch");
+        assert!(!is_old_message(&[0; 100]), "a partially written batch is not a legacy message");
     }
 }

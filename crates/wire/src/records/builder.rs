@@ -13,25 +13,25 @@ use super::{
     TimestampType, compression,
 };
 
-/// Maximum size of a record in addition to its key, value and headers.
+/// Maximum size of a record, excluding its key, value and headers.
 const RECORD_OVERHEAD_MAX: usize = 21;
 
-/// The header of a new batch.
+/// Header fields for a new batch.
 #[derive(Clone, Debug)]
 pub struct BatchOptions {
     /// Offset of the first record: 0 for a producer.
     pub base_offset: i64,
-    /// Epoch of the leader, or [`NO_PARTITION_LEADER_EPOCH`].
+    /// The leader epoch, or [`NO_PARTITION_LEADER_EPOCH`].
     pub partition_leader_epoch: i32,
     /// Codec and level.
     pub compression: Compression,
-    /// Timestamp of every record of a batch with LogAppendTime; `None` for CreateTime.
+    /// The timestamp shared by all records in a LogAppendTime batch; `None` for CreateTime.
     pub log_append_time: Option<i64>,
     /// The producer ID, or [`NO_PRODUCER_ID`].
     pub producer_id: i64,
-    /// Epoch of the producer, or [`NO_PRODUCER_EPOCH`].
+    /// The producer epoch, or [`NO_PRODUCER_EPOCH`].
     pub producer_epoch: i16,
-    /// Sequence of the first record, or [`NO_SEQUENCE`].
+    /// Sequence number of the first record, or [`NO_SEQUENCE`].
     pub base_sequence: i32,
     /// True for a batch that belongs to a transaction.
     pub is_transactional: bool,
@@ -242,7 +242,7 @@ impl BatchBuilder {
         record_bytes(offset_delta, timestamp_delta, key, value, headers)
     }
 
-    /// Sets the fields that an idempotent producer knows only when it sends.
+    /// Sets the fields that an idempotent producer only knows at send time.
     pub fn set_producer(&mut self, producer_id: i64, producer_epoch: i16, base_sequence: i32) {
         self.options.producer_id = producer_id;
         self.options.producer_epoch = producer_epoch;
@@ -277,8 +277,8 @@ impl BatchBuilder {
         self.write_header(kind, bytes)
     }
 
-    /// Moves the records that are buffered into `encoder`, which is started if necessary. Returns the size of the batch
-    /// so far. The batch must then be completed by [`BatchBuilder::build_from`].
+    /// Moves the buffered records into `encoder`, starting it if necessary. Returns the batch size
+    /// so far. The batch must then be completed with [`BatchBuilder::build_from`].
     pub(super) fn flush(&mut self, encoder: &mut Option<Encoder>) -> Result<usize, BuildError> {
         let encoder = match encoder {
             Some(encoder) => encoder,
@@ -295,7 +295,7 @@ impl BatchBuilder {
         self.write_header(self.options.compression.kind(), encoder.finish()?)
     }
 
-    /// Fills the space for the header at the start of `bytes`.
+    /// Writes the header into the space reserved at the start of `bytes`.
     fn write_header(&self, kind: CompressionType, bytes: Vec<u8>) -> Result<BytesMut, BuildError> {
         let base_offset = self.options.base_offset;
         let last_offset_delta = i32::try_from(self.last_offset.wrapping_sub(base_offset))

@@ -1,4 +1,4 @@
-//! Access to the uncompressed records of a batch.
+//! Access to a batch's uncompressed records.
 use bytes::Bytes;
 
 use super::walk::{SliceSource, Source, walk};
@@ -8,8 +8,8 @@ use super::{BatchError, BatchHeader, Record, RecordView};
 /// array.
 pub const RECORDS_BYTES_MAX: usize = 2_147_483_639;
 
-/// Iterates over records in a slice. Ends after the first error. After the last record it reports bytes that are
-/// left over, as Kafka does.
+/// Iterates over the records in a slice, stopping after the first error. Like Kafka, it reports any
+/// leftover bytes after the last record.
 #[derive(Clone, Debug)]
 pub struct RecordViews<'a> {
     header: BatchHeader,
@@ -58,7 +58,8 @@ impl<'a> Iterator for RecordViews<'a> {
     }
 }
 
-/// The records of a batch in a shared buffer: borrow them with [`Records::views`], or iterate for owned slices.
+/// A batch's records in a shared buffer. Borrow them with [`Records::views`], or iterate to get
+/// owned slices.
 #[derive(Clone, Debug)]
 pub struct Records {
     header: BatchHeader,

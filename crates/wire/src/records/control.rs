@@ -6,9 +6,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{BatchBuilder, BatchOptions, BuildError};
 
-/// Version of the key that Kafka writes.
+/// The key version that Kafka writes.
 const KEY_VERSION: i16 = 0;
-/// Version of the end-of-transaction value that Kafka writes.
+/// The value version that Kafka writes for end transaction markers.
 const END_TRANSACTION_VERSION: i16 = 0;
 
 /// The type of a control record.
@@ -25,9 +25,9 @@ pub enum ControlType {
     SnapshotHeader = 3,
     /// A snapshot ends (`SnapshotFooterRecord`).
     SnapshotFooter = 4,
-    /// The version of the KRaft protocol (`KRaftVersionRecord`).
+    /// The KRaft protocol version (`KRaftVersionRecord`).
     KRaftVersion = 5,
-    /// The voters of the quorum (`VotersRecord`).
+    /// The quorum's voters (`VotersRecord`).
     KRaftVoters = 6,
 }
 
@@ -51,7 +51,7 @@ impl ControlType {
         self as i16
     }
 
-    /// Returns the key of a control record of this type.
+    /// Returns the control record key for this type.
     pub fn key(self) -> [u8; 4] {
         let [version_high, version_low] = KEY_VERSION.to_be_bytes();
         let [id_high, id_low] = self.id().to_be_bytes();
@@ -82,13 +82,13 @@ pub enum ControlError {
     /// The key is too short to hold a version and a type.
     #[error("a control record key must have at least 4 bytes, found {length}")]
     ShortKey {
-        /// Bytes found.
+        /// The actual length in bytes.
         length: usize,
     },
     /// The value is too short to hold its fields.
     #[error("an end transaction marker must have at least 6 bytes, found {length}")]
     ShortValue {
-        /// Bytes found.
+        /// The actual length in bytes.
         length: usize,
     },
     /// A negative version.

@@ -45,7 +45,7 @@ pub enum BatchError {
     Crc {
         /// The checksum in the header.
         stored: u32,
-        /// The checksum of the bytes.
+        /// The computed checksum.
         computed: u32,
     },
     /// A produce request carried no complete batch for a partition.
@@ -89,14 +89,14 @@ pub enum BatchError {
     /// A client sent a control batch.
     #[error("clients are not allowed to write control records")]
     ControlBatch,
-    /// A producer id without a sequence.
+    /// A producer ID without a sequence number.
     #[error(
         "invalid sequence number {base_sequence} in record batch with producerId {producer_id}"
     )]
     Sequence {
         /// Base sequence found.
         base_sequence: i32,
-        /// Producer id found.
+        /// Producer ID found.
         producer_id: i64,
     },
     /// A timestamp is below -1 in a batch that must be rebuilt.
@@ -115,7 +115,7 @@ pub enum BatchError {
         /// The limit, `max.message.bytes`.
         maximum: usize,
     },
-    /// The attributes name a codec that does not exist.
+    /// The attributes specify an unknown codec.
     #[error("unknown compression type id: {id}")]
     UnknownCompression {
         /// The three low bits of the attributes.
@@ -124,7 +124,7 @@ pub enum BatchError {
     /// The batch uses zstd, but the request version does not support it.
     #[error("produce requests with version {version} are not allowed to use ZStandard compression")]
     ZstdNotAllowed {
-        /// Version of the produce request.
+        /// The produce request version.
         version: i16,
     },
     /// A compressed stream could not be read.
@@ -136,13 +136,13 @@ pub enum BatchError {
     /// Bytes remain after the last record.
     #[error("incorrect declared batch size, records still remaining after {count} records")]
     BytesAfterLastRecord {
-        /// Records that were read.
+        /// Number of records read.
         count: i32,
     },
     /// Some records are well-formed but violate the topic's rules. There is one entry per record.
     #[error("one or more records have been rejected ({} in total)", .0.len())]
     Records(Vec<super::validate::RecordFault>),
-    /// The records of a compressed batch are too large in total.
+    /// A compressed batch's total decompressed size is too large.
     #[error("the record batch decompresses to more than {maximum} bytes; send smaller batches")]
     DecompressedTooLarge {
         /// The limit.
@@ -183,7 +183,7 @@ impl BatchError {
     }
 }
 
-/// An error in the bytes of one record.
+/// An error in a record's encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecordError {
@@ -198,7 +198,7 @@ pub enum RecordError {
     Size {
         /// The length found.
         size: i32,
-        /// Bytes that are left.
+        /// The number of bytes remaining.
         remaining: usize,
     },
     /// The record is larger than the caller allows.
@@ -242,7 +242,7 @@ pub enum RecordError {
     /// The decompressor failed while the record was being read.
     #[error("failed to decompress record stream")]
     Stream,
-    /// A record of a compressed batch has too many headers.
+    /// A record in a compressed batch has too many headers.
     #[error("the record has {count} headers, which exceeds the maximum of {maximum}")]
     TooManyHeaders {
         /// The number of headers.

@@ -8,11 +8,11 @@ use super::compression::CompressionType;
 
 /// The size of the batch header in bytes.
 pub const HEADER_BYTES: usize = 61;
-/// Bytes that the length field does not count: base offset and the field itself.
+/// Bytes not counted by the length field: the base offset and the field itself.
 pub const LENGTH_OVERHEAD_BYTES: usize = 12;
 /// The format this module reads and writes.
 pub const MAGIC: i8 = 2;
-/// The timestamp of a record that has none.
+/// Sentinel for a record without a timestamp.
 pub const NO_TIMESTAMP: i64 = -1;
 /// The producer ID in a batch from a non-idempotent producer.
 pub const NO_PRODUCER_ID: i64 = -1;
@@ -66,7 +66,7 @@ impl TimestampType {
     }
 }
 
-/// The attribute bits of a batch.
+/// A batch's attribute bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attributes(pub i16);
 
@@ -157,15 +157,15 @@ pub struct BatchHeader {
     pub attributes: Attributes,
     /// Last offset minus base offset.
     pub last_offset_delta: i32,
-    /// The base of the records' timestamp deltas; the delete horizon when there is one.
+    /// The base for the records' timestamp deltas. Holds the delete horizon, if there is one.
     pub base_timestamp: i64,
-    /// Largest timestamp of the records, or the append time.
+    /// The largest record timestamp, or the append time.
     pub max_timestamp: i64,
     /// The producer ID, or [`NO_PRODUCER_ID`].
     pub producer_id: i64,
-    /// Epoch of the producer.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// Sequence of the first record.
+    /// Sequence number of the first record.
     pub base_sequence: i32,
     /// The number of records.
     pub count: i32,
@@ -355,7 +355,7 @@ pub const fn decrement_sequence(sequence: i32, decrement: i32) -> i32 {
 }
 
 fn field<const N: usize>(bytes: &[u8; HEADER_BYTES], at: usize) -> [u8; N] {
-    *bytes[at..].first_chunk().expect("every field ends before the header does")
+    *bytes[at..].first_chunk().expect("every field lies within the header")
 }
 
 #[cfg(test)]

@@ -13,12 +13,12 @@ use super::{
     BatchError, BatchHeader, CompressionError, CompressionType, Record, RecordError, RecordView,
 };
 
-/// Bytes that are decompressed at once.
+/// Number of bytes to decompress at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 /// The longest encoding of a record's length, attributes, timestamp delta and offset delta.
 const RECORD_PREFIX_BYTES: usize = 5 + 1 + 10 + 5;
 
-/// An iterator over the records of a batch, which decompresses them as it advances. It ends after the first error.
+/// An iterator that decompresses a batch's records as it advances. It stops after the first error.
 ///
 /// ```
 /// use ottla_wire::records::{Batch, BatchBuilder, BatchOptions};
@@ -81,8 +81,8 @@ impl RecordReader {
         Self { first_offset: offset, ..self }
     }
 
-    /// Fails with [`RecordError::TooLarge`] at a compressed record of more than `bytes_max` bytes, before it is
-    /// decompressed.
+    /// Fails with [`RecordError::TooLarge`] on reaching a compressed record larger than `bytes_max`
+    /// bytes, without decompressing it.
     #[must_use]
     pub fn with_record_limit(self, bytes_max: usize) -> Self {
         Self { record_bytes_max: bytes_max, ..self }
@@ -102,7 +102,7 @@ impl RecordReader {
         Some(offset)
     }
 
-    /// Returns true after the last record, and after an error.
+    /// Returns true after the last record or an error.
     pub fn is_finished(&self) -> bool {
         self.records_left == 0
     }
@@ -177,7 +177,7 @@ impl RecordReader {
         Ok(true)
     }
 
-    /// Makes `length` bytes available after the position, unless the stream ends first.
+    /// Makes `length` bytes available from the current position, unless the stream ends first.
     fn fill(&mut self, length: usize) -> Result<(), BatchError> {
         let rest = &self.chunk[self.position..];
         let Some(codec) = self.codec.as_mut().filter(|_| rest.len() < length) else {
@@ -185,7 +185,7 @@ impl RecordReader {
         };
         let allowed = (self.batch_bytes_max - self.decompressed_bytes).saturating_add(1);
         let needed = (length - rest.len()).max(CHUNK_BYTES).min(allowed);
-        // The size that a record claims is not trusted, so the buffer grows with the bytes that really arrive.
+        // The declared record size is untrusted, so the buffer grows only as data arrives.
         let expected = self.header.size().saturating_mul(4).max(self.decompressed_bytes);
         let mut chunk = Vec::with_capacity(rest.len() + expected.min(CHUNK_BYTES));
         chunk.extend_from_slice(rest);
@@ -210,7 +210,7 @@ impl RecordReader {
         Ok(())
     }
 
-    /// Decompresses up to `length` bytes after the chunk, drops them, and returns their number.
+    /// Decompresses and discards up to `length` bytes past the chunk. Returns the number discarded.
     fn drop_decompressed(&mut self, length: usize) -> Result<usize, BatchError> {
         let Some(codec) = &mut self.codec else { return Ok(0) };
         let dropped = io::copy(&mut codec.take(length as u64), &mut io::sink())

@@ -12,7 +12,7 @@ use super::{
     RecordReader, RecordView, TimestampType,
 };
 
-/// Uncompressed bytes that are buffered. A smaller batch is compressed in one step.
+/// Number of uncompressed bytes to buffer. A smaller batch is compressed in one step.
 const BUFFER_BYTES: usize = 4 << 20;
 
 /// Rewrites `batch` with the given codec and with consecutive offsets starting at its base offset.
@@ -125,7 +125,8 @@ impl Writer {
         let compression = Compression::new(batch.attributes.compression()?);
         let original = options_of(batch);
         let delete_horizon_ms = delete_horizon_ms.or(original.delete_horizon_ms);
-        // The output has no limit. A batch that was left uncompacted would keep values whose tombstones are removed later.
+        // The output size is not limited, because leaving a batch uncompacted would keep values
+        // whose tombstones are later removed.
         Ok(Self::new(BatchOptions { compression, delete_horizon_ms, ..original }, usize::MAX))
     }
 

@@ -49,7 +49,7 @@ pub struct HeaderView<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-/// The headers of a record.
+/// A record's headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Headers<'a> {
     bytes: &'a [u8],
@@ -101,7 +101,7 @@ pub struct Record {
     pub headers: Vec<RecordHeader>,
 }
 
-/// A header of a record.
+/// A record header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
     /// The key's bytes, UTF-8 by convention.

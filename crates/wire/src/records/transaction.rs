@@ -1,12 +1,12 @@
 //! Producer identities and transaction outcomes, as recorded in batches.
 use super::EndTransactionMarker;
 
-/// A producer id with one of its epochs.
+/// A producer ID and epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProducerIdAndEpoch {
-    /// Id of the producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Epoch of the producer.
+    /// The producer epoch.
     pub producer_epoch: i16,
 }
 
@@ -18,11 +18,11 @@ impl ProducerIdAndEpoch {
 /// A completed transaction, as described by its marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct EndedTransaction {
-    /// Producer of the transaction.
+    /// The transaction's producer.
     pub producer: ProducerIdAndEpoch,
     /// True for a committed transaction, false for an aborted one.
     pub is_commit: bool,
-    /// Epoch of the transaction coordinator.
+    /// The transaction coordinator epoch.
     pub coordinator_epoch: i32,
     /// The `transaction.version` with which the transaction ended. It determines how the log
     /// validates the producer epoch.

@@ -33,7 +33,7 @@ pub struct DecompressionLimits {
     pub headers_max: usize,
 }
 
-/// Rules for the records of a topic.
+/// A topic's record validation rules.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordRules {
     /// The broker's current time, in milliseconds since the Unix epoch.
@@ -55,7 +55,7 @@ pub struct Summary {
     pub count: i32,
     /// The codec of the received batch.
     pub compression: CompressionType,
-    /// Largest timestamp of the records, or [`NO_TIMESTAMP`].
+    /// The largest record timestamp, or [`NO_TIMESTAMP`].
     pub max_timestamp: i64,
     /// Index of the first record with that timestamp; -1 when there is none.
     pub max_timestamp_index: i32,
@@ -279,7 +279,7 @@ pub fn check_new_records(
     limits: &DecompressionLimits,
 ) -> Result<Summary, BatchError> {
     let kind = batch.attributes.compression()?;
-    // A snappy block is decompressed whole, before any of its records can be checked.
+    // A snappy block is fully decompressed before any of its records can be checked.
     if kind == CompressionType::Snappy
         && has_snappy_block_above(batch.body(), limits.batch_bytes_max)
     {

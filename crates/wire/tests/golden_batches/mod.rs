@@ -21,7 +21,7 @@ pub fn read(name: &str) -> Bytes {
 
 /// Reads a golden file as a string.
 pub fn read_text(name: &str) -> String {
-    String::from_utf8(read(name).to_vec()).expect("golden texts are UTF-8")
+    String::from_utf8(read(name).to_vec()).expect("golden text files are UTF-8")
 }
 
 fn shown(bytes: Option<&[u8]>) -> String {
@@ -41,7 +41,7 @@ fn shown(bytes: Option<&[u8]>) -> String {
 pub fn described(name: &str, bytes: Bytes) -> String {
     let mut text = format!("file {name}\n");
     for batch in Batches::new(bytes) {
-        let batch = batch.expect("golden batches are whole");
+        let batch = batch.expect("golden batches are complete");
         let horizon = batch.delete_horizon_ms();
         let _ = writeln!(
             text,

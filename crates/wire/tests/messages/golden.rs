@@ -15,7 +15,7 @@ fn kafka_reads_and_writes_the_same() {
         let [name, read, write, input, expected] = words[..] else { panic!("{line}") };
         let read: i16 = read.parse().unwrap();
         let write: i16 = write.parse().unwrap();
-        let probe = probe(name).unwrap_or_else(|| panic!("no message {name}"));
+        let probe = probe(name).unwrap_or_else(|| panic!("unknown message {name}"));
         let written = match input {
             "-" => (probe.encode_default)(write),
             _ => {

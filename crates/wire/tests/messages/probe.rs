@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use ottla_wire::codec::Tree;
 use ottla_wire::{Chunk, DecodeError, EncodeError, Message, Reader, Writer};
 
-/// The functions of one message type.
+/// The operations for a message type.
 pub struct Probe {
     pub first: i16,
     pub last: i16,

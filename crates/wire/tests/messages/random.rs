@@ -1,4 +1,4 @@
-//! Random messages from seeds.
+//! Generates seeded random messages.
 
 use crate::schema::{Field, Kind, Schema};
 use crate::value::{Structure, Value, default};
@@ -13,7 +13,7 @@ pub fn seed() -> u64 {
     }
 }
 
-/// A small generator (SplitMix64, Steele and others, 2014).
+/// A small random number generator (SplitMix64, Steele et al., 2014).
 pub struct Random(pub u64);
 
 impl Random {

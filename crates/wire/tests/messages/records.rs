@@ -1,4 +1,4 @@
-//! Tests for the records of internal topics, including their type and version prefixes.
+//! Tests for internal topic records, including their type and version prefixes.
 
 use crate::random::{self, Random};
 use crate::schema::{SCHEMAS, Schema};
@@ -21,7 +21,7 @@ fn bodies(artifact: &str, kind: &str) -> Vec<(&'static Schema, i16, Vec<u8>)> {
     for schema in SCHEMAS.iter().filter(|s| s.artifact == artifact && s.kind == kind) {
         for version in schema.first..=schema.last {
             let value = random::message(schema, version, &mut random);
-            let body = value::encode(schema, &value, version).expect("fits its version");
+            let body = value::encode(schema, &value, version).expect("the value is valid for its version");
             bodies.push((schema, version, body));
         }
     }
@@ -34,14 +34,14 @@ macro_rules! coordinator {
         #[test]
         fn $test() {
             for (schema, _, body) in bodies($artifact, "coordinator-key") {
-                let number = schema.api_key.expect("records have numbers");
+                let number = schema.api_key.expect("records have type IDs");
                 let bytes = Bytes::from([&number.to_be_bytes()[..], &body].concat());
                 let key = $key::decode(&bytes).expect(&schema.name);
                 assert_eq!((key.record_type(), key.name()), (number, &*schema.name));
                 assert_eq!(key.encode(), Ok(bytes));
             }
             for (schema, version, body) in bodies($artifact, "coordinator-value") {
-                let number = schema.api_key.expect("records have numbers");
+                let number = schema.api_key.expect("records have type IDs");
                 let bytes = Bytes::from([&version.to_be_bytes()[..], &body].concat());
                 let (value, read) = $value::decode(number, &bytes).expect(&schema.name);
                 assert_eq!(
@@ -71,7 +71,7 @@ coordinator!(share_records, "kafka-share-coordinator", ShareRecordKey, ShareReco
 #[test]
 fn metadata_records() {
     for (schema, version, body) in bodies("kafka-metadata", "metadata") {
-        let number = schema.api_key.expect("records have numbers");
+        let number = schema.api_key.expect("records have type IDs");
         let bytes = Bytes::from([&[1, number as u8, version as u8][..], &body].concat());
         let (record, read) = MetadataRecord::decode(&bytes).expect(&schema.name);
         assert_eq!((record.record_type(), record.name(), read), (number, &*schema.name, version));
@@ -91,7 +91,7 @@ fn metadata_records() {
 #[test]
 fn remote_log_metadata_records() {
     for (schema, version, body) in bodies("kafka-storage", "metadata") {
-        let number = schema.api_key.expect("records have numbers");
+        let number = schema.api_key.expect("records have type IDs");
         let bytes = Bytes::from([&[1, number as u8, version as u8][..], &body].concat());
         let (record, read) = RemoteLogMetadataRecord::decode(&bytes).expect(&schema.name);
         assert_eq!((record.record_type(), record.name(), read), (number, &*schema.name, version));
@@ -102,19 +102,19 @@ fn remote_log_metadata_records() {
 #[test]
 fn bodies_of_any_api() {
     for (schema, version, body) in bodies("kafka-clients", "request") {
-        let key = ApiKey::try_from(schema.api_key.expect("requests have keys")).expect("known");
+        let key = ApiKey::try_from(schema.api_key.expect("requests have API keys")).expect("a known API key");
         let bytes = Bytes::from(body);
-        let body = RequestBody::decode(key, &mut Reader::new(&bytes), version).expect("ours");
+        let body = RequestBody::decode(key, &mut Reader::new(&bytes), version).expect("our own encoding should decode");
         let mut writer = Writer::contiguous(0);
-        body.encode(&mut writer, version).expect("the same version");
+        body.encode(&mut writer, version).expect("re-encoding in the same version should succeed");
         assert_eq!((body.api_key(), writer.into_bytes()), (key, bytes));
     }
     for (schema, version, body) in bodies("kafka-clients", "response") {
-        let key = ApiKey::try_from(schema.api_key.expect("responses have keys")).expect("known");
+        let key = ApiKey::try_from(schema.api_key.expect("responses have API keys")).expect("a known API key");
         let bytes = Bytes::from(body);
-        let body = ResponseBody::decode(key, &mut Reader::new(&bytes), version).expect("ours");
+        let body = ResponseBody::decode(key, &mut Reader::new(&bytes), version).expect("our own encoding should decode");
         let mut writer = Writer::contiguous(0);
-        body.encode(&mut writer, version).expect("the same version");
+        body.encode(&mut writer, version).expect("re-encoding in the same version should succeed");
         assert_eq!((body.api_key(), writer.into_bytes()), (key, bytes));
     }
 }

@@ -5,7 +5,7 @@ use serde_json::Value as Json;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// The committed definitions that have valid versions.
+/// The checked-in definitions that have valid versions.
 pub static SCHEMAS: LazyLock<Vec<Schema>> = LazyLock::new(|| {
     let text = include_str!("../../definitions.json");
     let definitions: Vec<Json> = serde_json::from_str(text).expect("definitions are JSON");
@@ -101,7 +101,7 @@ impl Schema {
 impl Field {
     fn parse_all(json: &Json, structures: &mut HashMap<String, Vec<Field>>) -> Vec<Field> {
         let fields = json.as_array().into_iter().flatten();
-        fields.map(|field| Field::parse(field, structures).expect("a field is complete")).collect()
+        fields.map(|field| Field::parse(field, structures).expect("a complete field definition")).collect()
     }
 
     fn parse(json: &Json, structures: &mut HashMap<String, Vec<Field>>) -> Option<Field> {

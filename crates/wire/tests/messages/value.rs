@@ -77,7 +77,7 @@ fn structure(
     version: i16,
     out: &mut Vec<u8>,
 ) -> Result<(), EncodingError> {
-    let Value::Structure(Structure { values, unknown }) = value else { panic!("no structure") };
+    let Value::Structure(Structure { values, unknown }) = value else { panic!("expected a structure") };
     let flexible = schema.flexible.has(version);
     let mut tagged = unknown.clone();
     for (field, value) in fields.iter().zip(values) {
@@ -163,7 +163,7 @@ fn plain(
         (Kind::Structure(name), value) => {
             structure(schema, &schema.structures[name], value, version, out)?;
         }
-        other => panic!("{other:?} do not fit"),
+        other => panic!("type and value do not match: {other:?}"),
     }
     Ok(())
 }
@@ -186,13 +186,13 @@ fn varint(mut value: u64, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
-/// Returns the fields of a message that are present in `version`.
+/// Returns the message fields present in `version`.
 pub fn tree(schema: &Schema, value: &Value, version: i16) -> Tree {
     structure_tree(schema, &schema.fields, value, version)
 }
 
 fn structure_tree(schema: &Schema, fields: &[Field], value: &Value, version: i16) -> Tree {
-    let Value::Structure(Structure { values, .. }) = value else { panic!("no structure") };
+    let Value::Structure(Structure { values, .. }) = value else { panic!("expected a structure") };
     let shown = fields
         .iter()
         .zip(values)
@@ -223,6 +223,6 @@ fn plain_tree(schema: &Schema, kind: &Kind, value: &Value, version: i16) -> Tree
         (Kind::Structure(name), value) => {
             structure_tree(schema, &schema.structures[name], value, version)
         }
-        other => panic!("{other:?} do not fit"),
+        other => panic!("type and value do not match: {other:?}"),
     }
 }

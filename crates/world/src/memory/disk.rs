@@ -61,7 +61,7 @@ impl MemoryDisk {
         self
     }
 
-    /// Sets the faults of the whole disk.
+    /// Sets the faults for the whole disk.
     pub fn set_faults(&self, faults: Faults) {
         self.state().faults.set(faults);
     }
@@ -164,7 +164,7 @@ impl State {
     }
 
     fn contents(&mut self, id: u64) -> &mut Contents {
-        self.files.get_mut(&id).expect("a named or open file has contents")
+        self.files.get_mut(&id).expect("a linked or open file has contents")
     }
 
     fn part_of(&self, len: usize, faults: &Faults) -> usize {

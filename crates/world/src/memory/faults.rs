@@ -8,22 +8,22 @@ use crate::Random;
 /// Faults and their frequency. The default is a fault-free disk with unlimited capacity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
-    /// One in this many writes fails with an IO error (0: none).
+    /// One in this many writes fails with an I/O error (0 means never).
     pub write_error_one_in: u64,
-    /// One in this many reads fails with an IO error (0: none).
+    /// One in this many reads fails with an I/O error (0 means never).
     pub read_error_one_in: u64,
-    /// One in this many syncs fails with an IO error (0: none). Some unsynced bytes reach the disk
-    /// and the rest are dropped, so the next sync succeeds without writing them.
+    /// One in this many syncs fails with an I/O error (0 means never). Some unsynced bytes reach
+    /// the disk and the rest are dropped, so the next sync succeeds without writing them.
     pub sync_error_one_in: u64,
-    /// One in this many creations, renames and removals fails with an IO error (0: none).
+    /// One in this many creations, renames and removals fails with an I/O error (0 means never).
     pub directory_error_one_in: u64,
-    /// One in this many reads and writes is short (0: none).
+    /// One in this many reads and writes is short (0 means never).
     pub short_one_in: u64,
-    /// Capacity for file data (0: unlimited). A write that crosses the limit is short, and a write
-    /// that starts beyond it fails with `StorageFull`. Creating a file may also fail on a full
-    /// disk.
+    /// Capacity for file data (0 means unlimited). A write that crosses the limit is short, and a
+    /// write that starts beyond it fails with `StorageFull`. Creating a file may also fail on a
+    /// full disk.
     pub capacity_bytes: u64,
-    /// Failed syncs return `StorageFull` instead of an IO error.
+    /// Failed syncs return `StorageFull` instead of an I/O error.
     pub sync_reports_full: bool,
     /// The machine halts when a file sync fails, so the caller never sees the sync error.
     pub sync_error_stops: bool,
@@ -83,7 +83,7 @@ impl Countdown {
         self.is_stopped = true;
     }
 
-    /// Starts the machine again.
+    /// Restarts the machine.
     pub(super) fn restart(&mut self) {
         self.left = None;
         self.is_stopped = false;
@@ -123,7 +123,7 @@ pub(super) fn fail_sync(random: &SeededRandom, faults: &Faults) -> io::Result<()
     }
 }
 
-/// Fails with an IO error with a probability of one in `one_in`.
+/// Fails with an I/O error with a probability of one in `one_in`.
 pub(super) fn fail(random: &SeededRandom, one_in: u64) -> io::Result<()> {
     if happens(random, one_in) { Err(io::Error::from_raw_os_error(5)) } else { Ok(()) }
 }

@@ -25,7 +25,7 @@ pub(super) enum NamespaceChange {
 pub(super) struct Namespace {
     current: BTreeMap<PathBuf, Node>,
     durable: BTreeMap<PathBuf, Node>,
-    /// Changes that no directory sync has made durable, in the order in which they happened.
+    /// Changes not yet made durable by a directory sync, oldest first.
     pending: Vec<NamespaceChange>,
     /// If set, losing one change also loses all later changes.
     in_order: bool,

@@ -45,7 +45,7 @@ fn unsynced_writes_are_kept_torn_or_lost() {
         disk.sync_dir(Path::new("/")).unwrap();
         write(&disk, "/file", &written, false);
         disk.crash();
-        match contents(&disk, "/file").expect("the name was synced") {
+        match contents(&disk, "/file").expect("the directory entry was synced") {
             found if found == written => kept += 1,
             found if found.is_empty() => lost += 1,
             _ => torn += 1,
@@ -63,7 +63,7 @@ fn replacement_is_all_or_nothing() {
         let replaced = replace_file(&disk, Path::new("/file"), b"new").is_ok();
         disk.set_faults(Faults::default());
         disk.crash();
-        let found = contents(&disk, "/file").expect("one of the two is there");
+        let found = contents(&disk, "/file").expect("either the old or the new file should exist");
         let allowed: &[&[u8]] = if replaced { &[b"new"] } else { &[b"old", b"new"] };
         assert!(allowed.contains(&found.as_slice()), "seed {seed}: {found:?}");
     }
@@ -90,7 +90,7 @@ fn full_disk_rejects_writes_that_do_not_fit() {
     disk.set_faults(Faults { capacity_bytes: 10, ..Faults::default() });
     let file = disk.open(Path::new("/file"), OpenMode::Create).unwrap();
     file.write_at(&[IoSlice::new(&[1; 10])], 0).unwrap();
-    assert_eq!(file.write_at(&[IoSlice::new(&[1; 10])], 5).unwrap(), 5, "what fits is written");
+    assert_eq!(file.write_at(&[IoSlice::new(&[1; 10])], 5).unwrap(), 5, "the bytes that fit should be written");
     let rejected = file.write_at(&[IoSlice::new(&[1; 10])], 10).unwrap_err();
     assert_eq!(rejected.kind(), ErrorKind::StorageFull);
     assert_eq!(disk.space(Path::new("/")).unwrap().free_bytes, 0);
@@ -126,7 +126,7 @@ fn machine_stops_within_an_operation() {
         write(&disk, "/file", b"", true);
         let before = disk.operations();
         write(&disk, "/other", b"12", true);
-        assert_eq!(disk.operations() - before, 3, "created, written, synced");
+        assert_eq!(disk.operations() - before, 3, "expected a create, a write and a sync");
         let file = disk.open(Path::new("/file"), OpenMode::Write).unwrap();
         disk.stop_after(seed % 2);
         let written = file.write_at(&[IoSlice::new(b"four")], 0);
@@ -140,7 +140,7 @@ fn machine_stops_within_an_operation() {
         }
     }
     assert_eq!(lengths.into_iter().collect::<Vec<_>>(), [0, 1, 2, 3, 4]);
-    assert!((20..80).contains(&renamed), "of a hundred renames some happened: {renamed}");
+    assert!((20..80).contains(&renamed), "only some of the 100 renames should take effect, got {renamed}");
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn failed_sync_drops_unsynced_bytes() {
         disk.set_faults(Faults { sync_error_one_in: 1, ..Faults::default() });
         assert!(file.sync_data().is_err());
         disk.set_faults(Faults::default());
-        file.sync_data().expect("the next one has nothing to do");
+        file.sync_data().expect("the next sync has nothing to write");
         disk.crash();
         lost += u32::from(contents(&disk, "/file").unwrap() != b"bytes");
     }

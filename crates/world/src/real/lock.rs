@@ -19,13 +19,13 @@ use rustix::io::Errno;
 
 use crate::disk::Lock;
 
-/// Device and inode of a file.
+/// A file's device and inode numbers.
 type FileId = (u64, u64);
 
 /// Files that this process has locked.
 static LOCKED: Mutex<BTreeSet<FileId>> = Mutex::new(BTreeSet::new());
 
-/// A locked file. Its descriptor keeps the record lock.
+/// A locked file. Its descriptor holds the record lock.
 #[derive(Debug)]
 pub(super) struct RealLock {
     file: Option<fs::File>,

@@ -13,14 +13,15 @@ use std::path::Path;
 
 use ottla_sim::{SimRng, SeedGuard, seeds};
 
-/// Inputs for each seed.
+/// Number of inputs per seed.
 const INPUTS: usize = 50;
 
-/// The memory that a parser may hold: a fixed part, and a part for each byte of its input.
+/// A parser's memory budget: a fixed amount, plus an amount per input byte.
 const FIXED_BYTES_MAX: usize = 16 << 20;
 const BYTES_PER_INPUT_BYTE_MAX: usize = 500;
 
-/// The fixed part for Avro data, which may have a million values that take no bytes, such as nulls in an array.
+/// The fixed budget for Avro data, which may contain a million zero-length values, such as nulls in
+/// an array.
 const AVRO_FIXED_BYTES_MAX: usize = 160 << 20;
 
 /// Runs a target on one input within the memory limit, and returns whether it accepted the input.
@@ -32,7 +33,7 @@ fn bounded_by(fixed_bytes: usize, target: fn(&[u8]) -> bool, input: &[u8]) -> bo
     let (is_accepted, peak) = memory::peak(|| target(input));
     let limit = fixed_bytes + input.len() * BYTES_PER_INPUT_BYTE_MAX;
     let start = input[..input.len().min(1000)].escape_ascii();
-    assert!(peak <= limit, "{peak} bytes for an input of {}: {start}", input.len());
+    assert!(peak <= limit, "used {peak} bytes for a {}-byte input: {start}", input.len());
     is_accepted
 }
 
@@ -40,7 +41,7 @@ fn run(name: &str, target: fn(&[u8]) -> bool, samples: &[Vec<u8>], usual_seeds: 
     let has_avro_data = matches!(name, "avro_datum" | "iceberg_manifest");
     let fixed_bytes = if has_avro_data { AVRO_FIXED_BYTES_MAX } else { FIXED_BYTES_MAX };
     for (index, sample) in samples.iter().enumerate() {
-        assert!(bounded(target, sample), "sample {index} is rejected: {}", sample.escape_ascii());
+        assert!(bounded(target, sample), "sample {index} was rejected: {}", sample.escape_ascii());
         if let Some(corpus) = std::env::var_os("OTTLA_TEST_CORPUS") {
             let directory = Path::new(&corpus).join(name);
             std::fs::create_dir_all(&directory).expect("a directory");
@@ -70,7 +71,7 @@ macro_rules! targets {
     )*};
 }
 
-// Each target with its usual number of seeds.
+// Each target with its default number of seeds.
 targets! {
     avro_datum: 40,
     avro_file: 40,

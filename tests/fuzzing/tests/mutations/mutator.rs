@@ -1,4 +1,4 @@
-//! Seeded changes to a valid input, aimed at lengths, counts and nesting.
+//! Seeded mutations of a valid input that target lengths, counts and nesting.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use ottla_sim::SimRng;
 /// The size of a long run of repeated bytes.
 const RUN_BYTES: usize = 8 << 10;
 
-/// Extreme numbers as fixed-width integers of both byte orders, as varints, and as text.
+/// Extreme numbers as fixed-width integers in both byte orders, as varints, and as text.
 const EXTREMES: [&[u8]; 18] = [
     &[0],
     &[0x7f],
@@ -46,7 +46,7 @@ pub fn mutated(samples: &[Vec<u8>], rng: &SimRng) -> Vec<u8> {
             }
             4 if rng.one_in(4) => bytes.truncate(span.start),
             4 => drop(bytes.drain(span)),
-            // Many copies of an opening token nest deeply.
+            // Repeating an opening token many times produces deep nesting.
             5 => {
                 let count = if rng.one_in(8) { RUN_BYTES / span.len().max(1) } else { 2 };
                 let copies = bytes[span.clone()].repeat(count);

@@ -3,7 +3,8 @@
 use ottla_connectors_mongodb::bson::Document;
 use ottla_file_formats::avro::{Codec, Writer};
 
-/// Table map and rows of `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a', '{"a":1}', 'x', 1.5, 't')`.
+/// Table map and rows for `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a', '{"a":1}',
+/// 'x', 1.5, 't')`.
 const MAP: &str = "6e000000000001000169000174000b0d100303fffefef50ff6fc0d010104fe03f701040400050202db070101d00305083ffc\
     ff0007010104160179016201750173016701630165016a0176016401780a0108060502016101e90904020005020c02ffe0";
 const ROWS: &str = "6e0000000000010002000bffff0000640003010000000100000019000000000000000101000000000000000000f03f0000\
@@ -129,7 +130,7 @@ pub fn mysql_binlog() -> Vec<Vec<u8>> {
     let json_map = "0200000000000000016400017400 01 f5 01 04 01";
     let json_update = "0200000000000100 0200 01 01 01 00 0d000000 0001000c000b00010005010061 \
                        01 01 00 09000000 00 03242e61 03050700";
-    // A transaction with one XID event in a raw block of zstd.
+    // A transaction with one XID event in a raw zstd block.
     let payload = "020100 00 28b52ffd 20 1b d90000 00000000 10 07000000 1b000000 00000000 0000 0900000000000000";
     vec![
         log(0, &[(19, json_map), (39, json_update), (40, payload)]),

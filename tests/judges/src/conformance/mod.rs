@@ -16,10 +16,11 @@ use tooling::{Clients, ReportEntry, Report, cache_directory, free_port};
 pub use server::{Target, Server};
 use suites::{Outcome, Suite};
 
-/// Options for a JVM that runs too briefly to gain from the optimizing compiler or a concurrent collector.
+/// Options for a JVM too short-lived to benefit from the optimizing compiler or a concurrent
+/// collector.
 const QUICK_JVM: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 
-/// Options of `cargo xtask conformance`.
+/// Options for `cargo xtask conformance`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Server under test: `ottla`, `kafka`, or the host:port of a running cluster
@@ -35,10 +36,10 @@ pub struct Options {
     /// Fail when a client cannot be set up, instead of skipping its suite
     #[arg(long, env = "CI", value_parser = clap::builder::FalseyValueParser::new())]
     strict: bool,
-    /// Run only the quick tests of a suite, or only those that take minutes
+    /// Run only a suite's quick tests, or only those that take minutes
     #[arg(long, conflicts_with = "only")]
     part: Option<Part>,
-    /// Repeat the events of `change-data` until its tests have run this long in total
+    /// Repeat the `change-data` events until the suite's tests have run this long in total
     #[arg(long)]
     minutes: Option<f64>,
     /// The suites to run; by default, all except `kafka-tests`, `kafka-requests` and `change-data`
@@ -52,7 +53,7 @@ pub enum Part {
     Long,
 }
 
-/// The selected tests of a suite.
+/// The tests selected from a suite.
 #[derive(Clone, Copy, Debug)]
 pub enum Choice<'a> {
     All,

@@ -60,7 +60,7 @@ pub struct Server {
 }
 
 struct Process {
-    /// Command that started it.
+    /// The command that started the server.
     command: Command,
     child: RefCell<Child>,
 }
@@ -202,7 +202,7 @@ impl Drop for Server {
     }
 }
 
-/// The ports and directory of a server.
+/// A server's ports and directory.
 struct ServerLayout {
     directory: PathBuf,
     port: u16,

@@ -22,15 +22,15 @@ pub enum Suite {
     Kafkajs,
     /// franz-go and its admin client, in Go
     FranzGo,
-    /// Admin, producer and consumer of Apache Kafka in Java
+    /// Apache Kafka's Java admin client, producer and consumer
     Java,
     /// Apache Kafka's own command-line tools
     KafkaTools,
-    /// Registry client and serializers of confluent-kafka, against `ottla registry`
+    /// confluent-kafka's registry client and serializers, against `ottla registry`
     RegistryPython,
     /// @confluentinc/schemaregistry and @kafkajs/confluent-schema-registry, against `ottla registry`
     RegistryJs,
-    /// Registry client and serializers of confluent-kafka-go, against `ottla registry`
+    /// confluent-kafka-go's registry client and serializers, against `ottla registry`
     RegistryGo,
     /// Apache Kafka's own integration tests, each on a separate node
     KafkaTests,
@@ -44,16 +44,18 @@ pub enum Suite {
     /// `--only controller` adds an Ottla controller, `--only quorum` three of them, and with
     /// `--only voters` an Ottla controller joins a Kafka quorum
     Cluster,
-    /// A share group and a streams group, while leaders move between a broker of Apache Kafka and one of Ottla
+    /// A share group and a streams group, while leadership moves between an Apache Kafka broker and
+    /// an Ottla broker
     MovingGroups,
-    /// Workers of Apache Kafka Connect and of Ottla in one group
+    /// Apache Kafka Connect workers and Ottla workers in the same group
     Connect,
     /// Authentication, certificates, ACLs and quotas, with clients and tools on a fully secured
     /// node
     Security,
-    /// The programs of `docs/languages.md`, on a plain node and on the secured cluster of `docs/security.md`
+    /// The programs from `docs/languages.md`, on a plain node and on the secured cluster from
+    /// `docs/security.md`
     Manual,
-    /// A walk through the pages of the console in headless Chromium
+    /// A walkthrough of the console's pages in headless Chromium
     Console,
     /// Iceberg tables in MinIO, read by pyiceberg and DuckDB
     Iceberg,
@@ -62,7 +64,7 @@ pub enum Suite {
     ChangeData,
 }
 
-/// Counts and output of a suite.
+/// A suite's test counts and output.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     pub suite: String,
@@ -70,7 +72,7 @@ pub struct Outcome {
     pub failed: u32,
     /// Why the suite did not run.
     pub skipped: Option<String>,
-    /// Output of the suite.
+    /// The suite's output.
     pub log: String,
 }
 
@@ -82,7 +84,8 @@ impl std::fmt::Display for Suite {
 }
 
 impl Suite {
-    /// Suites that run when none is named. Apache Kafka's own tests and `change-data` take too long for that.
+    /// The suites that run by default. Apache Kafka's own tests and `change-data` take too long to
+    /// include.
     pub const DEFAULT: [Suite; 20] = [
         Suite::Kcat,
         Suite::ConfluentKafka,

@@ -13,10 +13,10 @@ use ottla_wire::records::{Batches, CompressionType, Record};
 
 const RECORDS_BYTES_MAX: usize = 16 << 20;
 
-/// Field name for the records of a coordinator's topic, which are matched by key.
+/// Field name for the records in a coordinator's topic, which are matched by key.
 pub const WRITTEN: &str = "written";
 
-/// Key and value of a record.
+/// A record's key and value.
 type DecodedRecord = (Tree, Tree);
 
 /// Replaces every records field with a tree of its batches.

@@ -10,7 +10,7 @@ use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffse
 use ottla_wire::messages::{CreateTopicsRequest, ListOffsetsRequest};
 use ottla_wire::{ApiKey, Uuid};
 
-/// The client id of every request, unless a step has its own.
+/// The client ID for every request, unless a step sets its own.
 pub const CLIENT_ID: &str = "differ";
 
 /// Encodes a request frame without its length prefix, using values from that server's earlier
@@ -33,8 +33,7 @@ pub enum Mode {
     Request,
     /// Sends the request. A later [`Mode::Finish`] waits for the response.
     Begin,
-    /// Sends the request followed by a second request, to detect whether the first gets no
-    /// response.
+    /// Sends the request followed by a second one, to detect whether the first goes unanswered.
     Probe,
     /// Waits for the response to a request sent with [`Mode::Begin`].
     Finish,
@@ -42,7 +41,7 @@ pub enum Mode {
     Restart,
 }
 
-/// One request.
+/// A single request.
 pub struct Step {
     pub name: String,
     pub api: ApiKey,
@@ -79,7 +78,7 @@ impl Case {
         Case { name: name.to_owned(), settings, steps: Vec::new() }
     }
 
-    /// Adds a request in one version.
+    /// Adds a request in the given version.
     pub fn request<R: Request>(
         &mut self,
         version: i16,
@@ -282,7 +281,7 @@ fn start(
     encode_request_header(writer, api, version, correlation_id, Some(client_id))
 }
 
-/// Returns an ID that belongs to no resource.
+/// Returns an ID that matches no resource.
 pub fn unknown_id() -> Uuid {
     Uuid::from_bytes([7; 16])
 }

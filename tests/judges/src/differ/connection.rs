@@ -16,7 +16,7 @@ const FRAME_BYTES_MAX: usize = 64 << 20;
 /// The result of reading from a socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Received {
-    /// A frame without its length.
+    /// A frame without its length prefix.
     Frame(Bytes),
     /// The other end has closed the connection.
     Closed,
@@ -38,7 +38,7 @@ impl Connection {
         Connection { address: address.to_owned(), user: user.map(str::to_owned), stream: None }
     }
 
-    /// Sends a frame, on a new connection if there is none.
+    /// Sends a frame, connecting first if necessary.
     pub fn send(&mut self, frame: &[u8]) -> Result<()> {
         let stream = match &mut self.stream {
             Some(stream) => stream,

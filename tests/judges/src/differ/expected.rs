@@ -109,7 +109,7 @@ const TO_REJOIN: &str = "`downgrade-assignment`";
 const TRANSACTION_TWICE: &str = "`transaction-twice`";
 const UNASSIGNED: &str = "`upgrade-hash`";
 
-/// One entry of the list.
+/// An entry in the list.
 #[derive(Clone, Debug)]
 pub struct Expected {
     api: &'static str,
@@ -153,7 +153,7 @@ impl fmt::Display for Expected {
     }
 }
 
-/// Returns the page's row names, which are the first cells of its tables.
+/// Returns the page's row names: the first cell of each table row.
 fn rows(page: &str) -> Vec<&str> {
     page.lines()
         .filter_map(|line| line.strip_prefix("| "))

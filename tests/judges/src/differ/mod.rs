@@ -27,19 +27,19 @@ mod symbols;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 
-/// Options of `cargo xtask differ`.
+/// Options for `cargo xtask differ`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only the cases whose name contains this text; may be repeated
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
-    /// Leave out the cases that need further servers with special settings
+    /// Skip the cases that need additional servers with special settings
     #[arg(long, conflicts_with = "only")]
     short: bool,
     /// The binary to test; defaults to the release build
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// Print every exchange, and the differences that are expected
+    /// Print every exchange, and the expected differences
     #[arg(long)]
     verbose: bool,
 }
@@ -60,7 +60,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         let open: Result<Vec<_>> = alike.iter().map(|case| runner.case(&mut pair, case)).collect();
         let mut open = open?;
         pair.stop()?;
-        // A case sees the topics and groups of earlier cases, so those are rerun too.
+        // A case sees the topics and groups from earlier cases, so those cases are rerun too.
         if let Some(last) = open.iter().rposition(|steps| !steps.is_empty()) {
             let mut pair = start()?;
             for (case, open) in alike[..=last].iter().zip(&mut open) {

@@ -8,7 +8,7 @@ use ottla_wire::header::decode_response_header;
 use ottla_wire::messages::ResponseBody;
 use ottla_wire::{ApiKey, ErrorCode};
 
-/// Response to a request, or its absence.
+/// The response to a request, or the lack of one.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ResponseOutcome {
     /// A response.
@@ -50,7 +50,7 @@ impl ResponseOutcome {
     }
 }
 
-/// Returns the correlation ID of a response.
+/// Returns a response's correlation ID.
 pub fn correlation_id(frame: &Bytes) -> Option<i32> {
     frame.first_chunk::<4>().map(|bytes| i32::from_be_bytes(*bytes))
 }

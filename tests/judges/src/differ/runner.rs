@@ -28,7 +28,7 @@ const LOADING_TIMEOUT: Duration = Duration::from_secs(60);
 /// COORDINATOR_LOAD_IN_PROGRESS. Any request can get it, because Kafka advertises a coordinator
 /// before it has loaded.
 const LOADING: i16 = 14;
-/// The errors of a busy coordinator: `LOADING`, CONCURRENT_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE
+/// Errors from a busy coordinator: `LOADING`, CONCURRENT_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE
 /// and NOT_COORDINATOR.
 const COORDINATOR_BUSY_ERRORS: [i16; 4] = [LOADING, 51, 15, 16];
 
@@ -60,7 +60,7 @@ const READ_ONLY_APIS: [ApiKey; 22] = [
     ApiKey::Heartbeat,
 ];
 
-/// Both responses to one step.
+/// Both servers' responses to a step.
 struct Exchange {
     kafka: Tree,
     ottla: Tree,
@@ -69,13 +69,13 @@ struct Exchange {
 
 /// A step whose responses have an unexplained difference.
 pub struct Disagreement {
-    /// Position among the steps of its case.
+    /// The step's index within its case.
     step: usize,
     ottla: Tree,
     differences: Vec<Difference>,
 }
 
-/// A run over cases.
+/// State for a test run.
 pub struct Runner {
     expected: Vec<Expected>,
     verbose: bool,

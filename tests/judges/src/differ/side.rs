@@ -31,7 +31,7 @@ pub struct Pair {
     pub ottla: Side,
 }
 
-/// One server.
+/// One of the two servers.
 pub struct Side {
     server: Server,
     connections: BTreeMap<String, Connection>,

@@ -20,7 +20,7 @@ const CHOSEN: [(&str, i64); 5] = [
     ("brokerEpoch", 0),
 ];
 
-/// The expiration timestamps of a delegation token.
+/// A delegation token's expiration timestamps.
 const EXPIRING: [&str; 4] =
     ["expiryTimestamp", "expiryTimestampMs", "maxTimestamp", "maxTimestampMs"];
 const HOUR_MS: i64 = 60 * 60 * 1_000;
@@ -68,7 +68,7 @@ impl Symbols {
                 None => self.symbol("id", id.to_string()),
             },
             Tree::Integer(number) => self.number(variables, name, *number),
-            // A random member id of the consumer protocol.
+            // A random consumer protocol member ID.
             Tree::Text(text)
                 if matches!(name, "memberId" | "leader") && Uuid::from_str(text).is_ok() =>
             {

@@ -1,4 +1,4 @@
-//! Values from earlier responses of one side, by the names that a case gave them.
+//! Values from one side's earlier responses, keyed by the names a case gave them.
 
 use bytes::Bytes;
 use ottla_wire::Uuid;
@@ -21,7 +21,7 @@ struct Learned {
 }
 
 impl Variables {
-    /// Remembers the value of a field by a name.
+    /// Remembers a field's value under a name.
     pub fn learn(&mut self, name: &str, field: &str, value: Tree) {
         self.values.insert(name.to_owned(), Learned { field: field.to_owned(), value });
     }

@@ -17,11 +17,11 @@ pub const LOG_LINES: usize = 15;
 pub enum Copier {
     /// Apache Kafka's TransactionalMessageCopier, two in a group, with random aborts
     Java,
-    /// Consume, transform, produce on confluent-kafka, two in a group
+    /// A consume-transform-produce loop using confluent-kafka, two in a group
     ConfluentKafka,
-    /// Consume, transform, produce on aiokafka, one per partition
+    /// A consume-transform-produce loop using aiokafka, one per partition
     Aiokafka,
-    /// Consume, transform, produce on ottla-client, two in a group
+    /// A consume-transform-produce loop using ottla-client, two in a group
     Ottla,
 }
 

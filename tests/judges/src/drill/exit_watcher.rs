@@ -60,7 +60,7 @@ mod tests {
         let started_at = Instant::now();
         exit_watcher.wait(started_at + Duration::from_secs(60));
         assert!(started_at.elapsed() < Duration::from_secs(30));
-        let status = child.try_wait().expect("a child").expect("it has ended");
+        let status = child.try_wait().expect("a child").expect("the process should have exited");
         assert!(status.success());
     }
 }

@@ -15,7 +15,7 @@ use super::round::{INPUT, TestEnvironment};
 /// Time allowed for flushing buffered records, which covers the delivery timeout.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(130);
 
-/// Position of a record: partition and offset.
+/// A record's partition and offset.
 pub type RecordPosition = (i32, i64);
 
 /// A running producer, which is killed on drop.

@@ -21,21 +21,21 @@ use tooling::{Clients, TestCounts, cache_directory};
 use copier::Copier;
 use round::{Plan, TestEnvironment};
 
-/// The levels of `transaction.version` that a cluster can have.
+/// The possible `transaction.version` levels.
 const TRANSACTION_VERSIONS: [u8; 3] = [0, 1, 2];
 /// Input records per second.
 const RATE: u64 = 400;
 
-/// Options of `cargo xtask drill`.
+/// Options for `cargo xtask drill`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Minutes that each program runs while the node is repeatedly killed
     #[arg(long, default_value_t = 10.0)]
     minutes: f64,
-    /// Only these programs
+    /// Run only these programs
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Copier>,
-    /// Only these levels of transaction.version
+    /// Test only these transaction.version levels
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u8).range(0..=2))]
     versions: Vec<u8>,
     /// Input records per second
@@ -70,7 +70,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         })
     });
     let outcome = run_all(&ground, plans);
-    // Print the counts last, after the path of a kept directory.
+    // Print the counts last, after the path of any retained directory.
     drop(ground);
     outcome.finish("drills failed")
 }

@@ -21,21 +21,21 @@ pub const OUTPUT: &str = "output";
 pub const GROUP: &str = "copiers";
 /// The number of copiers, which is also the number of partitions.
 pub const COPIERS: usize = 2;
-/// Range of the interval between kills of the node.
+/// Minimum and maximum interval between node kills.
 const KILL_MS: (u64, u64) = (1_500, 6_000);
 /// On average, one in this many node kills also kills a copier.
 const COPIER_ONCE_IN: u64 = 5;
 /// Timeout for copying the remaining records after the last kill.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(240);
 
-/// Paths and addresses of the run.
+/// Paths and addresses for the run.
 pub struct TestEnvironment {
     pub directory: PathBuf,
     pub binary: PathBuf,
     pub python: PathBuf,
-    /// The copiers in Python.
+    /// The Python copiers.
     pub programs: PathBuf,
-    /// The copier in Rust.
+    /// The Rust copier.
     pub rust_copier: PathBuf,
     /// Signals when one of the test's processes exits.
     pub exit_watcher: ExitWatcher,
@@ -43,7 +43,7 @@ pub struct TestEnvironment {
     keep: bool,
 }
 
-/// The settings of one crash test.
+/// Settings for a crash test.
 pub struct Plan {
     pub copier: Copier,
     pub transaction_version: u8,
@@ -180,8 +180,8 @@ fn inject_crashes(
     Ok(kills)
 }
 
-/// Waits, after the input and the kills have stopped, until each copier has reached the end of the
-/// input in a process that started after the last record.
+/// Once the input and the kills have stopped, waits until each copier has reached the end of the
+/// input in a process started after the last record was written.
 fn finish(ground: &TestEnvironment, node: &mut Node, workers: &mut [Worker]) -> Result<()> {
     let ends: Vec<u64> = workers.iter().map(|worker| worker.ends).collect();
     let deadline = Instant::now() + FINISH_TIMEOUT;

@@ -15,7 +15,7 @@ use super::round::{INPUT, OUTPUT, TestEnvironment};
 const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 const SHOWN: usize = 8;
 
-/// The statistics of a successful crash test.
+/// Statistics from a successful crash test.
 #[derive(Debug, Default)]
 pub struct Verdict {
     pub kills: u64,

@@ -14,7 +14,7 @@ use super::environment::Environment;
 
 /// Interval between progress checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// An application is considered finished after this long without new output, which is many commit
+/// An application is considered finished after this long without new output. This spans many commit
 /// intervals.
 const QUIET: Duration = Duration::from_secs(3);
 /// Timeout for processing the whole input.
@@ -69,7 +69,7 @@ impl<'a> Application<'a> {
     }
 
     /// Kills each instance once with SIGKILL during processing, and restarts it immediately.
-    /// Returns the percentage of the input that was processed at each kill.
+    /// Returns the percentage of the input processed at the time of each kill.
     pub fn kill_in_turn(&mut self) -> Result<Vec<i64>> {
         let deadline = Instant::now() + TIMEOUT;
         let parts = i64::try_from(self.instances.len())? + 1;

@@ -29,7 +29,7 @@ pub struct Environment {
     binary: PathBuf,
     instance: PathBuf,
     classpath: String,
-    /// Timestamp of the first record of a stream, in milliseconds. It must be within the retention
+    /// Timestamp of a stream's first record, in milliseconds. It must be within the retention
     /// period.
     base_ms: u128,
     keep: bool,
@@ -126,7 +126,7 @@ impl Environment {
         Ok((committed, input_ends.sum()))
     }
 
-    /// Returns the members of a streams group with their tasks, one per line.
+    /// Returns a streams group's members and their tasks, one per line.
     pub fn members(&self, group: &str) -> String {
         // The tool fails until the first member has joined.
         self.tool(&["streams-groups", "--describe", "--members", "--group", group])

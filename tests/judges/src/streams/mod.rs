@@ -2,7 +2,7 @@
 //! Apache Kafka Streams.
 //!
 //! The Java program is in `tests/conformance/streams`, and the Rust program is the
-//! `streams-instance` example of `ottla-streams`. Both run on one cluster, over the same
+//! `streams-instance` example in `ottla-streams`. Both run on the same cluster, over the same
 //! out-of-order records, while the Rust instances are killed and restarted. Then an application
 //! migrates between the two libraries with its state, and runs on both at once.
 //!
@@ -29,19 +29,19 @@ use crate::conformance::Target;
 use application::{Application, Library};
 use environment::Environment;
 
-/// Options of `cargo xtask streams`.
+/// Options for `cargo xtask streams`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Number of input records
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1_000..))]
     records: u64,
-    /// Instances of each application
+    /// Number of instances per application
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     instances: u8,
     /// The cluster to run on: `ottla` or `kafka`
     #[arg(long, default_value = "ottla")]
     against: Target,
-    /// Only these parts
+    /// Run only these parts
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
     /// Seed for the input records

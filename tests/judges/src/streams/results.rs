@@ -12,7 +12,7 @@ const SHOWN: usize = 5;
 /// Part of an output topic that must be the same in each run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Comparison {
-    /// The last value of each key. Earlier updates depend on caching.
+    /// The last value for each key. Earlier updates depend on caching.
     Last,
     /// Every record, in any order.
     All,
@@ -29,7 +29,7 @@ pub const OUTPUTS: [(&str, Comparison); 7] = [
     ("enriched", Comparison::All),
 ];
 
-/// Keys and values, sorted, by output.
+/// The sorted keys and values for each output.
 pub type Results = BTreeMap<&'static str, Vec<(String, String)>>;
 
 /// Reads what an application has committed.

@@ -10,7 +10,7 @@ use super::environment::Environment;
 use super::{Options, takeover};
 
 const SHARED: &str = "shared";
-/// Without a cache, every update is a record.
+/// Without a cache, every update produces a record.
 const SETTINGS: [&str; 2] = ["group.protocol=streams", "statestore.cache.max.bytes=0"];
 /// Settings that change the topology that a member reports.
 const OTHER_TOPICS: [&str; 4] = [
@@ -24,7 +24,7 @@ const OTHER_TOPICS: [&str; 4] = [
 const TURNS: [Library; 3] = [Library::Jvm, Library::Ottla, Library::Jvm];
 
 /// Returns an error if an instance is rejected or gets no tasks, or if the results differ from
-/// those of one uninterrupted instance.
+/// those of a single uninterrupted instance.
 pub fn verify(environment: &Environment, options: &Options) -> Result<String> {
     let parts = 2 * u32::try_from(TURNS.len())? - 1;
     let mut fed = 0;

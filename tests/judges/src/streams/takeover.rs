@@ -11,7 +11,7 @@ use super::environment::Environment;
 
 const MOVED: &str = "moved";
 const UNMOVED: &str = "unmoved";
-/// Without a cache, every update is a record.
+/// Without a cache, every update produces a record.
 const SETTINGS: [&str; 1] = ["statestore.cache.max.bytes=0"];
 /// The libraries run in this order, each on one part of the input.
 const TURNS: [Library; 4] = [Library::Jvm, Library::Ottla, Library::Jvm, Library::Ottla];
@@ -36,8 +36,8 @@ pub fn verify(environment: &Environment, options: &Options) -> Result<String> {
     check(environment, MOVED)
 }
 
-/// Compares the results of an application without caches with those of one JVM instance that
-/// processes the whole input.
+/// Compares an uncached application's results against a single JVM instance that processes the
+/// whole input.
 pub fn check(environment: &Environment, id: &str) -> Result<String> {
     let counts = check_no_gaps(&results::records(environment, &format!("{id}.words"))?)?;
     let mut application = Application::start(environment, Library::Jvm, UNMOVED, 1, &[])?;
@@ -77,7 +77,7 @@ mod tests {
             let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
             pairs.map(|(word, count)| (word.to_owned(), count.to_owned())).collect()
         };
-        assert_eq!(check_no_gaps(&records("a=1 b=1 a=2 a=3 b=2")).expect("without a gap"), 5);
+        assert_eq!(check_no_gaps(&records("a=1 b=1 a=2 a=3 b=2")).expect("the counts should have no gaps"), 5);
         for text in ["a=2", "a=1 a=3", "a=1 a=1", "a=1 a=NULL"] {
             assert!(check_no_gaps(&records(text)).is_err(), "{text}");
         }

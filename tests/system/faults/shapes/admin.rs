@@ -60,8 +60,8 @@ pub fn create_topic(
         let broker = client.any_broker()?;
         let result = client.call(broker, &request, 7)?.topics.remove(0);
         let topic_id = if result.error_code == ErrorCode::TopicAlreadyExists.code() {
-            // An earlier attempt of this client or of the forwarding broker succeeded.
-            // The broker may still know the previous topic of this name.
+            // An earlier attempt by this client or the forwarding broker succeeded. The broker may
+            // still have metadata for the previous topic with this name.
             let mut known = client.topics(broker)?;
             known.retain(|known| known.name.as_deref() == Some(topic));
             known.retain(|known| !model.deleted_topic_ids.contains(&known.topic_id));
@@ -123,8 +123,9 @@ pub fn add_partitions(
     Ok(())
 }
 
-/// Retries a metadata change. The response is `already_applied` if an earlier attempt succeeded without a response.
-/// Even the first response can be that error, because the broker forwards a request again after a controller fails.
+/// Retries a metadata change. The response is `already_applied` if an earlier attempt succeeded but
+/// its response was lost. Even the first response can be that error, because the broker resends a
+/// forwarded request after a controller fails.
 fn apply_once(
     client: &ClusterClient<'_>,
     already_applied: ErrorCode,
@@ -176,7 +177,8 @@ pub fn reassign(
     Ok(())
 }
 
-/// Asks a broker to move the replicas that it has. The checks require that every move ends, in either directory.
+/// Asks a broker to move the replicas it hosts. The checks require every move to finish, in either
+/// directory.
 pub fn move_to_directory(
     client: &ClusterClient<'_>,
     model: &Model,
@@ -199,7 +201,8 @@ pub fn move_to_directory(
     Ok(())
 }
 
-/// Requests the election for all partitions. It fails for those whose preferred replica is not in sync.
+/// Requests an election for all partitions. It fails for those whose preferred replica is not in
+/// sync.
 pub fn elect_preferred_leaders(client: &ClusterClient<'_>) -> Attempt<()> {
     let request = ElectLeadersRequest {
         topic_partitions: None,
@@ -233,11 +236,12 @@ pub fn delete_records(
     };
     client.retry(|| {
         let leader = client.leader(partition)?;
-        // The request has no topic ID, so the leader must not confuse the topic with a previous one of that name.
+        // The request has no topic ID, so the leader must not confuse the topic with an earlier one
+        // of the same name.
         client.leader_known_to(leader, partition)?;
         state.max_start_offset = offset;
         let response = client.call(leader, &request, 2)?;
-        // The high watermark of a new leader may still be below the offset.
+        // A new leader's high watermark may still be below the offset.
         check_code(response.topics[0].partitions[0].error_code, &[ErrorCode::OffsetOutOfRange])
             .map_err(|problem| {
                 problem.about(format!("{partition} on broker {leader}, offset {offset}"))

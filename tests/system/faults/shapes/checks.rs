@@ -1,7 +1,8 @@
-//! Compares a cluster in which all nodes are running with the model.
+//! Compares the cluster with the model while all nodes are running.
 //!
-//! The checks demand Kafka's guarantees, and two that Ottla documents in addition: records that DeleteRecords has
-//! removed stay removed after a crash or a leader change, and a recreated topic inherits nothing from its predecessor.
+//! The checks enforce Kafka's guarantees, plus two more that Ottla documents: records removed by
+//! DeleteRecords stay removed after a crash or a leader change, and a recreated topic inherits
+//! nothing from its predecessor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,8 @@ use super::reader::{self, Replica};
 /// The partitions of all topics, by topic name and partition index.
 pub type Layout = BTreeMap<(String, i32), MetadataResponsePartition>;
 
-/// Checks that all brokers know the model's topics, and that every partition has a leader and a full ISR.
+/// Checks that all brokers know about the model's topics, and that every partition has a leader and
+/// a full ISR.
 pub fn check_metadata(client: &ClusterClient<'_>, model: &Model) -> Attempt<Layout> {
     let mut layout = Layout::new();
     for broker in client.nodes.shape.broker_ids() {

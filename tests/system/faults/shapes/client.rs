@@ -14,10 +14,10 @@ use super::problem::{Attempt, Problem, check_code, eventually};
 use crate::harness::client::Client;
 use crate::harness::wait::WAIT_TIMEOUT;
 
-/// The time for which a request is retried while its partition or coordinator may be unavailable.
+/// How long to retry a request while its partition or coordinator may be unavailable.
 const BEST_EFFORT_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// The time for which a client waits for a response after the timeout of its request has expired.
+/// How long a client waits for a response after its request timeout has expired.
 const RESPONSE_GRACE: Duration = Duration::from_secs(2);
 
 const METADATA_VERSION: i16 = 12;
@@ -32,7 +32,8 @@ pub struct ClusterClient<'a> {
     pub nodes: &'a Nodes,
     /// Whether requests may fail, because a node that they need may be down.
     is_best_effort: bool,
-    /// The number of brokers chosen so far. Requests that any broker can answer go to each broker in turn.
+    /// The number of brokers chosen so far. Requests that any broker can handle are distributed
+    /// round-robin.
     turn: Cell<usize>,
 }
 
@@ -42,7 +43,8 @@ impl<'a> ClusterClient<'a> {
         ClusterClient { nodes, is_best_effort: false, turn: Cell::new(0) }
     }
 
-    /// Creates a client that gives up soon, for a cluster in which partitions may be unavailable.
+    /// Creates a client that gives up quickly, for a cluster in which partitions may be
+    /// unavailable.
     pub fn best_effort(nodes: &'a Nodes) -> Self {
         ClusterClient { is_best_effort: true, ..ClusterClient::new(nodes) }
     }
@@ -51,12 +53,13 @@ impl<'a> ClusterClient<'a> {
         if self.is_best_effort { BEST_EFFORT_TIMEOUT } else { WAIT_TIMEOUT }
     }
 
-    /// Returns the timeout to put into a request.
+    /// Returns the timeout to set in a request.
     pub fn timeout_ms(&self) -> i32 {
         self.timeout().as_millis() as i32
     }
 
-    /// Repeats an attempt until it succeeds. Returns `None` if a best-effort client gives up: the outcome is then unknown.
+    /// Retries an attempt until it succeeds. Returns `None` if a best-effort client gives up, in
+    /// which case the outcome is unknown.
     pub fn retry<T>(&self, attempt: impl FnMut() -> Attempt<T>) -> Attempt<Option<T>> {
         match self.nodes.retry(self.timeout(), attempt) {
             Err(Problem::Transient(_)) if self.is_best_effort => Ok(None),
@@ -82,18 +85,19 @@ impl<'a> ClusterClient<'a> {
         Ok(brokers[self.turn.get() % brokers.len()])
     }
 
-    /// Returns all topics, as one broker knows them.
+    /// Returns all topics, as reported by the given broker.
     pub fn topics(&self, broker: i32) -> Attempt<Vec<MetadataResponseTopic>> {
         let request = MetadataRequest { topics: None, ..Default::default() };
         Ok(self.call(broker, &request, METADATA_VERSION)?.topics)
     }
 
-    /// Returns the leader of a partition, as one broker knows it.
+    /// Returns a partition's leader, as reported by the given broker.
     pub fn leader_known_to(&self, broker: i32, partition: PartitionId) -> Attempt<i32> {
         Ok(self.metadata(broker, partition)?.leader_id)
     }
 
-    /// Returns the leader of a partition without going back to an earlier leader epoch, as real clients do (KIP-320).
+    /// Returns a partition's leader. Like real clients, it never goes back to an earlier leader
+    /// epoch (KIP-320).
     pub fn latest_leader(&self, partition: PartitionId, latest_epoch: &mut i32) -> Attempt<i32> {
         let broker = self.any_broker()?;
         let known = self.metadata(broker, partition)?;
@@ -105,7 +109,7 @@ impl<'a> ClusterClient<'a> {
         Ok(known.leader_id)
     }
 
-    /// Returns one broker's metadata of a partition that has a leader.
+    /// Returns the given broker's metadata for a partition that has a leader.
     fn metadata(&self, broker: i32, partition: PartitionId) -> Attempt<MetadataResponsePartition> {
         let topic =
             MetadataRequestTopic { topic_id: partition.topic_id, name: None, ..Default::default() };

@@ -1,4 +1,4 @@
-//! Failures of the disk that holds a log directory. The broker is down while its directory changes.
+//! Simulated log directory disk failures. The broker is down while its directory is changed.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,8 @@ pub fn replace(directory: &Path) {
     fs::create_dir(directory).expect("the directory can be created");
 }
 
-/// Puts a file in the place of the directory, so that the broker can neither read nor create the directory.
+/// Replaces the directory with a file, so that the broker can neither read nor create the
+/// directory.
 pub fn detach(directory: &Path) {
     fs::rename(directory, directory.with_extension(DETACHED_EXTENSION))
         .expect("the directory can be renamed");

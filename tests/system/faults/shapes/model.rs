@@ -12,7 +12,7 @@ use super::operation::{TopicName, active_partitions};
 /// The offset that OffsetFetch returns for a partition without a committed offset.
 const NO_OFFSET: i64 = -1;
 
-/// A partition of one incarnation of a topic.
+/// A partition in a specific incarnation of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionId {
     pub topic: TopicName,
@@ -28,28 +28,28 @@ impl fmt::Display for PartitionId {
 
 #[derive(Default)]
 pub struct Model {
-    /// The partitions of the topics that exist, except for internal topics.
+    /// The partitions of all existing non-internal topics.
     pub partitions: BTreeMap<PartitionId, Partition>,
     pub deleted_topic_ids: BTreeSet<Uuid>,
-    /// The targets of reassignments, by topic name and partition index.
+    /// Reassignment targets, by topic name and partition index.
     pub assignments: BTreeMap<(TopicName, i32), Vec<i32>>,
     /// Every batch that was sent, including to topics that have since been deleted. Records carry
     /// the index of their batch.
     pub batches: Vec<Batch>,
     pub transactions: Vec<Outcome>,
-    /// The number of offset commits that were sent.
+    /// The number of offset commits sent.
     pub commit_count: i64,
 }
 
 #[derive(Default)]
 pub struct Partition {
-    /// The highest offset of an acknowledged DeleteRecords request.
+    /// The highest offset in any acknowledged DeleteRecords request.
     pub min_start_offset: i64,
-    /// The highest offset of any DeleteRecords request.
+    /// The highest offset in any DeleteRecords request.
     pub max_start_offset: i64,
     /// The offset after the last acknowledged record.
     pub min_end_offset: i64,
-    /// The offset commits that were sent, in order.
+    /// The offset commits sent, in order.
     pub commits: Vec<Commit>,
 }
 
@@ -134,7 +134,7 @@ impl Model {
         transaction.map_or(Outcome::Committed, |index| self.transactions[index])
     }
 
-    /// Whether an open transaction may hold back the last stable offset of a partition.
+    /// Whether an open transaction may hold back a partition's last stable offset.
     pub fn has_open_transaction(&self, partition: PartitionId) -> bool {
         let mut batches = self.batches.iter().filter(|batch| batch.partition == partition);
         batches.any(|batch| self.outcome(batch.transaction) == Outcome::Open)
@@ -159,7 +159,7 @@ impl Model {
     }
 }
 
-/// The identity of a record, which is stored in its key.
+/// A record's identity, stored in its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordId {
     pub batch: usize,

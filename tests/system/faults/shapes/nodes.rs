@@ -1,4 +1,5 @@
-//! The processes of a cluster. They can be killed and started from one thread while another thread sends requests.
+//! A cluster's processes. They can be killed and started from one thread while another thread sends
+//! requests.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -68,7 +69,7 @@ impl Nodes {
         nodes
     }
 
-    /// Writes the configuration files, with this name for the listener of the brokers.
+    /// Writes the configuration files, using this name for the broker listener.
     pub fn configure(&self, listener: &str) {
         for id in self.shape.node_ids() {
             let path = self.directory(id).join("server.properties");
@@ -143,7 +144,7 @@ impl Nodes {
         self.directory(id).join(format!("data-{index}"))
     }
 
-    /// Starts processes without waiting until they are ready.
+    /// Starts processes without waiting for them to be ready.
     pub fn start(&self, ids: &[i32], gap: Duration) {
         for (index, id) in ids.iter().enumerate() {
             if index > 0 {
@@ -161,7 +162,7 @@ impl Nodes {
         // The locks keep other threads from mistaking these exits for failures.
         let mut processes: Vec<_> = ids.iter().map(|id| self.process(*id)).collect();
         for process in &processes {
-            process.running.as_ref().expect("the plan ends only running nodes").signal(signal);
+            process.running.as_ref().expect("the plan stops only running nodes").signal(signal);
         }
         for ((id, process), was_serving) in ids.iter().zip(&mut processes).zip(were_serving) {
             let node = process.running.as_mut().expect("the node was signaled");
@@ -203,7 +204,7 @@ impl Nodes {
         self.shape.node_ids().into_iter().all(|id| self.is_running(id))
     }
 
-    /// Whether a node runs and has completed its startup.
+    /// Whether a node is running and has finished starting up.
     pub fn is_serving(&self, id: i32) -> bool {
         let mut process = self.process(id);
         if !process.is_serving {
@@ -223,7 +224,8 @@ impl Nodes {
         })
     }
 
-    /// Repeats an attempt while its problem is transient, until the timeout expires or a node exits by itself.
+    /// Retries an attempt while its problem is transient, until the timeout expires or a node exits
+    /// unexpectedly.
     pub fn retry<T>(
         &self,
         timeout: Duration,
@@ -246,7 +248,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// Returns the output of all processes that a node has had.
+    /// Returns a node's output across all restarts.
     pub fn output(&self, id: i32) -> String {
         let process = self.process(id);
         let current = process.running.as_ref().map(Node::output).unwrap_or_default();

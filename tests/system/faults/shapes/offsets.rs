@@ -1,4 +1,4 @@
-//! Commits and checks the offsets of two groups, one of which commits only in transactions.
+//! Commits and checks offsets for two groups, one of which commits only in transactions.
 
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -76,7 +76,7 @@ pub fn commit_in_transaction(
     })
 }
 
-/// Commits an offset that no other commit of the run has. `send` takes the coordinator and the offset.
+/// Commits an offset that is unique within the run. `send` takes the coordinator and the offset.
 fn commit_with(
     client: &ClusterClient<'_>,
     model: &mut Model,
@@ -103,7 +103,7 @@ fn commit_with(
     Ok(is_acknowledged)
 }
 
-/// Checks the committed offsets of all partitions. A recreated topic must not inherit any.
+/// Checks the committed offsets for all partitions. A recreated topic must not inherit any.
 ///
 /// Differences are transient, because coordinators apply transaction markers and topic deletions asynchronously.
 pub fn check(client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
@@ -127,7 +127,7 @@ pub fn check(client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
             let response = client.call(coordinator, &request, 7)?;
             check_code(response.error_code, &[]).map_err(|problem| problem.about("OffsetFetch"))?;
             let results = &response.topics[0].partitions;
-            assert_eq!(results.len(), topic_partitions.len(), "OffsetFetch omits partitions");
+            assert_eq!(results.len(), topic_partitions.len(), "OffsetFetch omitted some partitions");
             for result in results {
                 let partition = topic_partitions[result.partition_index as usize];
                 check_code(result.error_code, &[]).map_err(|problem| problem.about(partition))?;

@@ -1,11 +1,12 @@
-//! The operations of a run. An operation on a topic applies to its first, middle and last partition.
+//! The operations in a run. An operation on a topic applies to its first, middle and last
+//! partitions.
 
 pub type TopicName = &'static str;
 
 pub const OFFSETS_TOPIC: TopicName = "__consumer_offsets";
 pub const TRANSACTIONS_TOPIC: TopicName = "__transaction_state";
 
-/// One step of a run. No step waits for the cluster to settle, except for `AwaitStartup` and `Verify`.
+/// A step in a run. Only `AwaitStartup` and `Verify` wait for the cluster to settle.
 #[derive(Clone, Debug)]
 pub enum Operation {
     Client(ClientOperation),
@@ -20,7 +21,7 @@ pub enum Operation {
         nodes: Vec<i32>,
         gap_ms: u64,
     },
-    /// Sends SIGTERM to all of these nodes at once, and waits for their clean shutdown.
+    /// Sends SIGTERM to all of these nodes at once, and waits for them to shut down cleanly.
     Stop {
         nodes: Vec<i32>,
     },
@@ -28,21 +29,22 @@ pub enum Operation {
     Kill {
         nodes: Vec<i32>,
     },
-    /// Sends SIGSTOP. The node keeps its connections, and does not know afterward that it was replaced as a leader.
+    /// Sends SIGSTOP. The node keeps its connections and, on resuming, does not know that it has
+    /// been replaced as leader.
     Pause {
         node: i32,
     },
     Resume {
         node: i32,
     },
-    /// Gives the listener of all brokers another name, while they are down.
+    /// Renames the listener on all brokers while they are down.
     RenameListener,
     /// Kills a broker and restarts it with an empty log directory, unless the broker has the only replica of a partition.
     ReplaceDisk {
         broker: i32,
         directory: usize,
     },
-    /// Makes a log directory of a broker unreadable, while the broker is down.
+    /// Makes one of a broker's log directories unreadable while the broker is down.
     DetachDisk {
         broker: i32,
         directory: usize,
@@ -58,7 +60,7 @@ pub enum Operation {
     Verify,
 }
 
-/// A request, or a few related requests, of a client.
+/// A client request, or a few related requests.
 #[derive(Clone, Debug)]
 pub enum ClientOperation {
     CreateTopic {
@@ -88,7 +90,8 @@ pub enum ClientOperation {
     CommitOffsets {
         topic: TopicName,
     },
-    /// Deletes this share of the acknowledged records. The new log start offset is often inside a batch.
+    /// Deletes this percentage of the acknowledged records. The new log start offset is often
+    /// inside a batch.
     DeleteRecords {
         topic: TopicName,
         percent: i64,
@@ -105,7 +108,7 @@ pub enum ClientOperation {
     ElectPreferredLeaders,
 }
 
-/// The way in which a transaction ends.
+/// How a transaction ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
     Commit,

@@ -1,6 +1,8 @@
-//! Draws the operations of a run. The plan depends only on the seed, never on the responses of the cluster.
+//! Generates the operations for a run. The plan depends only on the seed, never on the cluster's
+//! responses.
 //!
-//! Metadata changes are planned only while a broker and a majority of the controllers run, so they must succeed.
+//! Metadata changes are planned only while a broker and a majority of the controllers are running,
+//! so they must succeed.
 
 mod clients;
 mod faults;
@@ -11,10 +13,10 @@ use super::operation::{ClientOperation, Operation, TopicName};
 use super::shape::Shape;
 use crate::harness::random::Random;
 
-/// The number of draws for a run. A draw adds one or several operations.
+/// The number of random draws per run. Each draw adds one or more operations.
 const DRAWS: usize = 28;
 
-/// Runs use few names, so that names are reused and operations hit the same partitions.
+/// Runs use only a few names, so that names are reused and operations hit the same partitions.
 const TOPICS: [TopicName; 3] = ["a", "a", "b"];
 const WIDE_TOPIC: TopicName = "wide";
 
@@ -48,7 +50,7 @@ struct Planner<'a> {
     down: BTreeSet<i32>,
     partition_counts: BTreeMap<TopicName, i32>,
     is_in_transaction: bool,
-    /// The broker and the index of a log directory that is offline.
+    /// The broker ID and index of an offline log directory.
     detached_disk: Option<(i32, usize)>,
 }
 

@@ -1,4 +1,4 @@
-//! The two reasons for which an attempt or a check fails.
+//! The two ways an attempt or a check can fail.
 
 use std::{fmt, io};
 
@@ -39,7 +39,8 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Classifies the error code of a response. Errors that clients retry are transient, and so are those in `also_transient`.
+/// Classifies a response's error code. Errors that clients retry are transient, and so are those in
+/// `also_transient`.
 pub fn check_code(code: i16, also_transient: &[ErrorCode]) -> Attempt<()> {
     let error = ErrorCode::from_code(code);
     if !error.is_error() {

@@ -16,7 +16,7 @@ use crate::harness::client::now_ms;
 
 pub const TRANSACTIONAL_ID: &str = "transactions";
 
-/// Longer than any run, so that the coordinator never aborts a transaction by itself.
+/// Longer than any run, so that the coordinator never aborts a transaction on its own.
 const TRANSACTION_TIMEOUT_MS: i32 = 900_000;
 
 /// The coordinator is still completing the previous transaction.
@@ -61,8 +61,9 @@ pub struct IdempotentProducer {
     producer: Option<ProducerId>,
     /// The index and the base sequence of the last batch in each partition.
     last_batches: BTreeMap<PartitionId, (usize, i32)>,
-    /// The latest leader epoch of each partition. A former leader that has not learned of its successor lacks the batches
-    /// that were written since, and would reject the next one as out of order.
+    /// The latest leader epoch for each partition. A former leader that has not learned of its
+    /// successor is missing the batches written since, and would reject the next one as out of
+    /// order.
     leader_epochs: BTreeMap<PartitionId, i32>,
 }
 
@@ -95,7 +96,8 @@ impl IdempotentProducer {
         Ok(())
     }
 
-    /// Sends the last batch of each partition again. The leader must recognize it while the batch is in the log.
+    /// Resends each partition's last batch. The leader must recognize it as long as the batch is in
+    /// the log.
     pub fn check_deduplication(&self, client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
         let Some(producer) = self.producer else { return Ok(()) };
         for (partition, (batch, sequence)) in &self.last_batches {
@@ -123,9 +125,10 @@ pub struct TransactionalProducer {
 
 struct Transaction {
     index: usize,
-    /// Whether all writes were acknowledged. Otherwise the transaction must not be committed.
+    /// Whether all writes were acknowledged. If not, the transaction must not be committed.
     is_complete: bool,
-    /// The ending that was requested. It is repeated until the coordinator acknowledges it.
+    /// The requested way to end the transaction. It is retried until the coordinator acknowledges
+    /// it.
     ending: Option<Ending>,
 }
 
@@ -175,7 +178,8 @@ impl TransactionalProducer {
         self.complete_ending(client, model)
     }
 
-    /// Sends the ending of the current transaction, if one was requested and is not acknowledged yet.
+    /// Sends the request that ends the current transaction, if one is pending and has not been
+    /// acknowledged yet.
     pub fn complete_ending(
         &mut self,
         client: &ClusterClient<'_>,

@@ -1,4 +1,5 @@
-//! Reads one replica, leader or follower, as a consumer with `isolation.level=read_committed` does.
+//! Reads a leader or follower replica the way a consumer with `isolation.level=read_committed`
+//! would.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,7 @@ pub struct Replica {
     pub records: BTreeMap<i64, Record>,
 }
 
-/// Reads several replicas of one broker, each from the given offset to its last stable offset.
+/// Reads several replicas on the same broker, each from the given offset to its last stable offset.
 pub fn read(
     client: &ClusterClient<'_>,
     broker: i32,
@@ -112,7 +113,7 @@ fn collect(
     let mut aborted: Vec<_> = data.aborted_transactions.iter().flatten().collect();
     let mut aborting_producers = BTreeSet::new();
     let bytes = data.records.as_ref().and_then(Records::bytes).cloned().unwrap_or_default();
-    // The last batch of a response may be incomplete.
+    // The last batch in a response may be incomplete.
     for batch in Batches::new(bytes).map_while(Result::ok) {
         always!(batch.check_crc().is_ok(), "the batch at offset {} is corrupt", batch.base_offset);
         let started =

@@ -1,4 +1,5 @@
-//! Short sequences that reproduce bugs which seeds have found. Unlike seeds, they do not change with the planner.
+//! Short sequences that reproduce bugs found by seeded runs. Unlike seeds, they are unaffected by
+//! planner changes.
 
 use super::execute;
 use super::operation::{ClientOperation, Operation, TopicName};
@@ -57,7 +58,8 @@ fn reassignment_keeps_a_replica_that_the_previous_target_was_removing() {
     );
 }
 
-/// Starts three brokers, of which the first is the controller, runs the operations, and verifies the cluster.
+/// Starts three brokers with the first as controller, runs the operations, and verifies the
+/// cluster.
 fn check(name: &str, replication_factor: usize, operations: &[Operation]) {
     let shape = Shape {
         brokers: 3,

@@ -1,4 +1,5 @@
-//! Prints the result of a seed. A failure shows the shape, the operations so far and the output of the nodes.
+//! Prints the result for a seed. A failure shows the shape, the operations so far and the nodes'
+//! output.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,10 +13,10 @@ use super::problem::Problem;
 use super::shape::Shape;
 use crate::harness::client::now_ms;
 
-/// The number of lines that a failure shows from the end of a node's output.
+/// The number of trailing output lines shown per node on failure.
 const LAST_LINES: usize = 12;
 
-/// The number of earlier warnings and errors that a failure shows for a node.
+/// The number of earlier warnings and errors shown per node on failure.
 const LAST_WARNINGS: usize = 12;
 
 pub struct Report {
@@ -35,7 +36,7 @@ impl Report {
         report
     }
 
-    /// Records the start of an operation, with the time of day in UTC as in the output of the nodes.
+    /// Records the start of an operation, with the UTC time of day to match the nodes' output.
     pub fn record(&mut self, operation: &Operation) {
         let now_ms = now_ms();
         let minutes = now_ms / 60_000;
@@ -63,14 +64,15 @@ impl Report {
         for id in nodes.shape.node_ids() {
             text += &format!("Output of node {id}:\n{}\n", excerpt(&nodes.output(id)));
         }
-        // One call, so that the reports of concurrent seeds are not interleaved.
+        // Print in a single call, so that reports from concurrent seeds are not interleaved.
         println!("{text}");
         if let Some(directory) = self.keep_operations() {
             keep_nodes(&directory, nodes);
         }
     }
 
-    /// Writes the operations to a new directory below `OTTLA_TEST_LOGS`, if that is set, and returns the directory.
+    /// Writes the operations to a new directory under `OTTLA_TEST_LOGS`, if set, and returns the
+    /// directory.
     fn keep_operations(&self) -> Option<PathBuf> {
         let logs = PathBuf::from(std::env::var_os("OTTLA_TEST_LOGS")?);
         let directory = logs.join(format!("{}-{}", self.name.replace(' ', "-"), now_ms()));

@@ -1,4 +1,4 @@
-//! The layout and the configuration of a cluster, drawn from a seed.
+//! A cluster's layout and configuration, generated from a seed.
 
 use crate::harness::cluster::Voters;
 use crate::harness::random::Random;
@@ -8,7 +8,7 @@ const NEVER_MS: u32 = 3_600_000;
 
 const SHORT_SESSIONS: &str = "broker.session.timeout.ms=2000\nbroker.heartbeat.interval.ms=400\n";
 
-/// A cluster. Brokers have the IDs from 1 on, and separate controllers have the IDs after them.
+/// A cluster. Broker IDs start at 1, and any separate controllers are numbered after the brokers.
 #[derive(Clone, Debug)]
 pub struct Shape {
     pub brokers: usize,
@@ -24,10 +24,12 @@ pub struct Shape {
     pub has_small_segments: bool,
     /// Whether one topic has so many partitions that brokers create its logs in the background.
     pub has_wide_topic: bool,
-    /// The interval of checkpoints, retention, cleaning, file deletion and metadata snapshots. A short interval makes
-    /// these tasks race with the operations, and a long one reveals operations that depend on them.
+    /// The interval for checkpoints, retention, cleaning, file deletion and metadata snapshots. A
+    /// short interval makes these tasks race with the operations, and a long one reveals operations
+    /// that depend on them.
     pub background_interval_ms: u32,
-    /// After a crash of all nodes, brokers wait for their old sessions to expire. Most shapes shorten that wait.
+    /// After all nodes crash, brokers wait for their old sessions to expire. Most shapes shorten
+    /// that wait.
     pub has_short_sessions: bool,
 }
 
@@ -67,7 +69,7 @@ impl Shape {
         (1..).take(self.brokers + separate).collect()
     }
 
-    /// Returns the configuration lines that all nodes share.
+    /// Returns the configuration lines shared by all nodes.
     pub fn settings(&self) -> String {
         let Shape { replication_factor, min_insync_replicas, durability, .. } = self;
         let interval_ms = self.background_interval_ms;

@@ -1,7 +1,7 @@
 //! SQL joins over topics with four partitions.
 //!
-//! Every result after the upgrade needs a row that was stored before it, so a query that lost its state lacks results. A
-//! query that was rebuilt has results twice.
+//! Every result after the upgrade needs a row stored before it, so a query that lost its state has
+//! missing results. A query that was rebuilt has duplicate results.
 
 use std::ops::RangeInclusive;
 
@@ -13,10 +13,11 @@ use crate::restore::fixture::{SNAPSHOTS, tool, values};
 
 const PARTITIONS: i32 = 4;
 
-/// The first day of 2100. Retention never removes the changelogs of windows with this time.
+/// The first day of 2100. Retention never removes changelog records for windows with this
+/// timestamp.
 const TIME_MS: i64 = 4_102_444_800_000;
 
-/// Kind, name and columns. Each has a topic of its name.
+/// Kind, name and columns. Each source has a topic of the same name.
 const SOURCES: [(&str, &str, &str); 5] = [
     ("TABLE", "customers", "id INT PRIMARY KEY, name STRING"),
     ("TABLE", "tiers", "id INT PRIMARY KEY, tier INT"),
@@ -25,7 +26,7 @@ const SOURCES: [(&str, &str, &str); 5] = [
     ("STREAM", "payments", "id INT KEY, customer INT"),
 ];
 
-/// Sink and statement of the queries that the release computes correctly.
+/// The sink and statement for each query that the release computes correctly.
 const CORRECT: [(&str, &str); 4] = [
     (
         "NAMED",
@@ -48,7 +49,7 @@ const CORRECT: [(&str, &str); 4] = [
     ),
 ];
 
-/// Sink and statement of the queries whose internal topics the release partitions incorrectly.
+/// The sink and statement for each query whose internal topics the release partitions incorrectly.
 const MISPARTITIONED: [(&str, &str); 2] = [
     (
         "OWNERS",
@@ -62,7 +63,7 @@ const MISPARTITIONED: [(&str, &str); 2] = [
     ),
 ];
 
-/// The part of the input that has been written. Customers are 1 to 12, and orders 101 to 112 are their first.
+/// The input written so far. Customers are numbered 1 to 12, and their first orders 101 to 112.
 struct Input {
     tiers: RangeInclusive<i32>,
     orders: RangeInclusive<i32>,
@@ -103,7 +104,8 @@ pub fn begin(depot: &mut Depot) -> String {
     inventory
 }
 
-/// The correct queries continue with their ids, their topics and their state. The others still load, and are flagged.
+/// The correct queries resume with the same IDs, topics and state. The others still load, but are
+/// flagged.
 pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
     depot.sql.start();
     AFTER.write(depot);
@@ -128,7 +130,7 @@ pub fn continue_queries(depot: &mut Depot, expected_inventory: &str) {
     }
 }
 
-/// The id of each correct query, and its internal topics.
+/// Each correct query's ID and internal topics.
 fn inventory(depot: &Depot) -> String {
     let queries = depot.sql.run("SHOW QUERIES;").expect("the server responds");
     let topics = tool(&depot.setup, "topics --list");
@@ -142,12 +144,12 @@ fn inventory(depot: &Depot) -> String {
     lines.concat()
 }
 
-/// The row of `SHOW QUERIES` for the query that writes a sink.
+/// The `SHOW QUERIES` row for the query that writes to a sink.
 #[track_caller]
 fn line_of<'a>(queries: &'a str, sink: &str) -> &'a str {
     let prefixes = [format!("CSAS_{sink}_"), format!("CTAS_{sink}_")];
     let line = queries.lines().find(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)));
-    line.unwrap_or_else(|| panic!("no query writes {sink}:\n{queries}"))
+    line.unwrap_or_else(|| panic!("no query writes to {sink}:\n{queries}"))
 }
 
 /// The values in a sink, sorted.

@@ -1,4 +1,4 @@
-//! The node of the depot, and its SQL server.
+//! The depot's node and its SQL server.
 
 use std::net::SocketAddrV4;
 use std::path::Path;
@@ -15,8 +15,8 @@ use crate::kept::shop::run;
 use crate::restore::fixture::FREQUENT_SNAPSHOTS;
 use crate::tiered::fixture::node_with;
 
-/// The directory `store` in the node's working directory. An Iceberg table stores absolute locations, so the URL has to be
-/// the same wherever the archive is unpacked.
+/// The `store` directory in the node's working directory. An Iceberg table stores absolute
+/// locations, so the URL has to be the same wherever the archive is unpacked.
 pub const STORE_URL: &str = "file:///proc/self/cwd/store";
 
 /// Nothing expires, however old the archive gets.

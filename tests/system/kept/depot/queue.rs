@@ -14,7 +14,7 @@ const GROUP: &str = "workers";
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The acknowledgments by offset. The member keeps holding the records that have none.
+/// Acknowledgments by offset. The member keeps holding any unacknowledged records.
 const ACKNOWLEDGEMENTS: [Option<AcknowledgeType>; 8] = [
     Some(AcknowledgeType::Accept),
     Some(AcknowledgeType::Accept),
@@ -26,7 +26,7 @@ const ACKNOWLEDGEMENTS: [Option<AcknowledgeType>; 8] = [
     None,
 ];
 
-/// Returns the member that holds the records in flight.
+/// Returns the member that holds the in-flight records.
 pub fn begin(depot: &Depot) -> ShareConsumer {
     let mut client = depot.client();
     client.create_topic(TOPIC, 1, &[SNAPSHOTS]);
@@ -41,7 +41,7 @@ pub fn begin(depot: &Depot) -> ShareConsumer {
     assert_eq!(records.len(), ACKNOWLEDGEMENTS.len());
     for (record, kind) in records.iter().zip(ACKNOWLEDGEMENTS) {
         if let Some(kind) = kind {
-            member.acknowledge(record, kind).expect("a record of the last poll");
+            member.acknowledge(record, kind).expect("a record from the last poll");
         }
     }
     for (_, outcome) in depot.runtime.block_on(member.commit_sync()) {
@@ -50,7 +50,7 @@ pub fn begin(depot: &Depot) -> ShareConsumer {
     member
 }
 
-/// The records that were in flight or released are delivered again, and no others.
+/// Only the in-flight and released records are redelivered.
 pub fn continue_group(depot: &Depot) {
     let last = append(&mut depot.client(), TOPIC, &["new job"]);
     let mut member = member(depot);
@@ -61,7 +61,7 @@ pub fn continue_group(depot: &Depot) {
             delivery_counts.insert(record.offset, record.delivery_count);
             member
                 .acknowledge(&record, AcknowledgeType::Accept)
-                .expect("a record of the last poll");
+                .expect("a record from the last poll");
         }
         delivery_counts.contains_key(&last).then_some(())
     });

@@ -6,7 +6,7 @@ use crate::life::company::Company;
 use crate::life::logins;
 use crate::life::writer::Writer;
 
-/// Adds a column to the orders that their consumers do not know.
+/// Adds an order column that the consumers do not know about.
 pub fn add_column(company: &mut Company) {
     company.change_input(Writer::add_column);
 }
@@ -28,7 +28,7 @@ pub fn add_partitions(company: &mut Company, random: &mut Random) {
     until("the partition has a leader", || (known(new)?.leader_id > 0).then_some(()));
 }
 
-/// Rotates the certificates of the running nodes, and checks that new connections use them.
+/// Rotates the certificates on the running nodes, and checks that new connections use them.
 pub fn change_certificates(company: &mut Company) {
     company.certificate = match company.certificate {
         logins::FIRST_CERTIFICATE => logins::OTHER_CERTIFICATE,

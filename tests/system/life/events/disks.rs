@@ -1,4 +1,4 @@
-//! Disks that fill up and that are replaced.
+//! Disks that fill up or get replaced.
 
 use std::fs;
 

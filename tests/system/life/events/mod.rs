@@ -1,5 +1,5 @@
-//! The failures and changes that are injected into the company. An event is over when everything is
-//! running again.
+//! The failures and changes injected into the company. An event is over when everything is running
+//! again.
 
 mod changes;
 mod disks;
@@ -165,11 +165,11 @@ pub fn shuffled(company: &Company, random: &mut Random, only: Option<&str>) -> V
         only.is_none_or(|only| only.split(',').any(|start| name.starts_with(start)))
     };
     let mut events: Vec<Event> = ALL.into_iter().filter(is_selected).collect();
-    assert!(!events.is_empty(), "the events are {ALL:?}");
+    assert!(!events.is_empty(), "no matching event; available events: {ALL:?}");
     events.retain(|event| event.is_possible(company));
     assert!(
         !events.is_empty(),
-        "{only:?} needs a network or a disk that this system does not give"
+        "{only:?} needs a network or a disk that this system does not provide"
     );
     for end in (1..events.len()).rev() {
         events.swap(end, random.below(end + 1));

@@ -61,7 +61,7 @@ pub fn add_column_without_registry(company: &mut Company) {
     network.isolate(&[STREAMS, SQL], &registry);
     company.change_input(Writer::add_column);
     pass(MOMENT);
-    company.network.as_ref().expect("as before").heal();
+    company.network.as_ref().expect("should succeed as before").heal();
 }
 
 /// Restarts the SQL server while the registry is down, although its statements refer to schemas.

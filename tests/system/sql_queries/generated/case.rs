@@ -1,30 +1,30 @@
 //! A query with its input, and its statements.
 //!
-//! Every source has the key `k` and the columns `r` (a reference to a key), `n` (the number of a key) and `v` (a number that
-//! identifies the record).
+//! Every source has the key `k` and the columns `r` (a reference to a key), `n` (a key number) and
+//! `v` (a number that identifies the record).
 
 use std::fmt;
 
 use super::keys::{KEYS, KeyFormat, KeyType};
 
-/// The value of `v` in the records that only advance stream time, to close windows.
+/// The value of `v` in records whose only purpose is to advance stream time and close windows.
 pub const CLOSING: i64 = -1;
 
 const ALIASES: [&str; 3] = ["a", "b", "c"];
 
 pub struct Case {
-    /// Name of the result, and prefix of the sources.
+    /// The result's name, also used as the prefix for source names.
     pub name: String,
     pub key_type: KeyType,
     pub sources: Vec<Source>,
     /// `joins[i]` adds `sources[i + 1]`.
     pub joins: Vec<Join>,
-    /// True to keep only rows in which `v` of the last source is not a multiple of 3.
+    /// True to keep only rows where the last source's `v` is not a multiple of 3.
     pub has_filter: bool,
     pub output: Output,
     /// True if all records are written before the query starts. Otherwise it processes each step before the next is written.
     pub is_backlog: bool,
-    /// Timestamps of the closing records, each of which is a step after the input.
+    /// Timestamps of the closing records, each written as a separate step after the input.
     pub closings: Vec<i64>,
     pub sink_partitions: i32,
     /// `SET` statements.
@@ -36,9 +36,9 @@ pub struct Source {
     pub is_table: bool,
     pub format: KeyFormat,
     pub partitions: i32,
-    /// Number of versions of the key schema; 0 if the format has none.
+    /// Number of key schema versions; 0 if the format has no schema.
     pub schema_versions: usize,
-    /// True if the producer's partitioner is not Java's default one.
+    /// True if the producer does not use Java's default partitioner.
     pub has_other_partitioner: bool,
     /// Records in timestamp order.
     pub records: Vec<Record>,
@@ -61,14 +61,14 @@ pub struct Columns {
     pub v: i64,
 }
 
-/// An expression over the source with an index.
+/// An expression over the source at the given index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Term {
     /// The column `k`.
     Key(usize),
     /// The column `r`.
     Reference(usize),
-    /// The key after the one with the number `n`.
+    /// The key after key number `n`.
     NextKey(usize),
     /// `n % 3`.
     Remainder(usize),
@@ -137,19 +137,19 @@ impl Term {
 }
 
 impl JoinKind {
-    /// True if a left row without a match is in the result.
+    /// True if unmatched left rows appear in the result.
     pub fn keeps_left(self) -> bool {
         matches!(self, Self::Left | Self::Full)
     }
 
-    /// True if a right row without a match is in the result.
+    /// True if unmatched right rows appear in the result.
     pub fn keeps_right(self) -> bool {
         matches!(self, Self::Right | Self::Full)
     }
 }
 
 impl Join {
-    /// The column that holds the key of the result; none if that is the synthetic `ROWKEY`.
+    /// The column that holds the result's key, or `None` for the synthetic `ROWKEY`.
     fn key_column(&self) -> Option<Term> {
         let operands = match self.kind {
             JoinKind::Full => return None,
@@ -185,8 +185,8 @@ impl Case {
         self.reads_tables_only() || self.aggregate().is_some()
     }
 
-    /// True if the selected key column belongs to the side that an outer join fills with nulls. A push query then shows
-    /// null, whereas the sink topic has the key of the record.
+    /// True if the selected key column belongs to the side that an outer join fills with nulls. A
+    /// push query then shows null, whereas the sink topic has the record key.
     pub fn has_nullable_key_column(&self) -> bool {
         let Some(join) = self.joins.last() else { return false };
         let is_nullable = match join.kind {
@@ -267,7 +267,7 @@ impl Case {
             .collect()
     }
 
-    /// The statement of both the persistent query and the push query.
+    /// The statement used by both the persistent query and the push query.
     pub fn select(&self) -> String {
         let columns = self.key_columns().into_iter().chain(self.value_columns());
         let items: Vec<_> = columns.map(|(sql, name)| format!("{sql} AS {name}")).collect();

@@ -7,13 +7,13 @@ use serde_json::json;
 use super::case::Case;
 use crate::sql_queries::server::{Change, Outcome, Row};
 
-/// Number of missing or unexpected rows that a failure shows.
+/// Number of missing or unexpected rows shown on failure.
 const SHOWN_MAX: usize = 8;
 
 /// The rows of a stream, or the current rows of a table.
 pub struct Collected<'a> {
     case: &'a Case,
-    /// Number of key columns, with the bounds of a window.
+    /// Number of key columns, including any window bounds.
     key_width: usize,
     /// Rows by their key, or by their position in a stream.
     rows: BTreeMap<String, Row>,
@@ -47,12 +47,13 @@ impl<'a> Collected<'a> {
     }
 }
 
-/// True for a group that has lost all rows of its table. It stays in the result with zeros if an earlier state was emitted.
+/// True for a group that has lost all its table rows. It stays in the result with zeros if an
+/// earlier state was emitted.
 pub fn is_emptied_group(case: &Case, row: &Row) -> bool {
     case.reads_tables_only() && case.aggregate().is_some() && row.ends_with(&[json!(0), json!(0)])
 }
 
-/// Compares rows in any order.
+/// Compares rows, ignoring order.
 pub fn compare<'r>(
     what: &str,
     actual: impl IntoIterator<Item = &'r Row>,

@@ -1,13 +1,16 @@
-//! The case of a seed.
+//! Generates a case from a seed.
 //!
-//! Records of topics that are written while a query runs have no common order. Each case still has only one correct result:
+//! Records written while a query is running have no defined order across topics. Each case still
+//! has only one correct result:
 //!
-//! - A query reads a backlog in timestamp order, also through repartition topics. Only such an *ordered* query gets short grace
-//!   periods, and outer joins whose window is shorter than the input. That excludes a join of three streams, whose first
-//!   join emits unmatched rows late.
-//! - Any other query that joins a stream with a table processes each change of the tables before the streams continue.
-//! - Closing records, one for each key, reach every task that holds an open window. Each join of streams has a longer grace
-//!   period than the one before it, so that it still accepts the rows that the earlier join emits when its windows close.
+//! - A query reads a backlog in timestamp order, even through repartition topics. Only these
+//!   *ordered* queries get short grace periods, or outer joins whose window is shorter than the
+//!   input. That excludes three-way stream joins, whose first join emits unmatched rows late.
+//! - Any other query with a stream-table join processes each table update before the streams
+//!   continue.
+//! - Closing records, one per key, reach every task that holds an open window. Each stream-stream
+//!   join has a longer grace period than the one before it, so that it still accepts the rows that
+//!   the earlier join emits when its windows close.
 
 use ottla_sim::SimRng;
 
@@ -58,14 +61,14 @@ pub fn case(seed: u64) -> Case {
     }
     case.output = output(rng, &case);
     let streams = case.sources.iter().filter(|source| !source.is_table).count();
-    // A table that follows an outer join of streams would be read at the time at which the window closes.
+    // A table that follows a stream-stream outer join would be read when the window closes.
     let is_late_lookup = streams > 1 && streams < case.sources.len();
     case.is_backlog = !is_late_lookup && !rng.one_in(3);
     let is_ordered = case.is_backlog && streams < 3;
     add_windows(rng, &mut case, is_ordered);
     let has_nulls = rng.one_in(3);
     for source in &mut case.sources {
-        // A join of streams multiplies the number of rows.
+        // A stream-stream join multiplies the number of rows.
         let count = if streams > 1 && !is_ordered { 14 } else { 24 };
         source.records = records(rng, source, count, has_nulls);
     }
@@ -94,7 +97,7 @@ fn sources(rng: &SimRng, prefix: &str, key_type: KeyType) -> Vec<Source> {
     let shared_format = rng.one_in(2).then(|| rng.pick(key_type.formats()));
     let source = |index: usize| {
         let format = shared_format.unwrap_or_else(|| rng.pick(key_type.formats()));
-        // A join may assume Java's partitioner, unless the bytes of a key depend on its schema id.
+        // A join may assume Java's partitioner, unless the serialized key depends on its schema ID.
         let may_differ = count == 1 || format.uses_registry();
         Source {
             name: format!("{prefix}_{index}"),
@@ -147,17 +150,17 @@ fn join(rng: &SimRng, case: &Case, prefers_keys: bool) -> Join {
     Join { kind: rng.pick(&[Inner, Inner, Left, Left, Right, Full]), left, right, within: None }
 }
 
-/// True if one of the joins so far may fill the columns of a source with nulls.
+/// True if any join so far may fill a source's columns with nulls.
 fn is_nullable(case: &Case, source: usize) -> bool {
     case.joins.iter().enumerate().any(|(index, join)| {
         join.kind.keeps_left() && source == index + 1 || join.kind.keeps_right() && source <= index
     })
 }
 
-/// Terms of the key type over the sources that are joined so far.
+/// Terms of the key type over the sources joined so far.
 ///
-/// ksqlDB treats a join operand as the key of the result, even in a row in which an outer join has
-/// made it null. Such operands are omitted, because standard SQL would give a different result.
+/// ksqlDB treats a join operand as the result's key, even in rows where an outer join has made it
+/// null. Such operands are omitted, because standard SQL would give a different result.
 fn key_terms(case: &Case) -> Vec<Term> {
     let is_operand =
         |term: &Term| case.joins.iter().any(|join| join.left == *term || join.right == *term);
@@ -196,7 +199,7 @@ fn output(rng: &SimRng, case: &Case) -> Output {
     })
 }
 
-/// Adds the windows of joins and of an aggregation, and the records that close them.
+/// Adds the join and aggregation windows, and the records that close them.
 fn add_windows(rng: &SimRng, case: &mut Case, is_ordered: bool) {
     if case.reads_tables_only() {
         return;
@@ -209,7 +212,8 @@ fn add_windows(rng: &SimRng, case: &mut Case, is_ordered: bool) {
             continue;
         }
         let is_outer = join.kind != JoinKind::Inner;
-        // An outer join emits a row at once if stream time has passed its window, though the match may still be on its way.
+        // An outer join emits a row immediately if stream time has passed its window, even though
+        // the match may still be in flight.
         let reach =
             || SECOND_MS * if is_outer && !is_ordered { 300 } else { rng.pick(&[5, 10, 20, 40]) };
         let grace_ms = if is_ordered { SECOND_MS } else { long_grace_ms };
@@ -219,7 +223,7 @@ fn add_windows(rng: &SimRng, case: &mut Case, is_ordered: bool) {
         closings.push(START_MS + 2 * long_grace_ms);
         long_grace_ms *= 4;
     }
-    // A query with a join cannot select the bounds of its windows.
+    // A query with a join cannot select its window bounds.
     if let Output::Aggregate(aggregate) = &mut case.output
         && case.joins.is_empty()
         && !rng.one_in(4)
@@ -244,7 +248,7 @@ fn add_windows(rng: &SimRng, case: &mut Case, is_ordered: bool) {
 
 /// `count` records for each phase.
 fn records(rng: &SimRng, source: &Source, count: usize, has_nulls: bool) -> Vec<Record> {
-    // Each source lacks some keys, so that outer joins have rows without a match.
+    // Each source omits some keys, so that outer joins have unmatched rows.
     let numbers: Vec<u8> = (1..=KEYS).filter(|number| *number == 1 || !rng.one_in(5)).collect();
     let nullable = || Some(rng.pick(&numbers)).filter(|_| !has_nulls || !rng.one_in(8));
     let versions = source.schema_versions.max(1);
@@ -257,7 +261,7 @@ fn records(rng: &SimRng, source: &Source, count: usize, has_nulls: bool) -> Vec<
         offsets.sort_unstable();
         for offset in offsets {
             let key = if source.is_table { Some(rng.pick(&numbers)) } else { nullable() };
-            // The changes of a table's row have an order only if they are in the same partition.
+            // Updates to a table row are ordered only if they are in the same partition.
             let version = match key {
                 Some(key) if source.is_table => usize::from(key),
                 _ => rng.below(versions as u64) as usize,

@@ -1,11 +1,12 @@
-//! Key types, and their bytes in each format. The bytes are written by hand, independently of the server's codecs.
+//! Key types, and their encoding in each format. The encoding is implemented here, independently of
+//! the server's codecs.
 
 use serde_json::{Value, json};
 
-/// Keys are numbered from 1 to this.
+/// Keys are numbered from 1 to this value.
 pub const KEYS: u8 = 12;
 
-/// Added to the number of a `BIGINT` key, so that the key does not fit an `INT`.
+/// Added to a `BIGINT` key's number, so that the key does not fit in an `INT`.
 const BIGINT_BASE: i64 = 5_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +50,7 @@ impl KeyType {
         }
     }
 
-    /// The key with a number.
+    /// Returns the key with the given number.
     pub fn value(self, number: u8) -> Value {
         match self {
             Self::Int => json!(number),
@@ -89,7 +90,8 @@ impl KeyFormat {
         matches!(self, Self::Avro | Self::JsonSr | Self::Protobuf)
     }
 
-    /// The schema type and a version of the key schema. All versions encode a key alike, except for the schema id.
+    /// The schema type and the given version of the key schema. All versions encode a key
+    /// identically, except for the schema ID.
     pub fn schema(self, key_type: KeyType, version: usize) -> Option<(&'static str, String)> {
         match self {
             Self::Kafka | Self::Json | Self::Delimited => None,
@@ -99,7 +101,7 @@ impl KeyFormat {
         }
     }
 
-    /// The bytes of the key with a number. Formats that use the registry have a schema id.
+    /// Serializes the key with the given number. Formats that use the registry include a schema ID.
     pub fn encode(self, key_type: KeyType, number: u8, schema_id: Option<u32>) -> Vec<u8> {
         let body = match (self, key_type) {
             (Self::Kafka, KeyType::Int) => i32::from(number).to_be_bytes().to_vec(),
@@ -120,7 +122,7 @@ impl KeyFormat {
     }
 }
 
-/// The SQL literal of a key column.
+/// The SQL literal for a key column.
 pub fn literal(value: &Value) -> String {
     match value {
         Value::String(text) => format!("'{text}'"),
@@ -184,7 +186,7 @@ fn protobuf_schema(key_type: KeyType, version: usize) -> String {
 }
 
 fn avro(key_type: KeyType, number: u8) -> Vec<u8> {
-    // The zigzag encoding of a number that is not negative.
+    // Zigzag-encodes a non-negative number.
     let long = |value: i64| varint(2 * value);
     let with_length = |bytes: &[u8]| [&long(bytes.len() as i64), bytes].concat();
     match key_type {
@@ -206,7 +208,7 @@ fn protobuf(key_type: KeyType, number: u8) -> Vec<u8> {
         KeyType::Struct => with_length(&[0x08, number]),
         KeyType::Decimal => panic!("no Protobuf decimals are generated"),
     };
-    // The zero selects the first message of the schema.
+    // The zero selects the first message in the schema.
     [vec![0], field].concat()
 }
 

@@ -1,4 +1,5 @@
-//! The expected result of a case, computed with nested loops. This module knows nothing of partitions or formats.
+//! A case's expected result, computed with nested loops. This module knows nothing about partitions
+//! or formats.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +12,10 @@ use crate::sql_queries::server::Row;
 
 const LAST_PHASE: usize = PHASES - 1;
 
-/// A row of the sources that are joined so far.
+/// A row from the sources joined so far.
 #[derive(Clone)]
 struct Joined<'a> {
-    /// The record of each source; none where an outer join has found no match.
+    /// The record from each source, or `None` where an outer join found no match.
     parts: Vec<Option<&'a Record>>,
     key: Value,
     timestamp: i64,
@@ -44,7 +45,7 @@ pub fn result(case: &Case) -> Vec<Row> {
     }
 }
 
-/// All records of a stream, or the rows of a table at the end of a phase.
+/// All of a stream's records, or a table's rows at the end of a phase.
 fn rows_of(case: &Case, index: usize, phase: usize) -> Vec<Joined<'_>> {
     let Source { is_table, records, .. } = &case.sources[index];
     let mut visible: Vec<&Record> = records.iter().collect();
@@ -130,7 +131,7 @@ fn aggregated(case: &Case, aggregate: &Aggregate, rows: &[Joined<'_>]) -> Vec<Ro
     result
 }
 
-/// The rows of a group by the bounds of their windows.
+/// A group's rows, keyed by window bounds.
 fn windows<'r, 'a>(
     window: Option<Window>,
     mut rows: Vec<&'r Joined<'a>>,
@@ -185,8 +186,8 @@ impl Joined<'_> {
         terms.iter().map(|term| self.value(case, *term)).collect()
     }
 
-    /// The row that an outer join emits if there is no match. A join of streams does so when the window has closed, unless
-    /// the key is null and cannot match.
+    /// The row that an outer join emits if there is no match. A stream-stream join emits it once
+    /// the window has closed, unless the key is null and cannot match.
     fn unmatched(&self, key: Value, is_lookup: bool) -> Self {
         let phase = if is_lookup || key.is_null() { self.phase } else { LAST_PHASE };
         Self { key, phase, ..self.clone() }

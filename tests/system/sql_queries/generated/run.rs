@@ -14,10 +14,10 @@ use super::keys::{KEYS, literal};
 use super::model;
 use crate::sql_queries::server::{Change, Outcome, Row, SqlNode, text};
 
-/// Number of keys that are looked up.
+/// Number of keys to look up.
 const LOOKUPS: usize = 3;
 
-/// Checks the persistent query, the push query and the pull queries of a case, then drops all that it has created.
+/// Checks a case's persistent query, push query and pull queries, then drops everything it created.
 pub async fn run(sql: &SqlNode, case: &Case) -> Outcome<()> {
     let mut outcome = check(sql, case).await;
     for statement in case.drop_all() {
@@ -46,7 +46,7 @@ async fn check(sql: &SqlNode, case: &Case) -> Outcome<()> {
     check_push_query(sql, case, expected).await
 }
 
-/// Registers the key schemas, and returns their ids for each source.
+/// Registers the key schemas, and returns their IDs for each source.
 async fn register_schemas(sql: &SqlNode, case: &Case) -> Outcome<Vec<Vec<u32>>> {
     let mut all = Vec::new();
     for source in &case.sources {
@@ -55,7 +55,7 @@ async fn register_schemas(sql: &SqlNode, case: &Case) -> Outcome<Vec<Vec<u32>>> 
             let (schema_type, schema) =
                 source.format.schema(case.key_type, version).expect("a format with schemas");
             let id = sql.register(&format!("{}-key", source.name), schema_type, &schema).await?;
-            assert!(!ids.contains(&id), "each version has its own id: {schema}");
+            assert!(!ids.contains(&id), "each version has its own ID: {schema}");
             ids.push(id);
         }
         all.push(ids);
@@ -63,7 +63,7 @@ async fn register_schemas(sql: &SqlNode, case: &Case) -> Outcome<Vec<Vec<u32>>> 
     Ok(all)
 }
 
-/// The records of the case, in the groups that are written together.
+/// The case's records, split into groups that are written together.
 fn steps(case: &Case, schema_ids: &[Vec<u32>]) -> Vec<Vec<ProducerRecord>> {
     let sources = |is_table: bool| {
         case.sources.iter().zip(schema_ids).filter(move |(source, _)| source.is_table == is_table)
@@ -139,7 +139,7 @@ async fn check_sink(sql: &SqlNode, case: &Case, expected: &[Row]) -> Outcome<()>
     collected.compare("the sink topic of the persistent query", expected)
 }
 
-/// Decodes a record of the sink topic, and checks its partition.
+/// Decodes a record from the sink topic, and checks its partition.
 fn decode(case: &Case, record: &ConsumerRecord) -> Outcome<Change> {
     let key_columns = case.key_columns();
     let mut key = Value::Null;
@@ -168,7 +168,7 @@ fn decode(case: &Case, record: &ConsumerRecord) -> Outcome<Change> {
     Ok(Change { columns, is_tombstone: false })
 }
 
-/// Splits a key into the bytes of its columns, and the start and end of its window.
+/// Splits a key into its column bytes and its window start and end.
 fn split_window(window: Option<Window>, key: &[u8]) -> (&[u8], Vec<i64>) {
     fn split_time(bytes: &[u8]) -> (&[u8], i64) {
         let (rest, time) = bytes.split_last_chunk().expect("a windowed key");
@@ -211,7 +211,8 @@ async fn check_pull_queries(sql: &SqlNode, case: &Case, expected: &[Row]) -> Out
     Ok(())
 }
 
-/// True for the window of a closing record. `EMIT FINAL` has not emitted it, but the table's store has it.
+/// True for a closing record's window. `EMIT FINAL` has not emitted it, but it is in the table's
+/// store.
 fn is_open_window(case: &Case, values: &[Value]) -> bool {
     case.window().is_some() && values.last() == Some(&json!(CLOSING))
 }
@@ -228,7 +229,8 @@ fn key_condition(keys: &[&[Value]]) -> String {
     keys.iter().map(equals).collect::<Vec<_>>().join(" OR ")
 }
 
-/// Runs the `SELECT` over the backlog, until it has given as many rows as the stream has or the table is in its final state.
+/// Runs the `SELECT` over the backlog, until it has returned as many rows as the stream has, or
+/// until the table reaches its final state.
 async fn check_push_query(sql: &SqlNode, case: &Case, mut expected: Vec<Row>) -> Outcome<()> {
     const WHAT: &str = "the push query";
     let ignores_key = case.has_nullable_key_column();

@@ -1,4 +1,4 @@
-//! Apache's MirrorMaker, with the release of Kafka Connect that it was published for.
+//! Apache MirrorMaker, with the Kafka Connect release it was published for.
 
 use std::process::Command;
 

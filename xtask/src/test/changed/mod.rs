@@ -22,11 +22,12 @@ use self::selection::{Reasons, Selection};
 use self::workspace::{Kind, Workspace};
 use super::Scope;
 
-/// Cargo unifies features over the selected packages. With this package among them, the dependencies have the same
-/// features as in a build of the whole workspace, and are not compiled again.
+/// Cargo unifies features across the selected packages. Including this package gives the
+/// dependencies the same features as in a full workspace build, so they are not recompiled.
 const FEATURE_ANCHOR: &str = "ottla-cli";
 
-/// Prints what the changes select and why, and returns it. Returns `None` if no file has changed.
+/// Prints which targets the changes select and why, and returns the selection. Returns `None` if no
+/// file has changed.
 pub(super) fn scope(root: &Path, since: Option<&str>) -> Result<Option<Scope>> {
     let base = git::base(root, since)?;
     let files = git::changed_files(root, &base)?;
@@ -51,7 +52,7 @@ pub(super) fn scope(root: &Path, since: Option<&str>) -> Result<Option<Scope>> {
     }
 }
 
-/// Translates a selection into cargo's arguments. Examples and benches are compiled, but do not run.
+/// Translates a selection into cargo arguments. Examples and benches are compiled but not run.
 fn scope_of(root: &Path, workspace: &Workspace, reasons: &Reasons) -> Scope {
     let mut packages = BTreeSet::new();
     let mut doc_packages = BTreeSet::new();

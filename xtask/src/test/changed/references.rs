@@ -35,8 +35,8 @@ pub fn read(
     Ok(references)
 }
 
-/// Finds the references in one file. The compiler resolves a path relative to the file's directory,
-/// and a running test relative to the package's directory, so both are recorded.
+/// Finds the references in a file. The compiler resolves paths relative to the file's directory,
+/// while a running test resolves them relative to the package's directory, so both are recorded.
 pub fn find(workspace: &Workspace, source: &Path, text: &str) -> Vec<Reference> {
     let literals: Vec<&str> = text.lines().flat_map(relative_paths).collect();
     if literals.is_empty() {
@@ -69,7 +69,7 @@ fn relative_paths(line: &str) -> impl Iterator<Item = &str> {
             Some((prefix, _)) => prefix.rsplit_once('/')?.0,
             None => literal.strip_suffix("/mod.rs").unwrap_or(literal),
         };
-        // An example that is included as a module also pulls in the modules in its directory.
+        // An example included as a module also pulls in the modules in its directory.
         let literal = match literal.find(EXAMPLES) {
             Some(start) if is_module => &literal[..start + EXAMPLES.len()],
             _ => literal,

@@ -1,4 +1,4 @@
-//! The rules that map changed files to the targets that they can affect. This module reads no file.
+//! The rules that map changed files to the targets they can affect. This module reads no files.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -10,11 +10,12 @@ use super::workspace::{Kind, Workspace};
 const BUILD_FILES: [&str; 5] =
     ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", "clippy.toml", ".cargo"];
 
-/// The package whose tests check every file of the work tree.
+/// The package whose tests check every file in the work tree.
 const TIDY: &str = "xtask";
 
-/// Paths outside the packages, with the names of the targets that read them by a computed path. [`Reference`]s cover
-/// the readers that spell the path out. An empty list means that there are no other readers.
+/// Paths outside the packages, with the names of the targets that read them through a computed
+/// path. [`Reference`]s cover the readers that spell the path out. An empty list means that there
+/// are no other readers.
 pub const READERS: [(&str, &[&str]); 21] = [
     ("docs", &["system", "ottla-judges", "ottla-bench"]),
     ("README.md", &["system"]),
@@ -119,7 +120,8 @@ impl Selector<'_> {
             || name.ends_with("_tests.rs")
     }
 
-    /// Selects the targets that contain the file, and those that are built from them. Returns false if there are none.
+    /// Selects the targets that contain the file, and those built from them. Returns false if there
+    /// are none.
     fn add_owners(&mut self, file: &Path, only_tests: bool, reason: &str) -> bool {
         let workspace = self.workspace;
         let owners = workspace.targets_containing(file);
@@ -134,7 +136,7 @@ impl Selector<'_> {
         self.add(&owners, reason);
         if !only_tests {
             for target in owners.iter().map(|owner| &workspace.targets[*owner]) {
-                // The integration tests of a package run its programs.
+                // A package's integration tests run its programs.
                 if matches!(target.kind, Kind::Lib | Kind::Bin) {
                     self.add_package(&target.package, reason);
                 }

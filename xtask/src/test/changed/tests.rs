@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use super::workspace::{Package, Target};
 use super::*;
 
-/// `cli` depends on `node`, `node` on `log`, and `log` on `wire`. The tests of `log` depend on `sim`.
+/// `cli` depends on `node`, `node` on `log`, and `log` on `wire`. The `log` tests depend on `sim`.
 fn workspace() -> Workspace {
     let package = |name: &str, dependencies: &str, dev_dependencies: &str| Package {
         name: name.to_owned(),
@@ -55,7 +55,7 @@ fn selection(workspace: &Workspace, file: &str) -> Selection {
     selection::select(workspace, &references, &BTreeSet::from([PathBuf::from(file)]))
 }
 
-/// Returns the names of the targets that a change of the file selects.
+/// Returns the names of the targets selected by a change to the file.
 fn selected(file: &str) -> String {
     let workspace = workspace();
     let Selection::Targets(reasons) = selection(&workspace, file) else {

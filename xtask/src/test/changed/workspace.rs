@@ -1,4 +1,4 @@
-//! The packages and targets of the workspace. Paths are relative to its root.
+//! The workspace's packages and targets. Paths are relative to its root.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

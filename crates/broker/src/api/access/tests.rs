@@ -1,5 +1,5 @@
-//! Tests of how the broker describes credentials, quotas and tokens, and of the requests that it
-//! rejects without forwarding.
+//! Tests how the broker describes credentials, quotas and tokens, and which requests it rejects
+//! without forwarding.
 
 use std::sync::Arc;
 
@@ -194,7 +194,7 @@ async fn tokens_are_visible_only_to_related_principals() {
     };
     fixture.apply(tokens());
     let carol = authenticated("carol", 3, false);
-    assert_eq!(describe(&fixture, &carol, None), (0, "12".to_owned()), "nobody checks permissions");
+    assert_eq!(describe(&fixture, &carol, None), (0, "12".to_owned()), "no authorizer is configured");
     assert_eq!(describe(&fixture, &bob, Some(&["alice"])), (0, "1".to_owned()));
     assert_eq!(describe(&fixture, &bob, Some(&[])), (0, String::new()));
     assert_eq!(describe(&fixture, &context(3), None), (64, String::new()));
@@ -204,14 +204,14 @@ async fn tokens_are_visible_only_to_related_principals() {
     let account = accounts.delegation_token(ScramMechanism::Sha256, "1").expect("an account");
     assert_eq!((account.principal, account.is_token), (Principal::user("alice"), true));
     assert_eq!(account.expires_at_ms, Some(START_MS + 5000));
-    assert!(accounts.delegation_token(ScramMechanism::Sha256, "2").is_none(), "it has expired");
+    assert!(accounts.delegation_token(ScramMechanism::Sha256, "2").is_none(), "the token has expired");
     assert!(accounts.delegation_token(ScramMechanism::Sha256, "3").is_none());
 
     let mut fixture = with_authorizer(Operation::DescribeTokens, ResourceType::User, "User:alice");
     fixture.apply(tokens());
     assert_eq!(describe(&fixture, &alice, None), (0, "1".to_owned()));
     assert_eq!(describe(&fixture, &bob, None), (0, "12".to_owned()));
-    assert_eq!(describe(&fixture, &carol, None), (0, "1".to_owned()), "by her permission");
+    assert_eq!(describe(&fixture, &carol, None), (0, "1".to_owned()), "carol's ACL grants access");
     assert_eq!(describe(&fixture, &authenticated("dan", 3, false), None), (0, String::new()));
 }
 
@@ -228,7 +228,7 @@ fn with_authorizer(operation: Operation, resource: ResourceType, name: &str) -> 
     };
     let mut image = MetadataImage::empty();
     let record = MetadataRecord::AccessControlEntry(acl.to_record(Uuid::from_halves(1, 1)));
-    image.apply(&record).expect("a record that fits");
+    image.apply(&record).expect("the record applies");
     Fixture::on(MemoryDisk::new(1), Arc::new(ManualClock::new(START_MS)), &["/data"], image)
 }
 
@@ -250,7 +250,7 @@ async fn hmacs_derive_from_the_secret_key() {
 async fn code(context: &RequestContext, request: impl Into<RequestBody>) -> i16 {
     let fixture = Fixture::new();
     let result = forward(&fixture.broker, context, request.into()).await;
-    match result.expect("an answer") {
+    match result.expect("a response") {
         ResponseBody::CreateDelegationToken(response) => response.error_code,
         ResponseBody::RenewDelegationToken(response) => response.error_code,
         ResponseBody::ExpireDelegationToken(response) => response.error_code,

@@ -99,7 +99,8 @@ fn build_response(
     }
 }
 
-/// Builds the version 0 response to an unsupported version. It lists only the range of ApiVersions.
+/// Builds the version 0 response sent for an unsupported version. It lists only the ApiVersions
+/// range.
 pub(crate) fn unsupported() -> ApiVersionsResponse {
     ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),

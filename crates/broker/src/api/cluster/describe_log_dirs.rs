@@ -17,7 +17,7 @@ use ottla_wire::{ErrorCode, TopicPartition};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Partitions of one directory, by topic.
+/// A directory's partitions, by topic.
 type PartitionsByTopic = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
 
 /// Describes the log directories.

@@ -178,7 +178,7 @@ mod tests {
         };
         fixture.apply([broker(BROKER), broker(2)]);
         let not_available = (-1, ErrorCode::CoordinatorNotAvailable);
-        assert_eq!(share_coordinator(&fixture).await, not_available, "there is no topic");
+        assert_eq!(share_coordinator(&fixture).await, not_available, "the topic does not exist");
         assert!(fixture.image.topics.by_name(SHARE_STATE_TOPIC).is_none());
         let topic =
             fixture.create_replicated(SHARE_STATE_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);

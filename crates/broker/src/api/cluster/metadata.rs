@@ -333,7 +333,7 @@ mod tests {
                     vec![BrokerEndpoint { name: "PLAINTEXT".to_owned(), ..Default::default() }];
                 let record =
                     RegisterBrokerRecord { broker_id, fenced, end_points, ..Default::default() };
-                image.apply(&MetadataRecord::RegisterBroker(record)).expect("a record that fits");
+                image.apply(&MetadataRecord::RegisterBroker(record)).expect("the record applies");
             }
             let listed: Vec<i32> = brokers(NodeId(1), &image, &context(9))
                 .iter()

@@ -1,4 +1,4 @@
-//! Tests of Metadata, DescribeTopicPartitions, FindCoordinator and OffsetDelete with missing and
+//! Tests for Metadata, DescribeTopicPartitions, FindCoordinator and OffsetDelete with missing and
 //! duplicate names. The expected responses come from Apache Kafka 4.3.1.
 
 use ottla_wire::messages::describe_topic_partitions_request::{Cursor, TopicRequest};

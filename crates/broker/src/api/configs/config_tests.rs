@@ -39,7 +39,7 @@ fn describe(fixture: &Fixture, kind: i8, name: &str) -> DescribeConfigsResult {
         ..DescribeConfigsRequest::default()
     };
     describe_configs(&fixture.broker, &context(4), &request)
-        .expect("a small answer")
+        .expect("a response within the size limit")
         .results
         .remove(0)
 }
@@ -176,7 +176,7 @@ async fn described_values_are_normalized() {
     }
 }
 
-/// Log levels in a map.
+/// Log levels stored in a map.
 #[derive(Default)]
 struct FakeLogLevels(Mutex<BTreeMap<String, String>>);
 
@@ -217,7 +217,7 @@ async fn alter(fixture: &Fixture, name: &str, value: &str, operation: i8) -> (i1
     let Some(ResponseBody::IncrementalAlterConfigs(mut response)) =
         forward(&fixture.broker, &context(1), body).await
     else {
-        panic!("the broker answers itself");
+        panic!("expected the broker to respond without forwarding");
     };
     let result = response.responses.remove(0);
     (result.error_code, result.error_message.unwrap_or_default())

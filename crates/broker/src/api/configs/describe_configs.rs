@@ -112,7 +112,7 @@ fn must_exist(resource: &DescribeConfigsResource) -> bool {
     ResourceType::from_code(resource.resource_type) == Some(ResourceType::Topic)
 }
 
-/// Estimates the memory used by one entry, in bytes.
+/// Estimates an entry's memory usage in bytes.
 fn estimated_size(config: &DescribeConfigsResourceResult) -> usize {
     let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     let synonyms = config.synonyms.iter().map(|synonym| {

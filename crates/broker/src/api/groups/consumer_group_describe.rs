@@ -15,7 +15,7 @@ use super::explanations::Explanations;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Kafka's error message for a group that uses a topic that the client may not describe.
+/// Kafka's error message for when a group uses a topic the client may not describe.
 pub(super) const UNAUTHORIZED_TOPIC_MESSAGE: &str =
     "The group has described topic(s) that the client is not authorized to describe.";
 

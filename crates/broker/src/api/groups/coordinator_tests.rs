@@ -1,4 +1,4 @@
-//! Tests of commits to the offsets topic: rejected batches, batch sizes and timeouts.
+//! Tests for commits to the offsets topic: rejected batches, batch sizes and timeouts.
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ async fn commits_that_the_offsets_topic_rejects_lose_no_offsets() {
     assert_eq!(commit(&fixture, 0..2).await, 0);
     assert_eq!(commit(&fixture, 0..50).await, ErrorCode::UnknownServerError.code());
     assert_eq!(batches(&fixture), [2], "nothing was written");
-    assert_eq!(commit(&fixture, 2..4).await, 0, "the coordinator did not have to load again");
+    assert_eq!(commit(&fixture, 2..4).await, 0, "the coordinator did not have to reload");
     for first in (4..40).step_by(2) {
         assert_eq!(commit(&fixture, first..first + 2).await, 0);
     }
@@ -71,7 +71,7 @@ async fn commits_that_the_offsets_topic_rejects_lose_no_offsets() {
     assert_eq!(response.results[0].error_code, 0);
     let written = batches(&fixture);
     let tombstones: i32 = written[20..].iter().sum();
-    assert_eq!(tombstones, 41, "forty offsets and the group");
+    assert_eq!(tombstones, 41, "tombstones for 40 offsets and the group");
     assert!(written.len() > 23, "{written:?}");
 }
 
@@ -112,10 +112,10 @@ async fn commits_time_out() {
     };
     let code = tokio::select! {
         code = committing => code,
-        () = advance_clock => unreachable!("time does not end"),
+        () = advance_clock => unreachable!("the clock advances forever"),
     };
     assert_eq!(code, ErrorCode::CoordinatorNotAvailable.code());
-    assert_eq!(batches(&fixture), [1], "it may be committed yet");
+    assert_eq!(batches(&fixture), [1], "the batch may still be committed");
 }
 
 /// The metadata lists a leader immediately, but recovering the coordinator's log can take a long

@@ -11,14 +11,14 @@ use ottla_wire::codec::RawTaggedField;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The explanations in one response.
+/// The explanations in a response.
 pub(super) struct Explanations {
     is_requested: bool,
     /// Groups already explained. A group listed several times is explained only once.
     explained: BTreeSet<String>,
 }
 
-/// The explanation of one group.
+/// A group's explanation.
 pub(super) struct OptionalExplanation(Option<RawTaggedField>);
 
 impl Explanations {

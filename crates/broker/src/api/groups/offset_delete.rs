@@ -1,6 +1,6 @@
 //! OffsetDelete.
 //!
-//! Deletes committed offsets of topics that the group does not subscribe to (KIP-496).
+//! Deletes committed offsets for topics that the group does not subscribe to (KIP-496).
 
 use std::collections::HashMap;
 
@@ -79,8 +79,8 @@ pub(in crate::api) fn take_unknown(
     unknown
 }
 
-/// Merges the results. Unknown partitions come first, and known partitions of the same topic join
-/// their entry.
+/// Merges the results. Unknown partitions come first, and known partitions are added to their
+/// topic's existing entry, if any.
 fn merge(response: &mut OffsetDeleteResponse, unknown: Vec<OffsetDeleteResponseTopic>) {
     let known = std::mem::replace(&mut response.topics, unknown);
     let mut unknown_topics: HashMap<String, usize> = HashMap::new();

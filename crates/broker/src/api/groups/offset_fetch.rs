@@ -61,7 +61,7 @@ pub(crate) async fn offset_fetch(
     fetch_single_group(broker, context, request).await
 }
 
-/// Fetches the offsets of one group in version 8 or later.
+/// Fetches a group's offsets, for version 8 or later.
 async fn fetch_group(
     broker: &Broker,
     context: &RequestContext,

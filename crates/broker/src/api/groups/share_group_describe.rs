@@ -58,7 +58,7 @@ async fn describe(broker: &Broker, context: &RequestContext, group_id: String) -
     };
     match context.call_group(broker, &group_id, Body::ShareGroupDescribe(single_request)).await {
         Ok(Response::ShareGroupDescribe(mut partial)) => {
-            partial.groups.pop().expect("an answer for the group that was asked for")
+            partial.groups.pop().expect("a result for the requested group")
         }
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => error_result(group_id, code),

@@ -1,5 +1,5 @@
-//! Sends the share coordinator requests that the group coordinator's decisions require, and reports
-//! the results back.
+//! Sends share coordinator requests on behalf of the group coordinator, and reports the results
+//! back.
 
 use ottla_coordinator_runtime::GroupCoordinators;
 use ottla_group_coordinator::{Body, Caller, Request};

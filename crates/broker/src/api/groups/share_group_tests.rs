@@ -1,4 +1,4 @@
-//! Tests of the broker's checks on share group requests: the feature level, member IDs and error
+//! Tests for the broker's checks on share group requests: the feature level, member IDs and error
 //! responses.
 
 use ottla_metadata::version::SHARE_VERSION;

@@ -13,7 +13,7 @@ use super::streams_group_heartbeat::is_enabled;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Kafka's error message for a group that uses a topic that the client may not describe.
+/// Kafka's error message for when a group uses a topic the client may not describe.
 const UNAUTHORIZED_TOPIC_MESSAGE: &str =
     "The described group uses topics that the client is not authorized to describe.";
 

@@ -97,7 +97,7 @@ fn check_topics(
     Ok(())
 }
 
-/// Returns the distinct topics of a topology.
+/// Returns the distinct topics in a topology.
 fn topics_of(topology: &Topology) -> Vec<&str> {
     let mut known = std::collections::BTreeSet::new();
     let topics = topology.subtopologies.iter().flat_map(|subtopology| {

@@ -1,4 +1,4 @@
-//! Tests of Produce, Fetch and related lookups against a broker with an in-memory disk.
+//! Tests for Produce, Fetch and related lookups against a broker with an in-memory disk.
 
 use std::time::Duration;
 
@@ -52,13 +52,13 @@ pub(super) async fn produce(
 pub(super) fn response(output: ProduceOutcome) -> ProduceResponse {
     match output {
         ProduceOutcome::Response(response) => response,
-        other => panic!("a response is due, not {other:?}"),
+        other => panic!("expected a response, got {other:?}"),
     }
 }
 
 pub(super) fn only_partition(response: &ProduceResponse) -> &PartitionProduceResponse {
-    let [topic] = &response.responses[..] else { panic!("one topic, not {response:?}") };
-    let [partition] = &topic.partition_responses[..] else { panic!("one partition") };
+    let [topic] = &response.responses[..] else { panic!("expected one topic, got {response:?}") };
+    let [partition] = &topic.partition_responses[..] else { panic!("expected exactly one partition") };
     partition
 }
 
@@ -98,8 +98,8 @@ pub(super) fn fetched_partitions(output: &FetchOutput) -> Vec<(String, Partition
             let records = match partition.records.as_ref().expect("records are never null") {
                 Records::Bytes(bytes) => bytes.clone(),
                 Records::Slot { index, len } => {
-                    let slice = &output.slices[usize::try_from(*index).expect("small")];
-                    assert_eq!(slice.len(), usize::try_from(*len).expect("small"));
+                    let slice = &output.slices[usize::try_from(*index).expect("the value is in range")];
+                    assert_eq!(slice.len(), usize::try_from(*len).expect("the value is in range"));
                     slice.read().expect("a readable slice")
                 }
             };
@@ -110,7 +110,7 @@ pub(super) fn fetched_partitions(output: &FetchOutput) -> Vec<(String, Partition
 }
 
 pub(super) fn offsets(records: &[u8]) -> Vec<(i64, i64)> {
-    let batches = BatchViews::new(records).map(|batch| batch.expect("a whole batch"));
+    let batches = BatchViews::new(records).map(|batch| batch.expect("a complete batch"));
     batches.map(|batch| (batch.base_offset, batch.last_offset())).collect()
 }
 
@@ -130,7 +130,7 @@ async fn produced_records_are_fetched() {
     assert_eq!((only_partition(&output).error_code, only_partition(&output).base_offset), (0, 3));
     let output = fetch(&fixture.broker, &context(12), fetch_request(&[("a", 1)])).await;
     let parts = fetched_partitions(&output);
-    let [(topic, data, records)] = &parts[..] else { panic!("one partition, not {parts:?}") };
+    let [(topic, data, records)] = &parts[..] else { panic!("expected one partition, got {parts:?}") };
     assert_eq!((topic.as_str(), data.error_code), ("a", 0));
     assert_eq!((data.high_watermark, data.last_stable_offset, data.log_start_offset), (4, 4, 0));
     assert_eq!(data.aborted_transactions, None);
@@ -249,7 +249,7 @@ async fn repeated_partitions_are_appended_once() {
     request.topic_data.push(second);
     let response = response(produce(&fixture, 9, request).await);
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("online").log_end, 2);
-    assert_eq!(only_partition(&response).error_code, 0, "and its topic is answered once");
+    assert_eq!(only_partition(&response).error_code, 0, "the topic gets only one result");
 }
 
 #[tokio::test]
@@ -315,7 +315,7 @@ async fn former_leader_waits_a_moment_for_the_next_one_to_commit() {
         let partition = fixture.partition("a", 0);
         let follows = async {
             tokio::task::yield_now().await;
-            let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("it follows");
+            let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("the replica is a follower");
             let records = Bytes::new();
             let log_start_offset = 0;
             let output = LeaderResponse::Records { records, high_watermark, log_start_offset };
@@ -451,9 +451,9 @@ async fn fetches_exceed_limits_only_for_the_first_batch() {
         let mut request = fetch_request(&[("a", 0), ("b", 0)]);
         for topic in &mut request.topics {
             topic.partitions[0].partition_max_bytes =
-                i32::try_from(partition_bytes).expect("small");
+                i32::try_from(partition_bytes).expect("the value is in range");
         }
-        request.max_bytes = i32::try_from(max_bytes).expect("small");
+        request.max_bytes = i32::try_from(max_bytes).expect("the value is in range");
         let output = fetch(&fixture.broker, &context(12), request).await;
         let counts: Vec<_> = fetched_partitions(&output).iter().map(|(_, _, records)| count(records)).collect();
         assert_eq!(counts, expected, "{partition_bytes} {max_bytes}");
@@ -471,7 +471,7 @@ async fn long_polls_end_on_timeout_or_min_bytes() {
     assert!(output.slices.is_empty());
     // One append satisfies a minimum of one byte. A minimum larger than one batch needs two
     // appends.
-    let bytes = i32::try_from(batch(&["x"]).len()).expect("small");
+    let bytes = i32::try_from(batch(&["x"]).len()).expect("the value is in range");
     for (min_bytes, appends) in [(1, 1), (bytes + 1, 2)] {
         let offset = fixture.partition("a", 0).log_offsets().expect("online").log_end;
         let wait = FetchRequest { max_wait_ms: 500, min_bytes, ..fetch_request(&[("a", offset)]) };
@@ -486,7 +486,7 @@ async fn long_polls_end_on_timeout_or_min_bytes() {
         let (output, ()) = tokio::join!(fetch(&fixture.broker, &context, wait), append);
         assert_eq!(started_at.elapsed(), Duration::from_millis(100 * appends));
         let count = offsets(&fetched_partitions(&output)[0].2).len();
-        assert_eq!(u64::try_from(count).expect("small"), appends);
+        assert_eq!(u64::try_from(count).expect("the value is in range"), appends);
     }
     assert!(fixture.partition("a", 0).waiters().is_empty());
 }

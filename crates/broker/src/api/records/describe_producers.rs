@@ -13,7 +13,7 @@ use ottla_wire::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// Lists the active producers of partitions.
+/// Lists each partition's active producers.
 pub(crate) async fn describe_producers(
     broker: &Broker,
     context: &RequestContext,

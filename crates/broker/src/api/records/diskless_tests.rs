@@ -1,4 +1,4 @@
-//! Tests of Produce to diskless topics, where records are acknowledged once they are in object
+//! Tests for producing to diskless topics, where records are acknowledged once they are in object
 //! storage.
 
 use std::time::Duration;

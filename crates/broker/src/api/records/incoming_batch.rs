@@ -41,7 +41,7 @@ pub(super) struct IncomingBatch {
     pub verification: Result<Verification, ErrorCode>,
 }
 
-/// Parses the batch headers of a request and looks up its topics and partitions.
+/// Parses a request's batch headers and looks up its topics and partitions.
 pub(super) fn parse_topics(
     broker: &Broker,
     context: &RequestContext,

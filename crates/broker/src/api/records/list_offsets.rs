@@ -38,7 +38,7 @@ const CONSUMER_REPLICA_ID: i32 = -1;
 /// The replica ID that identifies a debugging tool, which may query any replica.
 const DEBUGGING_REPLICA_ID: i32 = -2;
 
-/// The parameters that all partitions of the request share.
+/// The parameters shared by all partitions in the request.
 struct LookupParams {
     version: i16,
     isolation: Option<Isolation>,
@@ -93,7 +93,7 @@ pub(crate) async fn list_offsets(
                 (Some(params), Some(_)) => Ok(params),
             };
             let response = partition_response(broker, &topic.name, partition, params);
-            // Only these lookups can have to wait.
+            // Only these lookups may need to wait.
             if partition.timestamp >= 0 || partition.timestamp == timestamp::MAX {
                 let position = (topics.len(), partitions.len());
                 searches.push(async move { (position, response.await) });

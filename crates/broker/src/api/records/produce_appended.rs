@@ -95,7 +95,7 @@ pub(crate) struct PendingProduce {
 }
 
 impl PendingProduce {
-    /// Creates the state of a request that has no appends yet.
+    /// Creates the state for a request with no appends yet.
     pub(super) fn new(acks: i16, version: i16, timeout_ms: i32) -> PendingProduce {
         PendingProduce {
             acks,
@@ -132,8 +132,8 @@ impl PendingProduce {
                 response.log_start_offset = appended.log_start_offset;
                 // Even `acks=0` waits while the disk is lagging, to keep unflushed data bounded.
                 let waits = acks != 0 || partition.is_backlogged();
-                // With a single replica and no flush to wait for, the append is usually durable
-                // already.
+                // With a single replica and no flush to wait for, the append is usually already
+                // durable.
                 if waits && partition.is_acknowledged(&appended, acks) != Ok(true) {
                     self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
                     let handover_deadline = None;
@@ -165,7 +165,7 @@ impl PendingProduce {
         self.acks != 0
     }
 
-    /// Sets the throttle time of the response.
+    /// Sets the response's throttle time.
     pub(crate) fn set_throttle_time(&mut self, throttle_time_ms: i32) {
         self.response.throttle_time_ms = throttle_time_ms;
     }
@@ -234,7 +234,7 @@ impl PendingProduce {
 
     /// Builds the outcome of a settled request. `listener` is the listener that received it.
     pub(crate) fn take_outcome(&mut self, broker: &Broker, listener: &str) -> ProduceOutcome {
-        assert!(self.is_complete(), "only a settled request is answered");
+        assert!(self.is_complete(), "the request must be settled before responding");
         if self.acks == 0 {
             return self.acks_zero_outcome();
         }
@@ -242,7 +242,7 @@ impl PendingProduce {
         ProduceOutcome::Response(std::mem::take(&mut self.response))
     }
 
-    /// Adds leader hints for partitions that are led by other brokers (KIP-951).
+    /// Adds leader hints for partitions led by other brokers (KIP-951).
     fn add_leader_hints(&mut self, broker: &Broker, listener: &str) {
         if self.version < 10 {
             return;

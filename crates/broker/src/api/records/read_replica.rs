@@ -60,7 +60,7 @@ mod tests {
     fn image() -> MetadataImage {
         let mut image = MetadataImage::empty();
         for (id, rack) in [(1, "a"), (2, "b"), (3, "b"), (4, "b"), (5, "c")] {
-            image.apply(&broker(id, rack)).expect("a record that fits");
+            image.apply(&broker(id, rack)).expect("the record applies");
         }
         image
     }
@@ -91,9 +91,9 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         fixture.apply([broker(BROKER, "a"), broker(2, "b")]);
-        fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("leads");
+        fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("the replica is the leader");
         follow(&fixture.partition("a", 0), 2, 0, 1);
-        assert_eq!(fetched(&fixture, "b").await, (-1, true), "not configured");
+        assert_eq!(fetched(&fixture, "b").await, (-1, true), "no replica selector is configured");
         let selector = ConfigRecord {
             resource_type: 4,
             name: "replica.selector.class".to_owned(),
@@ -119,9 +119,9 @@ mod tests {
         let choose = |listener, rack| {
             ReplicaSelector { image: &image, listener, rack }.choose(NodeId(1), &followers)
         };
-        assert_eq!(choose("PLAINTEXT", "a"), None, "the leader is there");
-        assert_eq!(choose("PLAINTEXT", "b"), Some(NodeId(3)), "as much as 2, and sooner");
-        assert_eq!(choose("PLAINTEXT", "c"), None, "no replica is there");
-        assert_eq!(choose("INTERNAL", "b"), None, "the consumer can't reach them");
+        assert_eq!(choose("PLAINTEXT", "a"), None, "the leader is in that rack");
+        assert_eq!(choose("PLAINTEXT", "b"), Some(NodeId(3)), "broker 3 has the same log end offset as broker 2, but less lag");
+        assert_eq!(choose("PLAINTEXT", "c"), None, "no replica is in that rack");
+        assert_eq!(choose("INTERNAL", "b"), None, "the consumer cannot reach the followers");
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of Fetch and ListOffsets for records that exist only in remote storage.
+//! Tests for Fetch and ListOffsets on records that exist only in remote storage.
 
 use std::time::Duration;
 

@@ -96,7 +96,7 @@ enum Sender<'a> {
     Broker,
 }
 
-/// The outcome of one transaction.
+/// The outcome for a transaction.
 enum TransactionResult {
     /// The same error code for all partitions.
     All(ErrorCode),

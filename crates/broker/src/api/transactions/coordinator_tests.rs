@@ -1,4 +1,4 @@
-//! Request-level tests of transactional producers on a single broker.
+//! Request-level tests for transactional producers on a single broker.
 
 use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
@@ -65,7 +65,7 @@ async fn init(fixture: &Fixture) -> Client {
             Some(ErrorCode::CoordinatorLoadInProgress | ErrorCode::ConcurrentTransactions) => {
                 tokio::task::yield_now().await;
             }
-            other => panic!("no producer id: {other:?}"),
+            other => panic!("expected a producer ID, got {other:?}"),
         }
     }
 }
@@ -100,7 +100,7 @@ impl Client {
         appended.completed().await;
         let listener = &context.connection.listener;
         let ProduceOutcome::Response(response) = appended.take_outcome(broker, listener) else {
-            panic!("not answered")
+            panic!("expected a response")
         };
         let code = code(response.responses[0].partition_responses[0].error_code);
         let position = usize::try_from(index).expect("an index");
@@ -176,7 +176,7 @@ impl Client {
 }
 
 fn code(code: i16) -> ErrorCode {
-    ErrorCode::try_from_code(code).expect("a code of Kafka's")
+    ErrorCode::try_from_code(code).expect("a known Kafka error code")
 }
 
 async fn offset(fixture: &Fixture, require_stable: bool) -> Result<i64, ErrorCode> {
@@ -203,7 +203,7 @@ async fn offset(fixture: &Fixture, require_stable: bool) -> Result<i64, ErrorCod
     }
 }
 
-/// Waits until the markers of the transaction are written.
+/// Waits until the transaction markers are written.
 async fn completed(fixture: &Fixture) -> String {
     loop {
         let request = DescribeTransactionsRequest {
@@ -347,7 +347,7 @@ async fn verification_timeout_reports_coordinator_loading() {
         send(true).await
     };
     tokio::select! {
-        _ = init(&fixture) => panic!("the follower has not fetched"),
+        _ = init(&fixture) => panic!("must not complete before the follower has fetched"),
         code = pending => assert_eq!(code, ErrorCode::CoordinatorLoadInProgress),
     }
 }
@@ -359,7 +359,7 @@ async fn fenced_producers_are_rejected() {
     assert_eq!(old.produce(&fixture, 12, 0).await, ErrorCode::None);
     let new = init(&fixture).await;
     assert_eq!((new.producer_id, new.epoch), (old.producer_id, old.epoch + 2));
-    assert_eq!(readable(&fixture, 0), 2, "what it left is aborted");
+    assert_eq!(readable(&fixture, 0), 2, "the old producer's open transaction is aborted");
     for index in [0, 1] {
         let rejected = old.produce(&fixture, 12, index).await;
         assert_eq!(rejected, ErrorCode::InvalidProducerEpoch);

@@ -17,7 +17,7 @@ use crate::request::RequestContext;
 /// them concurrently overlaps the waits.
 const CONCURRENCY_MAX: usize = 1_000;
 
-/// Describes the state of each transactional id in the request.
+/// Describes the state of each transactional ID in the request.
 pub(crate) async fn describe_transactions(
     broker: &Broker,
     context: &RequestContext,

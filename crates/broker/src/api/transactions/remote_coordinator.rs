@@ -180,7 +180,7 @@ mod tests {
                 AddPartitionsToTxnResponse { error_code: code.code(), ..Default::default() };
             match parse_response(&response, "id") {
                 CoordinatorResult::All(code) => code,
-                CoordinatorResult::PerPartition(codes) => panic!("one code for all, not {codes:?}"),
+                CoordinatorResult::PerPartition(codes) => panic!("expected one code for all partitions, got {codes:?}"),
             }
         };
         assert_eq!(error(ErrorCode::ClusterAuthorizationFailed), ErrorCode::InvalidTxnState);

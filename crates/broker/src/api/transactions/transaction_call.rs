@@ -19,7 +19,7 @@ pub(super) fn is_allowed(
     context.is_allowed(broker, operation, ResourceType::TransactionalId, transactional_id)
 }
 
-/// Sends a request to the coordinator of `transactional_id`.
+/// Sends a request to the coordinator for `transactional_id`.
 pub(super) async fn call_coordinator(
     broker: &Broker,
     transactional_id: &str,

@@ -54,7 +54,7 @@ pub(crate) struct VerificationTarget<'a> {
     pub base_sequence: i32,
 }
 
-/// Verification guard of one partition; `None` if its transaction is already open.
+/// A partition's verification guard, or `None` if its transaction is already open.
 type GuardResult = Result<Option<VerificationGuard>, ErrorCode>;
 
 /// Verifies the partitions. Returns the evidence to pass to each append, or an error, in the order

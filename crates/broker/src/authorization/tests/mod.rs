@@ -1,4 +1,4 @@
-//! Tests of requests against a broker with an authorizer.
+//! Tests that send requests to a broker with an authorizer.
 //!
 //! # Layout
 //! - `cases`: a request for every API, with the permissions that it needs
@@ -41,7 +41,7 @@ const AUTHORIZATION_ERRORS: [ErrorCode; 5] = [
     ErrorCode::DelegationTokenAuthorizationFailed,
 ];
 
-/// The id of topic `t`.
+/// The ID of topic `t`.
 const TOPIC_ID: Uuid = Uuid::from_halves(7, 7);
 
 /// Returns an ACL record that allows `user` one operation.
@@ -90,7 +90,7 @@ fn fixture(acls: Vec<MetadataRecord>) -> Fixture {
         level("streams.version"),
     ];
     for record in records.iter().chain(&acls) {
-        image.apply(record).expect("a record that fits");
+        image.apply(record).expect("the record applies");
     }
     let clock = Arc::new(ManualClock::new(START_MS));
     let mut fixture = Fixture::on(MemoryDisk::new(1), clock, &["/data"], image);
@@ -119,11 +119,11 @@ async fn send_once(
     version: i16,
 ) -> ResponseBody {
     let api = request.api_key();
-    let connection = Arc::into_inner(context(version).connection).expect("one owner");
+    let connection = Arc::into_inner(context(version).connection).expect("the connection has a single owner");
     let connection = Arc::new(Connection { principal: Principal::user(user), ..connection });
     let mut writer = Writer::contiguous(256);
     encode_request_header(&mut writer, api, version, 0, None).expect("a small header");
-    request.encode(&mut writer, version).expect("fields of that version");
+    request.encode(&mut writer, version).expect("the fields are valid for this version");
     let outcome = match fixture.broker.handle(&connection, writer.into_bytes()).await {
         Completion::Ready(outcome) => outcome,
         Completion::Delayed(mut produced) => produced.complete(&fixture.broker).await,
@@ -154,7 +154,7 @@ fn codes(response: &ResponseBody, version: i16) -> BTreeSet<i16> {
     codes.map(|code| i16::try_from(code).expect("a code")).collect()
 }
 
-/// Returns ACLs that grant `user` every permission that a case needs except `missing`.
+/// Returns ACLs that grant `user` all of a case's required permissions except `missing`.
 fn all_but(missing: Option<usize>, case: &Case, user: &str) -> Vec<MetadataRecord> {
     let granted = case.requirements.iter().enumerate().filter(|(index, _)| Some(*index) != missing).map(
         |(_, Requirement { operation, resource, name, .. })| allow(user, *operation, *resource, name),
@@ -212,7 +212,7 @@ async fn controllers_authorize_token_requesters() {
         let response = fixture.broker.controller.send(for_bob.clone().into(), 3, requester).await;
         let found = response.map_or_else(|code| BTreeSet::from([code.code()]), |it| codes(&it, 3));
         let found = denials.into_iter().find(|code| found.contains(&code.code()));
-        assert_eq!(found, expected, "{principal}, by token: {is_delegated}");
+        assert_eq!(found, expected, "{principal}, authenticated by token: {is_delegated}");
     }
 }
 

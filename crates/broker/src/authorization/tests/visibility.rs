@@ -1,4 +1,4 @@
-//! Tests of response filtering and of the authorized operations fields.
+//! Tests for response filtering and the authorized operations fields.
 
 use ottla_wire::messages::*;
 

@@ -9,7 +9,7 @@ use crate::request::{ClientSoftware, RequestContext, truncate_name};
 /// Kafka's placeholder for a client that did not report its software.
 const UNKNOWN: &str = "unknown";
 
-/// One instance of a client, on one connection.
+/// A client instance on a particular connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub(super) instance_id: Uuid,

@@ -20,10 +20,10 @@ use super::subscriptions::Subscriptions;
 /// Maximum number of tracked instances, the same as in Kafka.
 pub(super) const INSTANCES_MAX: usize = 16_384;
 
-/// Minimum time for which an idle instance is kept.
+/// Minimum time to keep an idle instance.
 const IDLE_MS_MIN: i64 = 60_000;
 
-/// The instances of one broker.
+/// The client instances tracked by a broker.
 #[derive(Default)]
 pub(super) struct Instances {
     push_bytes_max: usize,
@@ -140,7 +140,7 @@ impl Instances {
         }
     }
 
-    /// Returns the number of instances and all of their series.
+    /// Returns the instance count, along with every instance's series.
     pub(super) fn snapshot(&mut self, now: i64) -> (usize, Vec<Arc<ClientSeries>>) {
         self.expire(now);
         let series = self.by_id.values().filter_map(|instance| instance.series.clone());
@@ -187,7 +187,7 @@ impl Instances {
         while let Some(&(expires_at, id)) = self.by_expiry.first()
             && expires_at <= now
         {
-            self.remove(id).expect("the indexes have only instances that are remembered");
+            self.remove(id).expect("every indexed instance is tracked");
         }
     }
 

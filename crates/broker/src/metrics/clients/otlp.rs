@@ -20,7 +20,7 @@ const SCOPE_METRICS: u64 = 2;
 const METRIC_NAME: u64 = 1;
 const METRIC_GAUGE: u64 = 5;
 const METRIC_SUM: u64 = 7;
-/// The same in `Gauge` and `Sum`.
+/// This field number is the same in `Gauge` and `Sum`.
 const POINTS: u64 = 1;
 const SUM_TEMPORALITY: u64 = 2;
 const SUM_IS_MONOTONIC: u64 = 3;
@@ -50,7 +50,7 @@ pub(super) struct MetricKind {
     pub(super) is_delta: bool,
 }
 
-/// One value of a metric.
+/// A single metric value.
 #[derive(Debug)]
 pub(super) struct Point<'a> {
     pub(super) name: &'a str,
@@ -160,7 +160,7 @@ pub(super) fn attribute(key: &str, value: &str) -> Vec<u8> {
     pair
 }
 
-/// The metrics of one resource, with the repeated fields still encoded.
+/// A resource's metrics, with the repeated fields still encoded.
 #[derive(Default)]
 struct Resource<'a> {
     attributes: Vec<u8>,

@@ -7,7 +7,7 @@ use ottla_wire::Writer;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ProtobufError;
 
-/// The value of a field, by its wire type.
+/// A field value, by wire type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Value<'a> {
     Varint(u64),

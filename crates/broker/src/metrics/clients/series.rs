@@ -38,7 +38,7 @@ pub(super) struct Sample {
     pub(super) value: f64,
 }
 
-/// The series of one client.
+/// A client's series.
 pub(super) struct ClientSeries {
     /// The sender of the last push.
     pub(super) client: Client,

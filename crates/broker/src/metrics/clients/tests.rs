@@ -1,4 +1,4 @@
-//! Tests of subscriptions and pushes, from the request through to the metrics page and the
+//! Tests for subscriptions and pushes, from the request through to the metrics page and the
 //! collector queue.
 
 use std::sync::Arc;
@@ -159,7 +159,7 @@ fn clients_must_fully_match_every_selector() {
 #[test]
 fn requests_are_throttled_to_one_per_interval() {
     let mut harness = Harness::new("*");
-    let subscription_id = harness.subscribe(1).expect("the first");
+    let subscription_id = harness.subscribe(1).expect("the first subscription succeeds");
     let push = PushTelemetryRequest { subscription_id, ..Default::default() };
     assert_eq!(harness.subscribe(1), Err(ErrorCode::ThrottlingQuotaExceeded));
     harness.advance(500);
@@ -171,7 +171,7 @@ fn requests_are_throttled_to_one_per_interval() {
     assert_eq!(harness.send(1, &push), Ok(()));
     harness.configure("other.", "");
     assert_eq!(harness.send(1, &push), Err(ErrorCode::UnknownSubscriptionId));
-    let subscription_id = harness.subscribe(1).expect("at once after an unknown subscription");
+    let subscription_id = harness.subscribe(1).expect("can resubscribe immediately after an unknown subscription error");
     let last = PushTelemetryRequest { subscription_id, terminating: true, ..push };
     assert_eq!(harness.send(1, &last), Ok(()));
     assert_eq!(harness.send(1, &last), Err(ErrorCode::InvalidRequest));
@@ -182,7 +182,7 @@ fn requests_are_throttled_to_one_per_interval() {
 #[test]
 fn pushes_are_decompressed_up_to_the_limit() {
     let mut harness = Harness::new("*");
-    let subscription_id = harness.subscribe(1).expect("the first");
+    let subscription_id = harness.subscribe(1).expect("the first subscription succeeds");
     let small = point("a", DELTA, &[], 1.0);
     let large = [small.clone(), message(9, &vec![0; 1 << 20])].concat();
     for codec in CompressionType::ALL {
@@ -237,10 +237,10 @@ fn series_are_removed_with_their_client_or_subscription() {
         |harness| harness.advance(1),
         |harness| {
             harness.configure("", "");
-            harness.subscribe(1).expect("at once after a change");
+            harness.subscribe(1).expect("can resubscribe immediately after a change");
         },
         |harness| {
-            let subscription_id = harness.subscribe(1).expect("an interval later");
+            let subscription_id = harness.subscribe(1).expect("can resubscribe after one interval");
             let last =
                 PushTelemetryRequest { subscription_id, terminating: true, ..Default::default() };
             harness.send(1, &last).expect("valid");
@@ -253,22 +253,22 @@ fn series_are_removed_with_their_client_or_subscription() {
         harness.advance(59_999);
         assert_eq!(harness.series(), ["a_total{} 1"]);
         end(&mut harness);
-        assert!(harness.series().is_empty(), "end {index}");
-        assert!(!harness.page().contains("ottla_client_info"), "end {index}");
+        assert!(harness.series().is_empty(), "termination case {index}");
+        assert!(!harness.page().contains("ottla_client_info"), "termination case {index}");
     }
 }
 
 #[test]
 fn too_many_instances_displace_the_least_recently_used() {
     let mut harness = Harness::new("*");
-    harness.subscribe(0).expect("new");
+    harness.subscribe(0).expect("a new instance can subscribe");
     harness.advance(1);
     for number in 1..=INSTANCES_MAX as u64 {
-        harness.subscribe(number).expect("new");
+        harness.subscribe(number).expect("a new instance can subscribe");
     }
     harness.assert_has_line(&format!("kafka_server_client_metrics_instance_count {INSTANCES_MAX}"));
     assert_eq!(harness.subscribe(1), Err(ErrorCode::ThrottlingQuotaExceeded));
-    assert!(harness.subscribe(0).is_ok(), "it was forgotten");
+    assert!(harness.subscribe(0).is_ok(), "the instance was evicted");
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn series_are_bounded_for_each_client_and_for_all() {
     assert!((PAGE_BYTES_MAX - 2_000..=PAGE_BYTES_MAX).contains(&all), "{all}");
     harness.metrics.disconnected(1);
     harness.push(35, &points).expect("valid");
-    assert_eq!(sizes(&harness).len(), taken.len(), "the room of one client goes to another");
+    assert_eq!(sizes(&harness).len(), taken.len(), "space freed by one client is available to another");
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn corrupted_pushes_are_parsed_or_rejected() {
     let mut harness = Harness::new("*");
     let valid = point("a.b", DELTA, &[("k", "v")], 1.0);
     for end in 1..valid.len() {
-        assert_eq!(harness.push(1, &valid[..end]), Err(ErrorCode::InvalidRecord), "cut at {end}");
+        assert_eq!(harness.push(1, &valid[..end]), Err(ErrorCode::InvalidRecord), "truncated at {end}");
     }
     for index in 0..valid.len() {
         for byte in [0x00, 0x0b, 0x7f, 0x80, 0xff] {
@@ -356,7 +356,7 @@ async fn forwarded_pushes_have_the_attributes_that_the_broker_knows() {
     let group = described("group_id", "g");
     let data = [group.clone(), group, described("principal", "User:admin")];
     harness.push(1, &data.concat()).expect("valid");
-    let [push] = &harness.queue().take(0).await[..] else { panic!("one push") };
+    let [push] = &harness.queue().take(0).await[..] else { panic!("expected exactly one push") };
     let read = |resource| {
         let attributes = repeated(single(resource, 1).expect("valid"), 1).flatten();
         (attributes.map(<[u8]>::to_vec).collect::<Vec<_>>(), repeated(resource, 2).count())

@@ -11,7 +11,7 @@ use super::topic::destination;
 
 const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 
-/// The setting of each group that has a dead-letter topic.
+/// The setting for each group that has a dead-letter topic.
 #[derive(Debug, Default)]
 pub(super) struct DeadLetterSettings(BTreeMap<String, Setting>);
 

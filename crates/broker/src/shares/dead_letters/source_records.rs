@@ -14,7 +14,7 @@ pub(super) struct SourceRecords<'a> {
     leader: &'a ShareLeader,
     /// The rest of the current batch.
     records: Option<RecordReader>,
-    /// The last record that was read.
+    /// The last record read.
     current: Option<Record>,
     /// The first offset after the current batch.
     end: i64,

@@ -122,7 +122,7 @@ impl NodeProcess {
     /// Connects to the address that follows `prefix` in the startup message.
     fn connect(&self, prefix: &str) -> TcpStream {
         let log = self.log();
-        let (_, rest) = log.split_once(prefix).expect("an address in the greeting");
+        let (_, rest) = log.split_once(prefix).expect("an address in the startup message");
         TcpStream::connect(rest.split([',', '/', '\n']).next().expect("an address"))
             .expect("a node")
     }
@@ -162,7 +162,7 @@ fn panic_in_the_metadata_thread_ends_the_process_without_a_clean_shutdown() {
 #[test]
 fn panic_in_a_connection_ends_only_that_connection() {
     let node = NodeProcess::start();
-    // DescribeConfigs v1 without a client id, for all loggers (resource type 8) of broker "1".
+    // DescribeConfigs v1 without a client ID, for all loggers (resource type 8) on broker "1".
     let request = b"\0\x20\0\x01\0\0\0\x01\xff\xff\0\0\0\x01\x08\0\x011\xff\xff\xff\xff\0";
     let mut client = node.connect("listening on PLAINTEXT://");
     client.write_all(&(request.len() as u32).to_be_bytes()).expect("sent");

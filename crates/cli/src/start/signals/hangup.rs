@@ -1,6 +1,7 @@
-//! Finds out whether this process ignores SIGHUP, as it does when `nohup` has started it.
+//! Detects whether this process ignores SIGHUP, as it does under `nohup`.
 //!
-//! `sigaction` would answer directly, but it has no safe wrapper that leaves the action unchanged.
+//! `sigaction` would report this directly, but it has no safe wrapper that leaves the action
+//! unchanged.
 
 use std::process::{Command, Stdio};
 
@@ -61,7 +62,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn shell_agrees_with_the_process_status() {
-        let status = std::fs::read_to_string("/proc/self/status").expect("this process");
+        let status = std::fs::read_to_string("/proc/self/status").expect("the process status is readable");
         assert_eq!(survives_hangup(Command::new("/bin/sh")), is_ignored_in(&status));
     }
 }

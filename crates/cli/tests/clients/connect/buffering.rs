@@ -37,7 +37,7 @@ struct BufferingTask {
 }
 
 impl BufferingTask {
-    /// Writes the number of buffered records that `due` returns.
+    /// Writes as many buffered records as `due` returns.
     fn write(&mut self, due: impl Fn(usize) -> usize) {
         for (key, texts) in &mut self.buffered {
             let texts: Vec<_> = texts.drain(..due(texts.len())).collect();

@@ -7,7 +7,7 @@ use ottla_connect::{LogLevels, Mode, Plugins};
 
 use crate::node::Node;
 
-/// Describes a connector without settings, whose one task does all the work.
+/// Describes a connector with no settings and a single task that does all the work.
 macro_rules! own_connector {
     ($connector:ty, $class:literal) => {
         impl ottla_connect::api::Connector for $connector {

@@ -1,4 +1,4 @@
-//! Tests of Kafka Connect workers.
+//! Tests for Kafka Connect workers.
 //!
 //! # Layout
 //! - `worker`: the worker process and HTTP requests to it

@@ -71,7 +71,7 @@ fn comparable(name: &str, json: Json) -> Json {
 /// Sends the requests in a file, and compares the responses with the Apache worker's.
 fn check(worker: &Worker, dir: &Path, cases: &[u8]) {
     let directory = dir.display().to_string();
-    let Json::Array(cases) = Json::parse(cases).expect("valid JSON") else { panic!("a list") };
+    let Json::Array(cases) = Json::parse(cases).expect("valid JSON") else { panic!("expected a list") };
     let mut differences = Vec::new();
     for case in &cases {
         let text = |name: &str| case.get(name).and_then(Json::as_str);

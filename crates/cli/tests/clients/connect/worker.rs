@@ -11,7 +11,7 @@ use crate::node::{Node, ottla};
 /// The timeout when waiting for a condition.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Settings of workers that share a group.
+/// Settings for workers that share a group.
 const GROUP: [&str; 12] = [
     "group.id=workers",
     "config.storage.topic=connect-configs",
@@ -45,7 +45,7 @@ impl Worker {
         Worker::launch(node, directory, settings, connectors).wait_until_ready()
     }
 
-    /// Starts a standalone worker without waiting until it responds.
+    /// Starts a standalone worker without waiting for it to respond.
     pub fn launch(node: &Node, directory: &Path, settings: &[&str], connectors: &[&str]) -> Worker {
         let offsets =
             format!("offset.storage.file.filename={}", directory.join("connect.offsets").display());
@@ -53,7 +53,7 @@ impl Worker {
         Worker::spawn("connect-standalone", node, directory, &settings, connectors, &[])
     }
 
-    /// Starts a worker of the group `workers`, with additional settings.
+    /// Starts a worker in the group `workers`, with additional settings.
     pub fn join(node: &Node, directory: &Path, name: &str, extra: &[&str]) -> Worker {
         Worker::join_with(node, directory, name, extra, &[])
     }
@@ -130,7 +130,7 @@ impl Worker {
         request(&self.address, method, path, body, headers)
     }
 
-    /// Sends a request and returns the status and body of the response.
+    /// Sends a request and returns the response status and body.
     pub fn send(&self, method: &str, path: &str, body: Option<&str>) -> (u16, String) {
         let response = self.try_send(method, path, body, &[]).expect("the server responds");
         (response.status, response.body)
@@ -153,7 +153,7 @@ impl Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        // The process may have exited already.
+        // The process may have already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

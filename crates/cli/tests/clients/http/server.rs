@@ -13,7 +13,7 @@ use crate::connect::wait;
 /// No client connects from this address, so no client can take the port of a stopped server.
 const HOST: &str = "127.0.80.1";
 
-/// A request and the status of its response.
+/// A request and its response status.
 #[derive(Clone, Debug)]
 pub struct RecordedRequest {
     pub method: String,

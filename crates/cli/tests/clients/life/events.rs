@@ -209,15 +209,15 @@ impl Changes {
         let mut client = database.script(&file);
         wait(|| (count() >= expected).then_some(()));
         if let Ok(Some(status)) = client.try_wait() {
-            assert!(status.success(), "the client ended with {status}");
+            assert!(status.success(), "the client exited with {status}");
         }
         client
     }
 
     /// Waits for the changes to finish. They are cut short if the database was killed.
     fn complete<S: TestDatabase>(&mut self, database: &S, mut client: Child, is_whole: bool) {
-        let status = client.wait().expect("the client ends");
-        assert!(status.success() || !is_whole, "the client ended with {status}");
+        let status = client.wait().expect("the client exits");
+        assert!(status.success() || !is_whole, "the client exited with {status}");
         for table in &mut self.tables {
             table.columns =
                 database.rows(&S::columns(table.name)).lines().map(str::to_owned).collect();

@@ -29,7 +29,7 @@ pub const fn kind(
 }
 
 impl ColumnType {
-    /// Finds the kind of a column by its name.
+    /// Looks up a column's kind from its name.
     pub fn for_column(all: &'static [ColumnType], column: &str) -> &'static ColumnType {
         let name = column.rsplit_once('_').map(|(name, _)| name);
         all.iter().find(|kind| Some(kind.name) == name).expect("a known kind")

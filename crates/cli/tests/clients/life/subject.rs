@@ -9,7 +9,7 @@ use super::changes::Table;
 use super::kinds::ColumnType;
 use crate::node::Node;
 
-/// One of the two databases of a server.
+/// One of a server's two databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Original,
@@ -39,7 +39,7 @@ pub trait TestDatabase {
     /// Returns a query for a table's column names in order, excluding `id` and `region`.
     fn columns(table: &str) -> String;
 
-    /// Returns the settings of a source connector for the original database.
+    /// Returns the source connector settings for the original database.
     fn source(&self, node: &Node) -> String;
 
     /// Returns the sink's connection settings for the copy.
@@ -55,8 +55,8 @@ pub trait TestDatabase {
 
     fn restart(&mut self);
 
-    /// Makes the server discard the log of the changes that `change` makes while no source is
-    /// running.
+    /// Runs `change` while no source is running, and makes the server discard the resulting log
+    /// entries.
     fn lose_changes(&self, rng: &SimRng, change: impl FnOnce());
 
     /// Runs a query in the original database.
@@ -65,7 +65,7 @@ pub trait TestDatabase {
     }
 }
 
-/// Returns the settings of a sink that fills a second database, as described in the manual.
+/// Returns the settings for a sink that fills a second database, as described in the manual.
 pub fn sink(connection: &str, topics: &str) -> String {
     format!(
         "connector.class=JdbcSink\ntopics={topics}\n{connection}\ninsert.mode=upsert\npk.mode=record_key\n\

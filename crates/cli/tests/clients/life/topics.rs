@@ -16,7 +16,7 @@ use crate::node::Node;
 /// The placeholder for a large value that an update did not change.
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
 
-/// Columns of a row with their values.
+/// A row's columns and their values.
 pub type Row = BTreeMap<String, Json>;
 
 /// Applies all events in a topic and returns the resulting rows by key.

@@ -56,7 +56,7 @@ pub fn topics<S: TestDatabase>(database: &S, tables: &[Table], node: &Node) {
             let (key, original) = original.split_once('|').expect("two values");
             let parse = |text: &str| Json::parse(text.as_bytes()).expect("valid JSON");
             let key = parse(key).to_string();
-            let row = rows.get(&key).unwrap_or_else(|| panic!("{topic} lacks {key}"));
+            let row = rows.get(&key).unwrap_or_else(|| panic!("{topic} is missing {key}"));
             let Json::Object(columns) = parse(original) else { panic!("{original}") };
             for (name, value) in columns {
                 // A column that was added after the row's last event is missing from that event.

@@ -1,4 +1,4 @@
-//! Ottla's and Apache's MirrorMaker on the same seeded input. It runs only with `--ignored`.
+//! Compares Ottla's and Apache's MirrorMaker on the same seeded input. Runs only with `--ignored`.
 //!
 //! Each implementation runs as two exactly-once processes on different loopback addresses, between two clusters with
 //! authorizers. The source changes in phases, while the second process joins and the first one is killed. After each
@@ -25,7 +25,7 @@ const PHASE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Spares Apache's MirrorMaker a slow scan of its class path.
 const FAST_START: &str = "plugin.discovery=service_load\nb.plugin.discovery=service_load\n";
 
-/// The number of attempts to translate the offsets of a phase, and the timeout per attempt.
+/// The number of attempts to translate a phase's offsets, and the timeout per attempt.
 const TRANSLATION_ATTEMPTS: usize = 10;
 const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -66,7 +66,8 @@ async fn replicate(seed: u64, command: impl Fn() -> Command) {
     check_phase(&mut input, &b).await;
 }
 
-/// Waits until the target has the topics, records and ACLs of the source, and then the offsets of a new group.
+/// Waits until the target has the source's topics, records and ACLs, and then until it has a new
+/// group's offsets.
 async fn check_phase(input: &mut Input<'_>, target: &Node) {
     let mut differences = differences_after(PHASE_TIMEOUT, input, target).await;
     assert!(differences.is_empty(), "the target differs:\n{}", differences.join("\n"));
@@ -89,7 +90,7 @@ async fn differences_after(timeout: Duration, input: &Input<'_>, target: &Node) 
     within(timeout, async || {
         differences = match State::read(target).await {
             Ok(state) => state.differences(&input.expected),
-            // A new partition has no leader for a moment.
+            // A new partition is briefly leaderless.
             Err(error) => vec![error.to_string()],
         };
         differences.is_empty()

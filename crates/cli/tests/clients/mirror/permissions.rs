@@ -16,7 +16,7 @@ use crate::node::Node;
 const OPEN: [&str; 2] = [AUTHORIZER, "allow.everyone.if.no.acl.found=true"];
 const SETTINGS: &str = "emit.heartbeats.enabled=false\noffset.lag.max=0";
 
-/// Denies one operation on a resource to tests and MirrorMaker, and allows the others.
+/// Denies the tests and MirrorMaker one operation on a resource, and allows all other operations.
 async fn deny(node: &Node, resource: ResourceType, name: &str, operation: AclOperation) {
     let acl = |permission, operation| Acl {
         resource,

@@ -69,7 +69,7 @@ impl MirrorMaker {
 
 impl Drop for MirrorMaker {
     fn drop(&mut self) {
-        // It may have exited already.
+        // It may have already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
@@ -81,7 +81,8 @@ impl Drop for MirrorMaker {
     }
 }
 
-/// Returns a file that replicates from the single node at `a` to the single node at `b`, with short intervals.
+/// Returns a configuration file for replicating from the single node at `a` to the single node at
+/// `b`, with short intervals.
 pub fn file(a: &str, b: &str, settings: &str) -> String {
     format!(
         "clusters=a, b\na.bootstrap.servers={a}\nb.bootstrap.servers={b}\na->b.enabled=true\n\
@@ -97,7 +98,8 @@ pub fn file(a: &str, b: &str, settings: &str) -> String {
     )
 }
 
-/// Returns the settings of one of several exactly-once processes, and the address at which the others reach it.
+/// Returns the settings for one of several exactly-once processes, and the address at which the
+/// others reach it.
 pub fn exactly_once_on(host: &str) -> (String, String) {
     let free = TcpListener::bind((host, 0)).expect("a free port");
     let address = free.local_addr().expect("the socket is bound").to_string();
@@ -128,7 +130,7 @@ pub async fn until(description: &str, condition: impl AsyncFnMut() -> bool) {
     assert!(within(TIMEOUT, condition).await, "timed out waiting for: {description}");
 }
 
-/// Returns a literal ACL of a topic, for any host.
+/// Returns a literal topic ACL for any host.
 pub fn topic_acl(
     topic: &str,
     user: &str,

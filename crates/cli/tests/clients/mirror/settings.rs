@@ -43,7 +43,7 @@ async fn exactly_once_processes_reach_each_other_at_their_listeners() {
     let second = MirrorMaker::start(&a, &b, &settings);
     second.wait_for_log("MirrorMaker started").await;
     assert!(second.log().contains(&format!("http://{leader}/a/b/")));
-    // A task runs only after the leader has answered its request to fence earlier producers.
+    // A task runs only after the leader has responded to its request to fence earlier producers.
     read_until(&b, "mm2-status.a.internal", 0, |statuses| {
         statuses.iter().any(|status| {
             let value = status.value_str().unwrap_or_default();
@@ -65,7 +65,7 @@ async fn exactly_once_processes_reach_each_other_at_their_listeners() {
     expected.sort();
     assert_eq!(committed(&b, "a.orders").await, expected);
 
-    // The listener accepts nothing but signed requests between workers.
+    // The listener accepts only signed requests between workers.
     for (method, path, status) in [
         ("PUT", "/a/b/connectors/MirrorSourceConnector/fence", 400),
         ("PUT", "/b/a/connectors/MirrorSourceConnector/fence", 404),

@@ -1,4 +1,4 @@
-//! Change events above MongoDB's limit of 16 MiB.
+//! Change events that exceed MongoDB's 16 MiB limit.
 
 use super::{Mongo, SOURCE, await_offset, values};
 use crate::stores::Platform;
@@ -19,7 +19,7 @@ fn an_event_above_the_limit_is_read_whole_and_the_stream_resumes_after_it() {
     // With another long field, the server logs the change as an update and not as a replacement.
     mongo.insert("d", "c", 1..2, &format!("other: '{}'", "b".repeat(1000)));
     let mut platform = Platform::start(&["d.c"]);
-    // The schema keeps the record below the topic's limit, and has fields of both fragments.
+    // The schema keeps the record below the topic's limit, and includes fields from both fragments.
     let schema = r#"{"type": "record", "name": "Event", "fields": [{"name": "operationType", "type": "string"},
         {"name": "fullDocument", "type": {"type": "record", "name": "Row", "fields": [{"name": "_id", "type": "int"}]}},
         {"name": "updateDescription", "default": null, "type": ["null", {"type": "record", "name": "Update", "fields":

@@ -156,7 +156,7 @@ fn rejected_rows_become_dead_letters(database: &Database, platform: &Platform) {
     let reasons: Vec<String> = dead.iter().map(headers).collect();
     assert!(reasons[0].contains("Data too long for column 'word'"), "{reasons:?}");
     assert!(reasons[1].contains("max_allowed_packet"), "{reasons:?}");
-    assert!(!reasons.concat().contains("nnnn"), "no values of rows: {reasons:?}");
+    assert!(!reasons.concat().contains("nnnn"), "errors must not contain row values: {reasons:?}");
     assert!(database.sql("SHOW FULL COLUMNS FROM shop.kept").contains("it's old"));
 }
 

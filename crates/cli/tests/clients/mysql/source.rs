@@ -52,7 +52,7 @@ impl Database {
     }
 }
 
-/// Returns the configuration of a connector whose name is also its topic prefix.
+/// Returns the configuration for a connector whose name is also its topic prefix.
 fn config(database: &Database, node: &Node, name: &str, extra: &[(&str, &str)]) -> Json {
     let class = if database.is_mariadb { "mariadb.MariaDb" } else { "mysql.MySql" };
     let id = name.bytes().fold(1_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
@@ -75,7 +75,7 @@ fn config(database: &Database, node: &Node, name: &str, extra: &[(&str, &str)]) 
     Json::object(base.chain(extra.iter().map(|(key, value)| (*key, Json::from(*value)))))
 }
 
-/// Sends a request that has to succeed.
+/// Sends a request and asserts that it succeeds.
 fn request(worker: &Worker, method: &str, path: &str, body: Option<&Json>) {
     let (status, response) = worker.send(method, path, body.map(Json::to_string).as_deref());
     assert!(status < 300, "{method} {path}: {response}");
@@ -127,7 +127,7 @@ impl Events {
             if started_at.elapsed() > WAIT_TIMEOUT {
                 let status = worker.send("GET", "/connectors?expand=status", None).1;
                 let last: Vec<String> = self.all.iter().rev().take(12).map(summary).collect();
-                panic!("{} events, the last first: {last:#?}\n{status}", self.all.len());
+                panic!("{} events, newest first: {last:#?}\n{status}", self.all.len());
             }
             for record in
                 self.consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds")

@@ -68,7 +68,7 @@ impl Engine {
         serde_json::from_str(&request(&self.address(), method, path, body, &[])?.body).ok()
     }
 
-    /// Returns the documents of an index or data stream by ID.
+    /// Returns the documents in an index or data stream, by ID.
     pub fn documents(&self, index: &str) -> Option<Value> {
         self.request("POST", &format!("/{index}/_refresh"), None)?;
         let found = self.request("GET", &format!("/{index}/_search?size=1000"), None)?;
@@ -77,7 +77,7 @@ impl Engine {
         by_id.collect::<Option<Map<String, Value>>>().map(Value::Object)
     }
 
-    /// Waits until an index has these documents and no others. `state` explains a failure.
+    /// Waits until an index has exactly these documents. `state` explains a failure.
     pub fn wait_for(&self, index: &str, expected: &Value, state: impl Fn() -> String) {
         let started_at = Instant::now();
         loop {
@@ -87,7 +87,7 @@ impl Engine {
             }
             assert!(
                 started_at.elapsed() < WAIT_TIMEOUT,
-                "{index} has\n{found}\nand not\n{expected}\n{}",
+                "{index} has\n{found}\nbut expected\n{expected}\n{}",
                 state()
             );
             std::thread::park_timeout(Duration::from_millis(200));

@@ -224,7 +224,7 @@ fn slots_follow_a_log_of_other_tables_and_restarts_continue() {
         let worker =
             Worker::start(&node, directory.path(), &["offset.flush.interval.ms=100"], &[&source]);
         worker.wait_for_states("source", "RUNNING,RUNNING");
-        // A slot that is created after the insert would be past it without ever advancing.
+        // A slot created after the insert would be past it without ever advancing.
         wait(|| (database.query("postgres", STREAMING_READERS) == "1").then_some(()));
         let end_lsn = database.query(
             "postgres",
@@ -361,7 +361,7 @@ fn initial_snapshot_does_not_deadlock_with_ddl() {
     wait(|| (locks("b", "AND NOT granted") == "1").then_some(()));
     change.write_all(b"ALTER TABLE a ADD n int; COMMIT;\n").expect("the write is accepted");
     drop(change);
-    assert!(psql.wait().expect("psql ends").success());
+    assert!(psql.wait().expect("psql exits").success());
     let topics = || worker.send("GET", "/connectors/source/topics", None).1;
     wait(|| {
         ["srv.public.a", "srv.public.b"].iter().all(|name| topics().contains(name)).then_some(())

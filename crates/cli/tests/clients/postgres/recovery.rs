@@ -32,7 +32,7 @@ async fn keys_until(
 struct Session(Child);
 
 impl Session {
-    /// Starts a transaction that has an ID, runs `sql` in it, and waits until that is done.
+    /// Starts a transaction with an assigned ID, runs `sql` in it, and waits for that to finish.
     fn begin(database: &Database, name: &str, sql: &str) -> Session {
         let mut psql = database.psql("postgres");
         let child = psql.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("psql starts");
@@ -51,7 +51,7 @@ impl Session {
 
     fn commit(mut self) {
         self.send("COMMIT;");
-        assert!(self.0.wait().expect("psql ends").success());
+        assert!(self.0.wait().expect("psql exits").success());
     }
 }
 
@@ -129,7 +129,7 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     database.query("postgres", "INSERT INTO t VALUES (2)");
     keys_until(&mut consumer, &mut records, 2).await;
 
-    // The second standby is a copy from this moment, and lacks the next transaction.
+    // The second standby is copied at this point, so it misses the next transaction.
     database.crash();
     let data = database.directory.path().join("data");
     let standby = database.directory.path().join("standby");

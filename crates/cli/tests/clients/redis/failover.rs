@@ -57,7 +57,8 @@ fn writes_follow_the_primary_that_a_sentinel_promotes() {
     write_keys(&platform, 0..50, "before");
     replica.expect("-n 2 DBSIZE", "50");
 
-    // The sentinel's own detection is left at 30 seconds, so that a slow machine causes no failover.
+    // The sentinel's own failure detection is left at 30 seconds, so that a slow machine does not
+    // trigger a failover.
     sentinel.await_text("SENTINEL REPLICAS main", "master-link-status ok");
     primary.0.kill();
     write_keys(&platform, 25..100, "after");
@@ -129,7 +130,7 @@ impl ClusterNode {
     fn start() -> Option<ClusterNode> {
         let tls = Server::prepare();
         let bus = Server::prepare();
-        // No node is ever considered failed, so a slow machine causes no failover.
+        // No node is ever considered failed, so a slow machine does not trigger a failover.
         let redis = Redis::start(&format!(
             "{FAST_SYNC}\n{}\ntls-cluster yes\ntls-replication yes\ncluster-enabled yes\ncluster-port {}\ncluster-node-timeout 600000",
             tls_port(tls.port),
@@ -188,7 +189,8 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
     let dead = platform.read("dead", |records| !records.is_empty());
     assert!(headers(&dead[0]).contains("WRONGTYPE"), "{dead:?}");
 
-    // While a slot is migrated, its existing keys are written on the old node, and new keys on the new node.
+    // While a slot is migrating, its existing keys are written to the old node and new keys to the
+    // new node.
     second.redis.expect(&format!("CLUSTER SETSLOT 3300 IMPORTING {}", first.id), "OK");
     first.redis.expect(&format!("CLUSTER SETSLOT 3300 MIGRATING {}", second.id), "OK");
     platform
@@ -204,7 +206,7 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
     platform.write("t", [("{b}new", r#"{"n":3}"#)]);
     second.redis.expect("HGET t:{b}new n", "3");
 
-    // The only node in the settings fails.
+    // The only node listed in the settings fails.
     replica.redis.await_text("CLUSTER NODES", "3300 8192-16383");
     await_keys([&replica, &second], 103);
     first.redis.0.kill();

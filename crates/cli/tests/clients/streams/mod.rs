@@ -101,7 +101,7 @@ async fn write(node: &Node, lines: impl IntoIterator<Item = &str>) {
     producer.flush().await;
 }
 
-/// The counts of each word, in arrival order.
+/// The counts for each word, in arrival order.
 struct Counts {
     consumer: Consumer,
     words: BTreeMap<String, Vec<i64>>,
@@ -198,7 +198,7 @@ struct Instance(Child);
 impl Instance {
     fn start(config: &StreamsConfig) -> Self {
         let settings = config.settings().map(|(key, value)| format!("{key}={value}"));
-        let mut command = Command::new(std::env::current_exe().expect("this test"));
+        let mut command = Command::new(std::env::current_exe().expect("the test binary"));
         command.args(["--exact", "streams::instance", "--ignored", "--nocapture"]);
         command.stdout(Stdio::null());
         command.env(INSTANCE, settings.collect::<Vec<_>>().join("\n"));
@@ -209,14 +209,14 @@ impl Instance {
 impl Drop for Instance {
     fn drop(&mut self) {
         self.0.kill().expect("it is running");
-        self.0.wait().expect("ended");
+        self.0.wait().expect("the process exits");
     }
 }
 
 #[tokio::test]
 #[ignore = "process of an `Instance`, which other tests start and kill"]
 async fn instance() {
-    let settings = std::env::var(INSTANCE).expect("settings of the test that starts it");
+    let settings = std::env::var(INSTANCE).expect("settings from the parent test");
     let config = StreamsConfig::new(settings.lines().filter_map(|line| line.split_once('=')));
     let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     streams.start().expect("startup succeeds");
@@ -250,7 +250,7 @@ async fn killed_instances_count_exactly_once() {
     assert_eq!(counts.words["b"], expected);
 }
 
-/// Returns the active tasks of an instance.
+/// Returns an instance's active tasks.
 fn tasks(streams: &KafkaStreams) -> BTreeSet<TaskId> {
     let threads = streams.metadata_for_local_threads();
     threads.into_iter().flat_map(|thread| thread.active_tasks).collect()
@@ -378,7 +378,7 @@ async fn threads_that_panic_are_replaced_and_others_come_and_go() {
     });
     let streams = KafkaStreams::new(&topology, config).expect("the config is valid");
     let replace = |_: &ottla_streams::Error| ExceptionResponse::ReplaceThread;
-    streams.set_uncaught_exception_handler(replace).expect("not started");
+    streams.set_uncaught_exception_handler(replace).expect("the instance has not started yet");
     streams.start().expect("startup succeeds");
     write(&node, ["good", "bad", "good"]).await;
     let mut counts = Counts::new(&node).await;
@@ -401,7 +401,7 @@ async fn instances_end_together_if_a_handler_asks_for_it() {
         let streams = KafkaStreams::new(&checked_word_count(&config, reject_bad), config)
             .expect("the config is valid");
         let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
-        streams.set_uncaught_exception_handler(end_all).expect("not started");
+        streams.set_uncaught_exception_handler(end_all).expect("the instance has not started yet");
         streams.start().expect("startup succeeds");
         streams.wait_for(State::Running).await.expect("it is running");
         instances.push(streams);

@@ -1,4 +1,4 @@
-//! Tests interactive queries, standby replicas, metrics and listeners of running instances.
+//! Tests interactive queries, standby replicas, metrics and listeners on running instances.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,7 +36,7 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     rows.sort();
     assert_eq!(rows, [("b".to_owned(), 1), ("c".to_owned(), 1)]);
     let windows = streams.get_store::<ReadOnlyWindowStore<String, i64>>("counts");
-    assert!(windows.err().expect("refused").message().contains("key-value"));
+    assert!(windows.err().expect("the request is rejected").message().contains("key-value"));
     assert!(streams.store("nothing").is_err());
 
     let request = StateQueryRequest::in_store("counts", KeyQuery::<String, i64>::with_key("a"));
@@ -55,7 +55,7 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     let ahead =
         request.clone().with_position_bound(PositionBound::at(later)).with_partitions([0, 7]);
     let error = streams.query(&ahead).expect("the server responds").partition_results;
-    let reasons = error.values().map(|result| result.as_ref().expect_err("no answer").reason);
+    let reasons = error.values().map(|result| result.as_ref().expect_err("the query fails").reason);
     assert_eq!(
         reasons.collect::<Vec<_>>(),
         [FailureReason::NotUpToBound, FailureReason::NotPresent]
@@ -63,7 +63,7 @@ async fn stores_and_metrics_can_be_read_while_the_instance_runs() {
     let wrong = WindowKeyQuery::<String, i64>::with_key_and_window_start_range("a", 0, 9);
     let wrong =
         streams.query(&StateQueryRequest::in_store("counts", wrong)).expect("the server responds");
-    let failure = wrong.partition_results[&0].clone().expect_err("another kind of store");
+    let failure = wrong.partition_results[&0].clone().expect_err("wrong store type");
     assert_eq!(failure.reason, FailureReason::UnknownQueryType);
     let all = StateQueryRequest::in_store("counts", RangeQuery::<String, i64>::with_no_bounds());
     let all = streams.query(&all).expect("the server responds").partition_results;
@@ -149,14 +149,14 @@ async fn copies_of_stores_can_be_read_and_followed() {
     let config = config(&node, &directories[1], &[("num.standby.replicas", "1")]);
     let second = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     let seen = RestoreCounter::default();
-    second.set_global_state_restore_listener(seen.clone()).expect("not started");
-    second.set_standby_update_listener(seen.clone()).expect("not started");
+    second.set_global_state_restore_listener(seen.clone()).expect("the instance has not started yet");
+    second.set_standby_update_listener(seen.clone()).expect("the instance has not started yet");
     second.start().expect("startup succeeds");
     second.wait_for(State::Running).await.expect("it is running");
     let stale = StoreQueryParameters::from_name("counts").enable_stale_stores();
     let started_at = Instant::now();
     loop {
-        // Together, the active and standby tasks of an instance have all rows.
+        // Between them, an instance's active and standby tasks have all the rows.
         let store = second.get_store::<ReadOnlyKeyValueStore<String, i64>>(stale.clone());
         let rows = store.and_then(|store| store.all()).unwrap_or_default();
         // Listeners are called after the rows become readable.

@@ -42,7 +42,8 @@ async fn offsets_of_tasks_that_stay_survive_a_rebalance() {
     assert!(second.close(WAIT_TIMEOUT).await);
 }
 
-/// Counts the numbers in `lines` in windows of ten seconds. Results have the start of their window in the key.
+/// Counts the numbers in `lines` in ten-second windows. Each result's key includes its window
+/// start.
 fn windowed(
     config: &StreamsConfig,
     emit: EmitStrategy,
@@ -223,7 +224,8 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
-/// Writes a count of the word `a` to the changelog in a transaction, which is left open.
+/// Writes a count for the word `a` to the changelog in a transaction, and leaves the transaction
+/// open.
 async fn open_transaction(node: &Node, count: i64) -> Producer {
     let config = ProducerConfig {
         transactional_id: Some("earlier-owner".to_owned()),
@@ -390,7 +392,7 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
         Ok(line.to_owned())
     });
     let slow = started(&topology, slow_config).await;
-    // Their words are in the transaction that the thread has open when it loses its tasks.
+    // The words from these lines are in the thread's open transaction when it loses its tasks.
     write(&node, ["a"; 10]).await;
     let started_at = Instant::now();
     while lines.load(Ordering::Relaxed) < 10 {

@@ -22,7 +22,7 @@ async fn startup_error(node: &Node, state: &TempDir) -> ottla_streams::Error {
     let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    ended.await.expect("no timeout").expect_err("it cannot run")
+    ended.await.expect("no timeout").expect_err("the instance fails to start")
 }
 
 #[tokio::test]
@@ -31,7 +31,7 @@ async fn a_state_directory_serves_one_instance() {
     let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[]).await;
     let config = config(&node, &state, &[]);
-    let error = KafkaStreams::new(&word_count(&config), config).err().expect("in use");
+    let error = KafkaStreams::new(&word_count(&config), config).err().expect("the state directory is in use");
     assert!(error.message().contains("multiple instances"), "{error}");
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
@@ -111,7 +111,7 @@ async fn instances_wait_for_the_sessions_of_stopped_ones_of_the_jvm() {
     let streams = running(&node, &state, &[]).await;
     let mut counts = Counts::new(&node).await;
     counts.read_to(&[("b", 1)]).await;
-    assert!(!counts.words.contains_key("a"), "the offsets of the JVM are gone");
+    assert!(!counts.words.contains_key("a"), "the JVM member's offsets were lost");
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
@@ -143,11 +143,11 @@ async fn idle_tasks_wait_for_the_records_of_all_topics() {
         .expect("the config is valid");
     streams.start().expect("startup succeeds");
     streams.wait_for(State::Running).await.expect("it is running");
-    // Each value is the record's number; timestamps follow from it.
+    // Each value is the record's number, which also determines its timestamp.
     node.write("merged", 0, 1..2).await;
     let mut counts = Counts::new(&node).await;
     counts.read_more().await;
-    assert!(counts.words.is_empty(), "the task does not wait");
+    assert!(counts.words.is_empty(), "the task should have waited");
     node.write("other", 0, 0..3).await;
     node.write("merged", 0, 3..4).await;
     counts.read_until(|words| words.values().map(Vec::len).sum::<usize>() >= 4).await;

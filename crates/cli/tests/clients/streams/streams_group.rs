@@ -51,7 +51,7 @@ async fn startup_error(topology: &Topology, config: StreamsConfig) -> ottla_stre
     let streams = KafkaStreams::new(topology, config).expect("the config is valid");
     streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    ended.await.expect("no timeout").expect_err("it cannot run")
+    ended.await.expect("no timeout").expect_err("the instance fails to start")
 }
 
 fn assert_counted_once(counts: &Counts, total: i64) {
@@ -341,10 +341,10 @@ async fn brokers_without_the_protocol_are_named() {
     let streams = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     // The thread that should notify the group is also rejected.
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
-    streams.set_uncaught_exception_handler(end_all).expect("not started");
+    streams.set_uncaught_exception_handler(end_all).expect("the instance has not started yet");
     streams.start().expect("startup succeeds");
     let ended = tokio::time::timeout(WAIT_TIMEOUT, streams.wait_for(State::Running));
-    let error = ended.await.expect("no timeout").expect_err("it cannot run");
+    let error = ended.await.expect("no timeout").expect_err("the instance fails to start");
     assert!(error.message().contains("does not support the STREAMS group protocol"), "{error:?}");
 }
 
@@ -356,7 +356,7 @@ async fn a_handler_ends_all_instances_of_the_group() {
     let failing = KafkaStreams::new(&checked_word_count(&config, reject_bad), config)
         .expect("the config is valid");
     let end_all = |_: &ottla_streams::Error| ExceptionResponse::ShutdownApplication;
-    failing.set_uncaught_exception_handler(end_all).expect("not started");
+    failing.set_uncaught_exception_handler(end_all).expect("the instance has not started yet");
     failing.start().expect("startup succeeds");
     let other = running(&node, &two, &[STREAMS]).await;
     settle(&mut Counts::new(&node).await, &[(&failing, 2), (&other, 2)]).await;

@@ -1,4 +1,4 @@
-//! Health rules for transactions, quotas and denied requests. No I/O.
+//! Health rules for transactions, quotas and denied requests. Performs no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Health rules for groups. No I/O.
+//! Health rules for groups. Performs no I/O.
 
 use std::collections::BTreeMap;
 
@@ -289,7 +289,7 @@ mod tests {
             "behind group g is falling behind by 40/s: 100/s are written to t-0, 60/s read by app";
         assert_eq!(lines(&reading(12_000, 60.0)), [expected]);
         assert!(lines(&reading(11_000, 60.0)).is_empty());
-        assert!(lines(&reading(1_000_000, 150.0)).is_empty(), "it catches up");
+        assert!(lines(&reading(1_000_000, 150.0)).is_empty(), "the group is catching up");
         assert!(
             lines(&rebalanced(reading(1_000_000, 0.0), "member-joined", &["app"], 5000)).is_empty()
         );

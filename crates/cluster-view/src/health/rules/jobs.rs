@@ -1,4 +1,4 @@
-//! Health rule for background jobs that keep failing. No I/O.
+//! Health rule for background jobs that keep failing. Performs no I/O.
 
 use ottla_client::wire::additions::JobFailure;
 

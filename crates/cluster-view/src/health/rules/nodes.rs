@@ -1,4 +1,4 @@
-//! Health rules for controllers, brokers and their disks. No I/O.
+//! Health rules for controllers, brokers and their disks. Performs no I/O.
 
 use super::format_names;
 use crate::format::{bytes, pluralize, duration};

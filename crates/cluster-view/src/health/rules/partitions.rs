@@ -1,4 +1,4 @@
-//! Health rules for leaders and replicas. No I/O.
+//! Health rules for leaders and replicas. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,7 +121,7 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
     };
     by_topic(facts, |_, partition| brokers > 1 && partition.replicas.len() == 1)
         .into_keys()
-        // The bucket holds the records of a diskless topic.
+        // A diskless topic's records are stored in the bucket.
         .filter(|topic| !facts.diskless.contains(*topic))
         .map(finding)
         .collect()

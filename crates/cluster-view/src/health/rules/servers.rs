@@ -1,4 +1,4 @@
-//! Health rules for connectors and queries. No I/O.
+//! Health rules for connectors and queries. Performs no I/O.
 
 use ottla_client::TopicPartition;
 

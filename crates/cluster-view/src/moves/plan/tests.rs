@@ -13,23 +13,23 @@ fn spread(placement: &Placement, brokers: &[i32]) -> Result<Plan, ReassignmentEr
 #[test]
 fn drain_moves_only_the_brokers_replicas_to_the_least_loaded_brokers() {
     let placement = cluster(&[""; 4], &[("t", &[&[4, 1], &[1, 4], &[1, 2], &[4, 2], &[2, 1]])]);
-    let plan = Plan::drain(&placement, 4).expect("possible");
+    let plan = Plan::drain(&placement, 4).expect("a plan is possible");
     assert_eq!(targets(&plan), [(0, &[3, 1][..]), (1, &[1, 3]), (3, &[3, 2])]);
     assert_eq!(plan.bytes(), 3 * LOG_BYTES);
 
     let placement = cluster(&[""; 3], &[("t", &[&[3], &[3], &[3], &[1]])]);
-    let plan = Plan::drain(&placement, 3).expect("possible");
+    let plan = Plan::drain(&placement, 3).expect("a plan is possible");
     assert_eq!(targets(&plan), [(0, &[2][..]), (1, &[1]), (2, &[2])]);
 }
 
 #[test]
 fn rack_diversity_outranks_load_and_a_lost_rack_is_reported() {
     let mut placement = cluster(&["a", "a", "b", "b"], &[("t", &[&[1, 4], &[3], &[3]])]);
-    let plan = Plan::drain(&placement, 4).expect("possible");
+    let plan = Plan::drain(&placement, 4).expect("a plan is possible");
     assert_eq!((targets(&plan), plan.moves[0].loses_rack), (vec![(0, &[1, 3][..])], false));
 
     directory(&mut placement, 3).is_cordoned = true;
-    let plan = Plan::drain(&placement, 4).expect("possible");
+    let plan = Plan::drain(&placement, 4).expect("a plan is possible");
     assert_eq!((targets(&plan), plan.moves[0].loses_rack), (vec![(0, &[1, 2][..])], true));
 }
 
@@ -42,7 +42,7 @@ fn error_lists_unplaceable_topics_and_ineligible_brokers() {
     broker(&mut placement, 5).directories.clear();
     directory(&mut placement, 6).is_cordoned = true;
     assert_eq!(
-        Plan::drain(&placement, 3).expect_err("too few").to_string(),
+        Plan::drain(&placement, 3).expect_err("too few brokers").to_string(),
         "too few brokers are left for the replication factor of __consumer_offsets (3), t (3); \
          broker 4 is fenced, broker 5 does not answer, broker 6 is cordoned"
     );
@@ -53,7 +53,7 @@ fn error_lists_unplaceable_topics_and_ineligible_brokers() {
 fn plan_that_would_fill_a_disk_is_rejected() {
     let mut placement = cluster(&[""; 2], &[("t", &[&[2], &[2]])]);
     directory(&mut placement, 1).usable_bytes = Some(150);
-    let error = Plan::drain(&placement, 2).expect_err("no room");
+    let error = Plan::drain(&placement, 2).expect_err("not enough disk space");
     assert_eq!(error.to_string(), "broker 1 would receive 200 B but has only 150 B free");
 }
 
@@ -84,7 +84,7 @@ fn replicas_of_unregistered_brokers_leave_together() {
         broker(&mut placement, id).state = BrokerState::Unregistered;
     }
     partition(&mut placement, &key(0)).in_sync = vec![1];
-    let plan = Plan::drain(&placement, 5).expect("possible");
+    let plan = Plan::drain(&placement, 5).expect("a plan is possible");
     assert_eq!((targets(&plan), plan.bytes()), (vec![(0, &[1, 2, 3][..])], 2 * LOG_BYTES));
 }
 
@@ -92,11 +92,11 @@ fn replicas_of_unregistered_brokers_leave_together() {
 fn spreading_gives_a_new_broker_its_share_and_leaves_an_even_topic_alone() {
     let partitions: &[&[i32]] = &[&[1, 2], &[2, 3], &[3, 1], &[1, 2], &[2, 3], &[3, 1]];
     let placement = cluster(&[""; 4], &[("t", partitions)]);
-    assert!(spread(&placement, &[1, 2, 3]).expect("possible").is_empty());
-    let plan = spread(&placement, &[1, 2, 3, 4]).expect("possible");
+    assert!(spread(&placement, &[1, 2, 3]).expect("a plan is possible").is_empty());
+    let plan = spread(&placement, &[1, 2, 3, 4]).expect("a plan is possible");
     assert_eq!(targets(&plan), [(0, &[4, 2][..]), (1, &[2, 4]), (3, &[1, 4])]);
 
-    let plan = spread(&placement, &[3, 4]).expect("possible");
+    let plan = spread(&placement, &[3, 4]).expect("a plan is possible");
     assert_eq!(plan.moves.len(), 6);
     assert!(plan.moves.iter().all(|one| one.to == [3, 4] || one.to == [4, 3]), "{plan:?}");
     assert!(matches!(spread(&placement, &[4]), Err(ReassignmentError::TooFewBrokers { .. })));

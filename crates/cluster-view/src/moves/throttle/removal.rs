@@ -1,4 +1,5 @@
-//! Determines which settings to remove when a throttle ends, and which are still needed. No I/O.
+//! Determines which settings to remove when a throttle ends, and which are still needed. Performs
+//! no I/O.
 
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use crate::services::{Service, ServiceError, elements, text};
 /// The setting that names a connector's plugin.
 pub const CLASS: &str = "connector.class";
 
-/// A connector plugin that is installed on the worker.
+/// A connector plugin installed on the worker.
 #[derive(Clone, Debug)]
 pub struct Plugin {
     pub class: String,

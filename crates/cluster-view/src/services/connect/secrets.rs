@@ -1,5 +1,5 @@
-//! Redacts a connector's secrets for display, and restores them when the configuration is saved. No
-//! I/O.
+//! Redacts a connector's secrets for display, and restores them when the configuration is saved.
+//! Performs no I/O.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -109,7 +109,7 @@ fn may_be_secret(setting: &str, value: &str) -> bool {
         "kafka",
         "document",
     ];
-    /// Words after `header` in settings that do not hold the value of a header.
+    /// Words that follow `header` in settings that do not hold a header value.
     const HEADER_OPTIONS: [&str; 9] = [
         "converter",
         "separator",
@@ -123,7 +123,7 @@ fn may_be_secret(setting: &str, value: &str) -> bool {
     ];
     let setting = setting.to_lowercase().replace(['_', '-'], ".");
     let words: Vec<&str> = setting.split('.').collect();
-    // Transforms work on the keys and headers of records.
+    // Transforms work on record keys and headers.
     if matches!(words[0], "transforms" | "predicates") || matches!(value.trim(), "true" | "false") {
         return false;
     }
@@ -181,7 +181,7 @@ fn without_parameters(line: &str) -> String {
         shown.extend([before, "="]);
         rest = after;
         let name = last_name(before);
-        // These names are secrets only as parameters of a URL.
+        // These names indicate secrets only when used as URL parameters.
         let is_url_secret = matches!(name, "key" | "sig" | "auth" | "code")
             && before.strip_suffix(name).is_some_and(|start| start.ends_with(['?', '&']));
         if is_url_secret || is_secret_name(name) {

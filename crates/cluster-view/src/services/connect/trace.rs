@@ -1,4 +1,4 @@
-//! Extracts the cause of a failure and the affected records from a stack trace. No I/O.
+//! Extracts the cause of a failure and the affected records from a stack trace. Performs no I/O.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -11,7 +11,7 @@ const CAUSE_CHARACTERS_MAX: usize = 400;
 /// Prefixes of the generic messages that a worker wraps around every failure.
 const WRAPPERS: [&str; 2] = ["Exiting WorkerSinkTask", "Tolerance exceeded in error handler"];
 
-/// Failure of a connector or a task.
+/// A connector or task failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failure {
     /// One line with the failed step and the root cause, without exception class names.

@@ -1,4 +1,4 @@
-//! Line diff using Myers' algorithm ("An O(ND) Difference Algorithm"). No I/O.
+//! Line diff using Myers' algorithm ("An O(ND) Difference Algorithm"). Performs no I/O.
 
 /// Maximum edit distance for a minimal diff, since time and memory are quadratic in it. Beyond this
 /// limit, everything between the first and last change is shown as replaced.
@@ -6,7 +6,7 @@ const EDITS_MAX: usize = 1000;
 /// Lines of context before and after a change.
 const CONTEXT_LINES: usize = 3;
 
-/// A line of a diff.
+/// A line in a diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Line<'a> {
     Same(&'a str),

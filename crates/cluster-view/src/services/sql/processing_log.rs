@@ -19,10 +19,10 @@ use crate::topics::{online_partitions, offsets};
 pub const ENTRIES_MAX: i64 = 1000;
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A record that a query could not read, or for which an expression has failed.
+/// A record that a query could not read, or on which an expression failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SkippedRecord {
-    /// Id of the query.
+    /// The query ID.
     pub query: String,
     pub time_ms: i64,
     pub reason: String,

@@ -1,4 +1,4 @@
-//! Converts statement responses to messages and tables. No I/O.
+//! Converts statement responses to messages and tables. Performs no I/O.
 //!
 //! Tables are derived from the structure of the response, so this works for any statement and any
 //! server. Numbers keep their exact digits.
@@ -12,7 +12,7 @@ pub(super) const ROWS_MAX: usize = 500;
 const OMITTED_FIELDS: [&str; 5] =
     ["@type", "commandId", "commandSequenceNumber", "statusCount", "extended"];
 
-/// Result of one statement.
+/// The result of a statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StatementResult {
     pub statement: String,

@@ -1,6 +1,6 @@
-//! The state of reading one JSON value, including the limit on the bytes that it decodes to.
+//! State for reading a JSON value, including the limit on its decoded size.
 //!
-//! The limit equals that of `ottla_registry::decoding`, on which this crate must not depend.
+//! The limit matches the one in `ottla_registry::decoding`, which this crate must not depend on.
 
 use std::cell::Cell;
 
@@ -13,11 +13,11 @@ const BASE_BYTES: usize = 64 << 20;
 const BYTES_PER_INPUT_BYTE: usize = 4;
 const BYTES_MAX: usize = 256 << 20;
 
-/// The bytes that each value counts as, in addition to its string or binary content.
+/// Bytes charged for each value, in addition to its string or binary content.
 pub const VALUE_BYTES: usize = 32;
 
 pub struct Reading {
-    /// True if the default of a schema replaces null.
+    /// Whether null is replaced with the schema's default.
     pub replace_null: bool,
     limit: usize,
     spent: Cell<usize>,
@@ -43,10 +43,10 @@ impl Reading {
     }
 }
 
-/// Checks that a JSON text can be parsed within the limit on decoding.
+/// Checks that JSON text can be parsed within the decoding limit.
 ///
 /// # Errors
-/// The text has too many values.
+/// Fails if the text has too many values.
 pub fn check_json_size(text: &[u8]) -> Result<(), ConnectError> {
     let parsing = Reading::new(false, Some(text.len()));
     // A value takes at least two bytes with its separator, so short inputs cannot exceed the limit.
@@ -57,7 +57,7 @@ pub fn check_json_size(text: &[u8]) -> Result<(), ConnectError> {
     parsing.spend(count_values(text).saturating_mul(VALUE_BYTES))
 }
 
-/// Returns the bytes that a copy of a value's content counts as against the limit on decoding.
+/// Returns the bytes charged against the decoding limit for copying a value's content.
 pub fn content_bytes(value: &Value) -> usize {
     let nested = |value: &Value| VALUE_BYTES + content_bytes(value);
     match value {

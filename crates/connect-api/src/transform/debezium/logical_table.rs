@@ -17,7 +17,7 @@ pub fn config() -> ConfigDef {
     config_with("__dbz__physicalTableIdentifier")
 }
 
-/// Returns the settings of ToLogicalTopicRouter, the newer name for the same transform.
+/// Returns the settings for ToLogicalTopicRouter, the newer name for the same transform.
 pub fn topic_config() -> ConfigDef {
     config_with("__dbz__sourceIdentifier")
 }
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(record.topic, "s.db.users");
         let expected = "Struct{id=1,__dbz__physicalTableIdentifier=s.db.users_shard1}";
         assert_eq!(record.key.value.to_string(), expected);
-        let Value::Struct(event) = &record.value.value else { panic!("an event") };
+        let Value::Struct(event) = &record.value.value else { panic!("expected an event") };
         assert_eq!(event.schema.name.as_deref(), Some("s.db.users.Envelope"));
         assert_eq!(event.schema.fields[1].schema.name.as_deref(), Some("s.db.users.Value"));
         let named = [
@@ -210,7 +210,7 @@ mod tests {
     #[test]
     fn names_for_avro_follow_and_the_later_class_has_its_own_field() {
         let mut shard = row_record("my-shop.t_1", &["id"], "c", None, Some(&["1"]));
-        let Value::Struct(key) = &shard.key.value else { panic!("a key") };
+        let Value::Struct(key) = &shard.key.value else { panic!("expected a key") };
         let schema = Arc::new((*key.schema).clone().named("my_shop.t_1.Key"));
         let value = Value::Struct(Struct { schema: Arc::clone(&schema), ..key.clone() });
         shard.key = SchemaAndValue { schema: Some(schema), value };

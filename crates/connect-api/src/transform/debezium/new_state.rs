@@ -53,7 +53,7 @@ pub fn config() -> ConfigDef {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Deletion {
     Dropped,
-    /// Null, with the schema of the row.
+    /// Null, with the row's schema.
     Null,
     /// Null without a schema.
     Tombstone,
@@ -275,8 +275,8 @@ mod tests {
     #[test]
     fn added_fields_leave_nulls_alone() {
         let mut changed = record("u", Some(["1", "old"]), Some(["1", "a"]));
-        let Value::Struct(event) = &mut changed.value.value else { panic!("an event") };
-        let Value::Struct(after) = &mut event.values[1] else { panic!("a row") };
+        let Value::Struct(event) = &mut changed.value.value else { panic!("expected an event") };
+        let Value::Struct(after) = &mut event.values[1] else { panic!("expected a row") };
         let mut schema = (*after.schema).clone();
         let note = Schema::optional(SchemaType::String);
         let default = Some(Value::String("new".to_owned()));

@@ -347,8 +347,8 @@ mod tests {
     #[test]
     fn columns_without_a_value_and_times_of_any_unit_are_understood() {
         let mut record = written("x");
-        let Value::Struct(event) = &mut record.value.value else { panic!("an event") };
-        let Value::Struct(row) = &mut event.values[1] else { panic!("a row") };
+        let Value::Struct(event) = &mut record.value.value else { panic!("expected an event") };
+        let Value::Struct(row) = &mut event.values[1] else { panic!("expected a row") };
         let mut schema = (*row.schema).clone();
         let time = Schema::optional(SchemaType::Int64).named("io.debezium.time.MicroTimestamp");
         schema.fields[3] = Field::new("type", time);
@@ -369,7 +369,7 @@ mod tests {
         let name = message.value.schema.and_then(|schema| schema.name.clone());
         assert_eq!(name.as_deref(), Some("s.public.outbox.order.Value"));
         let by_null = create(CLASS, &[("route.by.field", "aggregateid")]).expect("valid");
-        assert!(by_null.apply(record).is_err(), "no topic is made up");
+        assert!(by_null.apply(record).is_err(), "a null route must not produce a topic name");
     }
 
     #[test]

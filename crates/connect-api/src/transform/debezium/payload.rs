@@ -84,7 +84,7 @@ fn merged(left: &Schema, right: &Schema) -> Option<Schema> {
     use SchemaType::{Array, Bytes, Float64, Int32, Int64, Struct};
     match (left.kind, right.kind) {
         _ if left == right => Some(left.clone()),
-        // Only null is bytes here, and it fits any type.
+        // Here the bytes type only ever represents null, which fits any type.
         (Bytes, _) => Some(right.clone()),
         (_, Bytes) => Some(left.clone()),
         (Struct, Struct) => {

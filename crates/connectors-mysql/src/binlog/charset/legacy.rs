@@ -1,4 +1,4 @@
-//! Decoding of the character sets that are not Unicode.
+//! Decodes non-Unicode character sets.
 
 use std::borrow::Cow;
 
@@ -6,24 +6,25 @@ use encoding_rs::Encoding;
 
 /// First character of Unicode's private use area.
 const PRIVATE_USE: u32 = 0xe000;
-/// Number of characters in a row of EUC-JP.
+/// Number of characters in an EUC-JP row.
 const EUC_ROW_LENGTH: u32 = 94;
-/// Number of user-defined rows in each of the two planes of EUC-JP.
+/// Number of user-defined rows in each of the two EUC-JP planes.
 const EUC_USER_ROWS: u32 = 10;
 
-/// A character set that is not Unicode.
+/// A non-Unicode character set.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LegacyCharset {
     pub(super) name: &'static str,
     pub(super) collations: &'static [u16],
     pub(super) layout: Layout,
-    /// The standard encoding that is closest to the server's.
+    /// The standard encoding closest to the server's.
     pub(super) base: &'static Encoding,
-    /// Runs of consecutive codes that the server maps differently: the first code, and the characters. Sorted by code.
+    /// Runs of consecutive codes that the server maps differently, as (first code, characters)
+    /// pairs. Sorted by code.
     pub(super) overrides: &'static [(u32, &'static str)],
 }
 
-/// The rule that gives the length of a character.
+/// The rule that determines a character's length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     SingleByte,

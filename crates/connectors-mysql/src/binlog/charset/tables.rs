@@ -1,6 +1,8 @@
-//! The server's character sets other than Unicode, each as a standard encoding and the characters in which the server differs.
+//! The server's non-Unicode character sets, each defined as a standard encoding plus the characters
+//! that the server maps differently.
 //!
-//! The overrides are the results of the server's `CONVERT(… USING utf8mb4)`. A test compares every character with MySQL and MariaDB.
+//! The overrides come from the server's `CONVERT(… USING utf8mb4)`. A test checks every character
+//! against MySQL and MariaDB.
 
 use super::legacy::{Layout, LegacyCharset};
 

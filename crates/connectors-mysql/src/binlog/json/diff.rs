@@ -10,7 +10,7 @@ use super::{DEPTH_MAX, GROWTH_MAX, LARGE_ARRAY, LARGE_OBJECT, Printer, SMALL_ARR
 use crate::client::MySqlError;
 use crate::client::cursor::{Cursor, Malformed};
 
-/// Codes of the operations.
+/// Operation codes.
 const REPLACE: u8 = 0;
 const INSERT: u8 = 1;
 const REMOVE: u8 = 2;
@@ -21,7 +21,7 @@ const REMOVE: u8 = 2;
 /// The document or the operations are malformed, or a path does not exist in the document.
 pub fn patched_json_text(before: &[u8], diff: &[u8]) -> Result<String, MySqlError> {
     let mut document = Node::read(before)?;
-    // Each entry of a container takes at least one byte, unless offsets overlap.
+    // Each container entry takes at least one byte, unless offsets overlap.
     let mut entries_left = before.len() + diff.len();
     let mut cursor = Cursor(diff);
     while !cursor.is_empty() {
@@ -47,7 +47,7 @@ enum Operation<'a> {
     Remove,
 }
 
-/// One step of a path.
+/// A step in a path.
 enum Step {
     Member(Vec<u8>),
     Index(usize),
@@ -57,7 +57,7 @@ enum Step {
 
 enum Node<'a> {
     Binary(Binary<'a>),
-    /// Members in the server's order: by the length of their keys, then by their bytes.
+    /// Members in the server's order: by key length, then by key bytes.
     Object(Vec<(Vec<u8>, Node<'a>)>),
     Array(Vec<Node<'a>>),
 }
@@ -112,7 +112,7 @@ impl<'a> Node<'a> {
                     operation => elements[index].apply(rest, operation, entries_left)?,
                 }
             }
-            // A path treats a value that is not an array as an array with this one element.
+            // A path treats a non-array value as a single-element array.
             (node, Step::Index(0) | Step::FromEnd(0)) => {
                 node.apply(rest, operation, entries_left)?
             }
@@ -121,7 +121,7 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// Replaces a container in binary form with its entries.
+    /// Expands a binary container into its entries.
     fn expand(&mut self, entries_left: &mut usize) -> Result<(), Malformed> {
         let Node::Binary(container) = *self else { return Ok(()) };
         let mut expanded = match container.kind {

@@ -1,4 +1,4 @@
-//! Applies DDL clauses to a table definition. Pure.
+//! Applies DDL clauses to a table definition. Performs no I/O.
 //!
 //! Clauses refer to columns by the names they had before the statement, so two columns can swap
 //! names. `AFTER` and new keys use the new names.
@@ -11,7 +11,7 @@ use crate::source::definition::{Column, DataType, Definition, Key, PRIMARY, is_s
 /// Maximum number of four-byte characters that an index can store without hashing.
 const KEY_CHARACTERS_MAX: u32 = 768;
 
-/// Columns with the names that they had before the statement.
+/// Columns paired with the names they had before the statement.
 struct Columns(Vec<(Option<String>, Column)>);
 
 /// Returns the definition after applying `clauses`. `database_charset` applies if the table

@@ -1,4 +1,4 @@
-//! Parses a column definition: its name, type and attributes. Pure.
+//! Parses a column definition: its name, type and attributes. Performs no I/O.
 
 use super::tokens::{Cursor, Token};
 use crate::source::definition::{Column, DataType, type_names};
@@ -6,7 +6,7 @@ use crate::source::definition::{Column, DataType, type_names};
 /// The default that represents `CURRENT_TIMESTAMP`, as in Debezium.
 const EPOCH: &str = "1970-01-01 00:00:00";
 
-/// A column as a statement declares it.
+/// A column as declared in a statement.
 #[derive(Clone, Debug)]
 pub struct DeclaredColumn {
     pub column: Column,

@@ -1,4 +1,4 @@
-//! Parses the parts of binlog statements that affect columns and keys. Pure.
+//! Parses the parts of binlog statements that affect columns and keys. Performs no I/O.
 //!
 //! The server has already accepted every statement, so the parser does not validate them and skips
 //! everything else.

@@ -1,4 +1,4 @@
-//! Classifies statements and extracts the tables they refer to. Pure.
+//! Classifies statements and extracts the tables they refer to. Performs no I/O.
 
 use super::table::{self, Clause};
 use super::tokens::{Cursor, Dialect, Token, tokens};
@@ -12,7 +12,7 @@ const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIG
 /// Modifiers between `CREATE` or `ALTER` and the object type.
 const MODIFIERS: [&str; 4] = ["OR REPLACE", "ONLINE", "OFFLINE", "IGNORE"];
 
-/// Clauses of `ALTER TABLE` that add or remove rows without logging them.
+/// `ALTER TABLE` clauses that add or remove rows without logging them.
 const UNLOGGED_ROWS: [&str; 9] = [
     "TRUNCATE PARTITION",
     "DROP PARTITION",
@@ -33,7 +33,7 @@ pub enum Statement {
     Rollback,
     Savepoint(String),
     RollbackTo(String),
-    /// The outcomes of an XA transaction, with its XID in the form of the prepare event.
+    /// The outcomes of an XA transaction. The XID is formatted as in the prepare event.
     XaCommit(String),
     XaRollback(String),
     /// Row changes that were logged in statement format.
@@ -62,14 +62,14 @@ pub enum Statement {
         to: Option<TableName>,
         clauses: Result<Vec<Clause>, String>,
     },
-    /// An index that is not unique.
+    /// A non-unique index.
     CreateIndex(TableName),
     RenameTables(Vec<(TableName, TableName)>),
     DropTables(Vec<TableName>),
     Other,
 }
 
-/// Origin of a new table's definition.
+/// The source of a new table's definition.
 #[derive(Debug)]
 pub enum Body {
     Like(TableName),
@@ -95,7 +95,7 @@ impl Statement {
         }
     }
 
-    /// Returns the tables whose rows the statement changes although the log has no row events for that.
+    /// Returns the tables whose rows the statement changes without logging row events.
     pub fn tables_with_unlogged_rows(&self) -> Vec<&TableName> {
         let Statement::AlterTable { name, clauses: Ok(clauses), .. } = self else {
             return Vec::new();
@@ -263,7 +263,7 @@ impl Parser<'_> {
         Some(Statement::DropTables(self.parts().filter_map(|mut part| part.table()).collect()))
     }
 
-    /// Reads the table with which a partition is exchanged, or into or from which it is converted.
+    /// Parses the name of the other table in a partition exchange or conversion.
     fn other_table(&mut self) -> Option<TableName> {
         while !self.cursor.eat("TABLE") {
             self.cursor.take()?;
@@ -305,7 +305,7 @@ fn xid(tokens: &[Token]) -> Option<String> {
     else {
         return None;
     };
-    // The prepare event has only 32 bits for the format.
+    // The prepare event stores the format ID in only 32 bits.
     let format = format.parse::<u64>().ok()? as i32;
     Some(format!("X'{}',X'{}',{format}", global.to_ascii_lowercase(), branch.to_ascii_lowercase()))
 }

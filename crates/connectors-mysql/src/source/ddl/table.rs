@@ -1,4 +1,4 @@
-//! Parses the clauses of `CREATE TABLE` and `ALTER TABLE`. Pure.
+//! Parses the clauses of `CREATE TABLE` and `ALTER TABLE`. Performs no I/O.
 
 use super::column::{DeclaredColumn, parse_column};
 use super::tokens::{Cursor, Token};
@@ -37,7 +37,7 @@ pub enum Clause {
         name: String,
         is_lenient: bool,
     },
-    /// Sets the default to `tokens`, or drops the default if they are empty.
+    /// Sets the default to `tokens`, or drops it if there are no tokens.
     Default {
         name: String,
         tokens: Vec<Token>,
@@ -59,7 +59,7 @@ pub enum Clause {
     },
 }
 
-/// A unique index as a statement declares it.
+/// A unique index as declared in a statement.
 #[derive(Clone, Debug)]
 pub struct DeclaredKey {
     pub name: Option<String>,

@@ -1,4 +1,5 @@
-//! Splits a statement into keywords, identifiers, strings and parenthesized groups. Pure.
+//! Splits a statement into keywords, identifiers, strings and parenthesized groups. Performs no
+//! I/O.
 
 use std::iter::Peekable;
 use std::str::Chars;

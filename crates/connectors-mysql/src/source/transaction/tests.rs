@@ -17,7 +17,7 @@ fn assemble(statements: &[&str], buffered_bytes_max: usize) -> Vec<EndedTransact
 
 /// Returns the indexes of the items that take effect.
 fn effective(transaction: &mut Transaction) -> Vec<u64> {
-    let items = transaction.take_items().expect("held");
+    let items = transaction.take_items().expect("the items should be buffered");
     items
         .iter()
         .map(|item| item.index)
@@ -74,7 +74,7 @@ fn prepared_transactions_share_one_memory_bound() {
         prepared.insert(xid.to_owned(), half());
     }
     let is_held =
-        ["a", "b", "c"].map(|xid| prepared.remove(xid).expect("known").take_items().is_some());
+        ["a", "b", "c"].map(|xid| prepared.remove(xid).expect("a known XID").take_items().is_some());
     assert_eq!(is_held, [true, true, false]);
     assert_eq!(prepared.buffered_bytes, 0);
 }

@@ -1,4 +1,4 @@
-//! Substitutes for missing values, and column defaults.
+//! Column defaults and substitutes for missing values.
 
 use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Value};

@@ -1,4 +1,4 @@
-//! Tests for column types and the values that they parse.
+//! Tests for column types and value parsing.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

@@ -32,7 +32,7 @@ pub struct Api {
 pub struct Grant<'a> {
     pub url: &'a str,
     pub headers: HeaderMap,
-    /// Such as `grant_type` and `client_credentials`.
+    /// For example, `grant_type` and `client_credentials`.
     pub grant_type: (&'a str, &'a str),
     /// The form field names for the client ID and secret; `None` sends them in a header.
     pub credential_fields: Option<(&'a str, &'a str)>,

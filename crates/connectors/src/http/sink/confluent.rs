@@ -25,7 +25,8 @@ const RETRY_ON: &str = "retry.on.status.codes";
 /// that list may include permanent errors.
 const DEFAULT_RETRIES_MAX: u64 = 10;
 
-/// Confluent's `HttpSinkConnector`: a request for each record or batch, at an address that may depend on the record.
+/// Confluent's `HttpSinkConnector`: sends a request for each record or batch, to a URL that may
+/// depend on the record.
 pub struct ConfluentHttpSink;
 
 impl Connector for ConfluentHttpSink {

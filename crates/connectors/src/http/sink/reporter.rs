@@ -79,14 +79,14 @@ fn is_format(name: &str, value: &ConfigValue) -> Result<(), String> {
     checks::one_of_any_case(name, value, &["json", "string"])
 }
 
-/// Returns whether `name` is a setting of the reporter's clients or converters.
+/// Returns whether `name` is a setting for the reporter's clients or converters.
 pub fn has_key(name: &str) -> bool {
     name.strip_prefix("reporter.").is_some_and(|rest| {
         rest.starts_with("producer.") || rest.starts_with("admin.") || rest.contains(".format.")
     })
 }
 
-/// Outcome of one record.
+/// The outcome for a record.
 pub struct RecordOutcome<'a> {
     pub record: &'a ConnectRecord,
     pub position: &'a RecordPosition,
@@ -97,7 +97,7 @@ pub struct RecordOutcome<'a> {
     pub error: Option<&'a ConnectError>,
 }
 
-/// Writer of reports.
+/// Writes reports.
 pub struct Reporter {
     producer: Producer,
     results: Option<ReportTopic>,

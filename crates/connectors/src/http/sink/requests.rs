@@ -1,4 +1,4 @@
-//! Pure. Builds request URLs and bodies from records.
+//! Builds request URLs and bodies from records. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_connect_api::ConnectError;
@@ -28,7 +28,7 @@ pub enum OnNull {
     Delete,
 }
 
-/// The strings around and between the values of a batch.
+/// The strings around and between the values in a batch.
 #[derive(Clone, Debug, Default)]
 pub struct Frame {
     pub prefix: String,
@@ -36,11 +36,11 @@ pub struct Frame {
     pub suffix: String,
 }
 
-/// Rules by which records become requests.
+/// Rules for converting records to requests.
 pub struct Format {
     pub method: Method,
     pub url: String,
-    /// True if `${topic}`, `${key}` and `${FIELD}` in the address are replaced.
+    /// Whether to substitute `${topic}`, `${key}` and `${FIELD}` in the URL.
     pub has_variables: bool,
     /// A template with the same variables. Records share a batch only if it expands to the same
     /// key.
@@ -62,7 +62,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// True if both may be sent in one request.
+    /// True if both parts can be sent in the same request.
     pub fn can_batch_with(&self, other: &Part) -> bool {
         let have_values = self.value.is_some() && other.value.is_some();
         have_values && self.url == other.url && self.batch_key == other.batch_key

@@ -19,26 +19,26 @@ use super::reporter::{RecordOutcome, Reporter};
 use super::requests::{OnNull, Part};
 use crate::http::text::server;
 
-/// The time after which `put` returns to the worker, whose consumer would otherwise lose its
+/// How long `put` may run before returning to the worker, whose consumer would otherwise lose its
 /// partitions.
 const CALL_MAX: Duration = Duration::from_secs(60);
 
 /// A record and its original position.
 type PositionedRecord<'a> = (&'a ConnectRecord, &'a RecordPosition);
 
-/// A task of either HTTP sink.
+/// The task for both HTTP sinks.
 pub struct HttpTask {
     config: SinkConfig,
     reporter: Option<Reporter>,
     backoff: Backoff,
-    /// The offsets after the records in the current batch that have been sent, skipped or rejected.
+    /// The offsets up to which the current batch's records have been sent, skipped or rejected.
     done: SinkOffsets,
     /// The number of upcoming records to send individually, because the server rejected them as a
     /// batch.
     unbatched_count: usize,
     /// The rejected records in the current batch.
     rejected: Vec<(RecordPosition, ConnectError)>,
-    /// The rejected records of the last completed batch, by index.
+    /// The rejected records from the last completed batch, by index.
     rejected_by_index: Vec<(usize, ConnectError)>,
 }
 

@@ -223,7 +223,7 @@ pub struct SourceConfig {
 }
 
 impl SourceConfig {
-    /// Reads properties, and the key store that they name.
+    /// Parses the properties and loads the key store they specify.
     ///
     /// # Errors
     /// A value is invalid.

@@ -1,4 +1,5 @@
-//! Pure. The source's offsets and their timestamps, in the format of castorm's connector.
+//! The source's offsets and their timestamps, in the format of castorm's connector. Performs no
+//! I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Pure. Extracts records from a response with JSON pointers, orders them, and drops records that
-//! were already seen.
+//! Extracts records from a response with JSON pointers, orders them, and drops records that were
+//! already seen. Performs no I/O.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ pub struct PageFormat {
     pub schemas: Option<(Arc<Schema>, Arc<Schema>)>,
 }
 
-/// An element of the list.
+/// A list element.
 #[derive(Debug)]
 pub struct Element {
     pub offset: Offset,

@@ -1,4 +1,4 @@
-//! Pure. Builds the request for the records after an offset.
+//! Builds the request for the records after an offset. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_http_client::header::{AUTHORIZATION, HeaderValue};

@@ -21,7 +21,7 @@ const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// An in-flight request.
 type Exchange = BoxFuture<'static, Result<Response<Bytes>, AttemptError>>;
 
-/// The only task of a source.
+/// The source's only task.
 pub struct HttpTask {
     config: SourceConfig,
     /// The offset of the last record returned to the worker.
@@ -39,7 +39,7 @@ impl SourceTask for HttpTask {
                 self.backoff.wait().await;
                 self.exchange = Some(self.start_request()?);
             }
-            let response = self.exchange.as_mut().expect("it has begun").await;
+            let response = self.exchange.as_mut().expect("the request has been started").await;
             self.exchange = None;
             let records = response
                 .and_then(|response| self.handle_response(response))
@@ -111,7 +111,7 @@ impl HttpTask {
         Ok(elements.into_iter().map(|element| page.record(element, now_ms)).collect())
     }
 
-    /// Returns the body of a response, or an empty body if the response is skipped.
+    /// Returns the response body, or an empty body if the response is skipped.
     fn body(&self, response: Response<Bytes>) -> Result<Bytes, AttemptError> {
         let status = response.status();
         let server = &self.config.server;

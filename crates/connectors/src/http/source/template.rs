@@ -1,5 +1,5 @@
-//! Pure. The subset of FreeMarker that inserts offset fields into a request. Any other syntax is
-//! rejected.
+//! The subset of FreeMarker that inserts offset fields into a request. Any other syntax is
+//! rejected. Performs no I/O.
 //!
 //! A variable is `${offset.NAME}` or `${NAME}`, optionally with a default (`!'text'`) or built-ins
 //! such as `?datetime.iso?long`.

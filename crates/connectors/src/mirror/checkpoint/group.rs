@@ -20,10 +20,11 @@ use crate::mirror::offsets;
 use crate::mirror::settings::{MirrorConfig, NameFilter};
 use crate::mirror::translation::OffsetTranslator;
 
-/// The latest checkpoint of each partition of a group, by the partition's name on the target cluster.
+/// A group's latest checkpoint for each partition, keyed by the partition's name on the target
+/// cluster.
 type GroupCheckpoints = BTreeMap<TopicPartition, Checkpoint>;
 
-/// The clients and state that the tasks of all groups share.
+/// The clients and state shared by all per-group tasks.
 pub struct GroupReplicator {
     pub config: MirrorConfig,
     pub source: Admin,
@@ -38,7 +39,7 @@ pub struct GroupReplicator {
 impl GroupReplicator {
     /// Emits a group's checkpoints in each round and, if configured, commits them on the target cluster.
     pub async fn run(self: Arc<Self>, group: String, rounds: watch::Receiver<()>) {
-        // The checkpoints of an earlier task identify the offsets that it has committed on the target cluster.
+        // An earlier task's checkpoints identify the offsets it committed on the target cluster.
         let synced = self.emitted.lock().get(&group).cloned().unwrap_or_default();
         // Commits continue while the source cluster is unavailable, which is when consumers need them.
         tokio::join!(
@@ -66,8 +67,8 @@ impl GroupReplicator {
         }
     }
 
-    /// Hands the worker a checkpoint for each offset that has changed. `untranslated` holds the partitions with a
-    /// rewind that could not be translated and has been logged.
+    /// Hands the worker a checkpoint for each offset that has changed. `untranslated` holds the
+    /// partitions for which an untranslatable rewind has already been logged.
     async fn emit(
         &self,
         group: &str,
@@ -135,7 +136,7 @@ impl GroupReplicator {
         supersedes(&checkpoint, previous).then_some(checkpoint)
     }
 
-    /// Returns the name that a source partition has on the target cluster.
+    /// Returns a source partition's name on the target cluster.
     fn target_partition(&self, partition: &TopicPartition) -> TopicPartition {
         let policy = &self.config.policy;
         let topic = if policy.source_of(&partition.topic) == Some(&self.config.target) {
@@ -214,19 +215,22 @@ impl GroupReplicator {
     }
 }
 
-/// True if a checkpoint is further ahead than the previous one, or if the group was rewound on the source cluster.
+/// True if a checkpoint is ahead of the previous one, or if the group was rewound on the source
+/// cluster.
 fn supersedes(checkpoint: &Checkpoint, previous: Option<&Checkpoint>) -> bool {
     previous.is_none_or(|previous| {
         checkpoint.upstream < previous.upstream || checkpoint.downstream > previous.downstream
     })
 }
 
-/// Selects the checkpoints to commit: those that are ahead of the offsets on the target cluster, and those of a group
-/// that was rewound on the source cluster while its offset on the target is still MirrorMaker's. A partition whose offset
-/// could not be read is skipped, because a commit might rewind the group.
+/// Selects the checkpoints to commit. A checkpoint qualifies if it is ahead of the offset on the
+/// target cluster, or if the group was rewound on the source cluster and the target offset is still
+/// the one MirrorMaker committed. A partition whose offset could not be read is skipped, because a
+/// commit might rewind the group.
 ///
-/// `synced` holds the checkpoint of each partition that was last committed or needed no commit. This function records
-/// the checkpoints that need no commit, and the caller records the others once their commit has succeeded.
+/// For each partition, `synced` holds the last checkpoint that was committed or needed no commit.
+/// This function records the checkpoints that need no commit, and the caller records the others
+/// once their commit has succeeded.
 fn offsets_to_commit(
     group: &str,
     checkpoints: &GroupCheckpoints,
@@ -318,9 +322,9 @@ mod tests {
         let previous = checkpoint(100, 50);
         assert!(supersedes(&checkpoint(100, 50), None));
         assert!(!supersedes(&checkpoint(100, 50), Some(&previous)));
-        assert!(!supersedes(&checkpoint(110, 49), Some(&previous)), "a worse translation");
+        assert!(!supersedes(&checkpoint(110, 49), Some(&previous)), "a worse translation should not supersede the checkpoint");
         assert!(supersedes(&checkpoint(110, 51), Some(&previous)));
-        assert!(supersedes(&checkpoint(90, 40), Some(&previous)), "a rewind");
+        assert!(supersedes(&checkpoint(90, 40), Some(&previous)), "a rewind should supersede the checkpoint");
     }
 
     #[test]
@@ -332,7 +336,7 @@ mod tests {
         assert_eq!(
             sync_action(&rewound, Some(&rewound), Some(950)),
             SyncAction::Skip,
-            "warns once"
+            "should warn only once"
         );
         assert_eq!(sync_action(&rewound, None, Some(900)), SyncAction::Skip);
     }

@@ -1,4 +1,4 @@
-//! The formatter classes of Kafka's tools.
+//! The formatter classes from Kafka's tools.
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_tool_options::connect::Properties;

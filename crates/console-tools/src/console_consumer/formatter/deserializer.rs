@@ -12,7 +12,7 @@ use super::windowed::Windowed;
 
 pub(super) const PACKAGE: &str = "org.apache.kafka.common.serialization.";
 
-/// Part of a record to deserialize.
+/// The part of a record to deserialize.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field {
     Key,
@@ -100,7 +100,7 @@ impl Deserializer {
 
     /// Appends the value as Java's `toString()` would format it.
     pub(super) fn write(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), FormatError> {
-        // Writing to memory does not fail.
+        // Writing to memory cannot fail.
         let _ = match self {
             Self::Raw => out.write_all(bytes),
             Self::Text(encoding) => out.write_all(encoding.decode(bytes).as_bytes()),
@@ -214,7 +214,7 @@ fn uuid(bytes: &[u8]) -> Result<String, FormatError> {
         let number = u64::from_str_radix(part, 16).map_err(|_| invalid())?;
         let kept = number & ((1 << (4 * width)) - 1);
         let dash = if index == 0 { "" } else { "-" };
-        // Writing to a string does not fail.
+        // Writing to a string cannot fail.
         let _ = write!(formatted, "{dash}{kept:0width$x}");
     }
     Ok(formatted)
@@ -227,7 +227,7 @@ fn escaped(bytes: &[u8]) -> String {
     for byte in bytes {
         match byte {
             b' '..=b'~' if *byte != b'\\' => formatted.push(char::from(*byte)),
-            // Writing to a string does not fail.
+            // Writing to a string cannot fail.
             _ => {
                 let _ = write!(formatted, "\\x{byte:02X}");
             }
@@ -283,7 +283,7 @@ mod tests {
             ("UTF-16LE", b"a\x00", "a"),
         ];
         for (name, bytes, expected) in cases {
-            assert_eq!(Encoding::from_name(name).expect("known").decode(bytes), expected, "{name}");
+            assert_eq!(Encoding::from_name(name).expect("a known name").decode(bytes), expected, "{name}");
         }
         assert_eq!(Encoding::from_name("klingon"), None);
     }

@@ -26,7 +26,7 @@ pub(in crate::console_consumer) enum InternalTopic {
     ShareGroupState,
 }
 
-/// Type, key, and the value with its version.
+/// The record type, key, and value with its version.
 type Decoded = (i16, Tree, Option<(Tree, i16)>);
 
 impl InternalTopic {

@@ -10,7 +10,7 @@ use ottla_wire::records::TimestampType;
 use super::FormatError;
 use super::deserializer::{Deserializer, Field};
 
-/// Printed fields, in this order.
+/// The printable fields, in output order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
     Timestamp,
@@ -90,7 +90,7 @@ impl DefaultFormatter {
         delivery_count: Option<i16>,
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
-        // Writing to memory does not fail.
+        // Writing to memory cannot fail.
         let _ = match part {
             Part::Timestamp => match record.timestamp_type {
                 TimestampType::CreateTime => write!(out, "CreateTime:{}", record.timestamp),
@@ -178,13 +178,13 @@ mod tests {
         ];
         for (settings, expected) in cases {
             let mut out = Vec::new();
-            DefaultFormatter::new(&properties(settings)).write(&record(), None, &mut out).expect("plain");
+            DefaultFormatter::new(&properties(settings)).write(&record(), None, &mut out).expect("formatting should succeed");
             assert_eq!(String::from_utf8_lossy(&out), expected, "{settings}");
         }
         let mut out = Vec::new();
         let bare = ConsumerRecord { headers: Vec::new(), ..record() };
         let plain = DefaultFormatter::new(&properties("print.headers=true print.delivery=true"));
-        plain.write(&bare, Some(2), &mut out).expect("plain");
+        plain.write(&bare, Some(2), &mut out).expect("formatting should succeed");
         assert_eq!(out, b"Delivery:2\tNO_HEADERS\tnull\n");
     }
 }

@@ -139,7 +139,7 @@ impl SchemaFormatter {
         if self.prints_ids {
             let id = deserializer.schema_id(headers, bytes).map_err(failed)?;
             out.extend_from_slice(&self.id_separator);
-            // Writing to memory does not fail.
+            // Writing to memory cannot fail.
             let _ = write!(out, "{id}");
         }
         Ok(())

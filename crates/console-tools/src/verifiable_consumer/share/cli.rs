@@ -1,4 +1,4 @@
-//! The options of `kafka-verifiable-share-consumer.sh` and the settings derived from them.
+//! The `kafka-verifiable-share-consumer.sh` options and the settings derived from them.
 
 use ottla_client::AcknowledgeType;
 use ottla_tool_options::connect::Properties;
@@ -150,7 +150,7 @@ fn check_pattern(pattern: &[AcknowledgeType], commit: CommitMode) -> Result<(), 
     Ok(())
 }
 
-/// Looks up a constant of a Kafka enum by name, ignoring case.
+/// Looks up a Kafka enum constant by name, ignoring case.
 fn constant<T: Copy>(class: &str, constants: &[(&str, T)], text: &str) -> Result<T, EarlyExit> {
     let name = text.trim().to_uppercase();
     let found = constants.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);

@@ -69,7 +69,7 @@ fn range_matches_racks_as_kafka_does() {
         ["t1-0 t1-1 t2-0 t2-1 t2-2 t3-0", "t1-2 t1-3 t2-3 t2-4 t3-1", "t1-4 t1-5 t2-5 t2-6"];
     let co_partitioned =
         ["t1-0 t1-1 t2-0 t2-1 t3-0 t3-1", "t1-2 t1-3 t2-2 t2-3 t3-2 t3-3", "t1-4 t2-4 t3-4"];
-    // topics, replicas, racks of brokers, racks of members, subscriptions, expected assignment
+    // topics, replicas, broker racks, member racks, subscriptions, expected assignment
     let cases: [(&str, usize, Names<'_>, Names<'_>, Names<'_>, Names<'_>); 12] = [
         ("t1:6 t2:7 t3:2", 3, &NO_RACKS, &ABC, &all, &by_count),
         ("t1:6 t2:7 t3:2", 3, &ABC, &NO_RACKS, &all, &by_count),
@@ -154,7 +154,7 @@ fn sticky_matches_racks_as_far_as_the_balance_allows() {
     let one_without_t2 = ["t1 t2 t3", "t1 t2 t3", "t1 t3"];
     let owned =
         ["t1-0 t1-1 t1-2 t1-3 t1-4", "t1-5 t2-0 t2-1 t2-2 t2-3", "t2-4 t2-5 t2-6 t3-0 t3-1"];
-    // replicas, racks of brokers, subscriptions, owned partitions, mismatches
+    // replicas, broker racks, subscriptions, owned partitions, mismatches
     let cases: [(usize, Names<'_>, Names<'_>, Names<'_>, usize); 7] = [
         (1, &ABC, &all, &[], 0),
         (2, &ABC, &all, &[], 0),
@@ -196,5 +196,5 @@ fn cooperative_sticky_withholds_partitions_that_move_to_another_rack() {
     let found = Assignor::CooperativeSticky.assign_partitions(&members, &topics);
     assert_eq!(describe(&found), ["t1-0 t1-3", "t2-1", "t2-5 t3-1"]);
     let assigned: BTreeSet<&TopicPartition> = found.values().flatten().collect();
-    assert!(!assigned.contains(&key("t1-1")), "revoked first");
+    assert!(!assigned.contains(&key("t1-1")), "the partition must be revoked first");
 }

@@ -22,7 +22,7 @@ use crate::group::heartbeat_loop::{
 };
 use crate::group::{GroupMetadata, Membership};
 
-/// First version with regular expressions.
+/// The first version that supports regular expressions.
 const REGEX_VERSION: i16 = 1;
 
 const REGEX_UNSUPPORTED: &str = "The cluster does not support regular expressions resolution on \
@@ -32,7 +32,7 @@ const PROTOCOL_UNSUPPORTED: &str = "The cluster does not support the new CONSUME
      group.protocol=classic on the consumer configs to revert to the CLASSIC protocol until the cluster is \
      upgraded.";
 
-/// Member state that the heartbeat task and polls share.
+/// Member state shared between the heartbeat task and polls.
 pub(crate) struct MemberHandle {
     state: Mutex<(Member, Option<MembershipEnd>)>,
     changed: Notify,
@@ -73,7 +73,7 @@ impl MemberHandle {
     }
 }
 
-/// The heartbeat task of one membership.
+/// The heartbeat task for a single membership.
 pub(crate) struct HeartbeatTask {
     pub(crate) cluster: Cluster,
     pub(crate) config: ConsumerConfig,

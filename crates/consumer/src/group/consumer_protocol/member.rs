@@ -13,7 +13,7 @@ use ottla_wire::Uuid;
 use ottla_wire::messages::ConsumerGroupHeartbeatRequest;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 
-/// Partitions by topic id.
+/// Partitions by topic ID.
 pub(crate) type Partitions = BTreeMap<Uuid, BTreeSet<i32>>;
 
 /// Topics that a member subscribes to.
@@ -25,7 +25,7 @@ pub(crate) enum TopicSelection {
     Regex(String),
 }
 
-/// One membership, from the first heartbeat until the member is fenced or leaves.
+/// A single membership, lasting from the first heartbeat until the member is fenced or leaves.
 #[derive(Debug)]
 pub(super) struct Member {
     /// Member epoch; 0 until the coordinator has assigned one.
@@ -123,7 +123,7 @@ impl Member {
         self.target.as_ref()
     }
 
-    /// Sets the partitions that the member reads now.
+    /// Sets the partitions that the member currently owns.
     pub(super) fn set_owned(&mut self, owned: Partitions) {
         if self.target.as_ref() == Some(&owned) {
             self.target = None;

@@ -11,7 +11,7 @@ use ottla_wire::Uuid;
 
 use super::member::Partitions;
 
-/// Owned partitions, with the topic names from the time of their assignment.
+/// Owned partitions, with the topic names they had when assigned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OwnedPartitions(BTreeMap<Uuid, (Arc<str>, BTreeSet<i32>)>);
 

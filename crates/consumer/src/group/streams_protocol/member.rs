@@ -50,7 +50,7 @@ pub struct StreamsMember {
     has_joined: bool,
 }
 
-/// State of one membership that the heartbeat task and the caller share.
+/// Per-membership state shared between the heartbeat task and the caller.
 struct Shared {
     state: Mutex<MemberState>,
     /// Notified when the member has changes to report.
@@ -198,7 +198,7 @@ impl Sender {
     }
 }
 
-/// The heartbeat task of one membership.
+/// The heartbeat task for a single membership.
 struct HeartbeatTask {
     sender: Sender,
     shared: Arc<Shared>,
@@ -232,7 +232,7 @@ impl HeartbeatProtocol for HeartbeatTask {
         let request = self.shared.state.lock().next_heartbeat(&metadata);
         let response = self.sender.send(&request).await.map_err(|error| {
             self.shared.state.lock().heartbeat_failed();
-            // The group was deleted after the member's session had timed out. A join creates it again.
+            // The group was deleted after the member's session timed out. Joining recreates it.
             let is_gone =
                 request.member_epoch > 0 && error.code() == Some(ErrorCode::GroupIdNotFound);
             if is_gone { ErrorCode::UnknownMemberId.into() } else { error }

@@ -19,7 +19,7 @@ use super::view::{StreamsGroupView, StreamsStatus, StreamsTask, StreamsTasks, Ta
 use crate::config::ConsumerConfig;
 use crate::group::GroupMetadata;
 
-/// The endpoint information epoch of a member that has no valid endpoint information.
+/// The endpoint information epoch used when a member has no valid endpoint information.
 const NO_ENDPOINTS: i32 = -1;
 
 /// The information that a member sends when it joins.
@@ -31,7 +31,7 @@ pub struct StreamsMemberConfig {
     pub topology: Topology,
     /// The ID shared by all members in one process, which also share the process's on-disk state.
     pub process_id: String,
-    /// Host and port of `application.server`.
+    /// The host and port from `application.server`.
     pub endpoint: Option<(String, u16)>,
     /// The `client.tag.*` settings, without their prefix.
     pub client_tags: BTreeMap<String, String>,
@@ -52,7 +52,7 @@ impl StreamsMemberConfig {
     }
 }
 
-/// One membership, from the first heartbeat until the member is fenced or leaves.
+/// A single membership, lasting from the first heartbeat until the member is fenced or leaves.
 #[derive(Debug)]
 pub(super) struct MemberState {
     /// Fields of the first heartbeat.

@@ -7,10 +7,10 @@ use ottla_wire::messages::streams_group_heartbeat_response::EndpointToPartitions
 
 use crate::group::GroupMetadata;
 
-/// A task: the id of its subtopology, and its partition.
+/// A task, identified by its subtopology ID and partition.
 pub type StreamsTask = (String, i32);
 
-/// Tasks of a member, by role.
+/// A member's tasks, by role.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamsTasks {
@@ -40,7 +40,7 @@ impl StreamsTasks {
 pub struct TaskOffsets {
     /// Sum of the positions in each task's changelogs.
     pub positions: BTreeMap<StreamsTask, i64>,
-    /// The sum of the end offsets of each task's changelogs, if the member reads them.
+    /// The sum of each task's changelog end offsets, if the member reads them.
     pub ends: BTreeMap<StreamsTask, i64>,
 }
 
@@ -85,13 +85,13 @@ impl StreamsStatus {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct StreamsGroupView {
-    /// The member's identity, with an epoch that is valid for commits of these tasks.
+    /// The member's identity, with an epoch that is valid for committing these tasks.
     pub metadata: GroupMetadata,
     /// The tasks assigned to the member.
     pub tasks: StreamsTasks,
     /// The group's statuses, each with the coordinator's detail message.
     pub statuses: Vec<(StreamsStatus, String)>,
-    /// Partitions of the members that have an endpoint; one entry for each member.
+    /// One entry for each member that has an endpoint, listing its partitions.
     pub endpoints: Vec<EndpointToPartitions>,
     /// Time until the next heartbeat.
     pub heartbeat_interval: Duration,

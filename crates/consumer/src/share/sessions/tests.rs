@@ -99,7 +99,7 @@ fn lost_session_fails_its_acknowledgements_and_is_opened_after_a_backoff() {
     assert_eq!(poll(&mut sessions, &[(1, 0)], later), "1@0 wait=500 +0");
     sessions.queue(decided(0, 3, Accept, AckTrigger::Commit));
     let completed = sessions.take_completed().into_iter();
-    let codes: Vec<_> = completed.map(|(_, result)| result.expect_err("lost").code()).collect();
+    let codes: Vec<_> = completed.map(|(_, result)| result.expect_err("the session was lost").code()).collect();
     let lost = Some(ErrorCode::ShareSessionNotFound);
     assert_eq!(codes, [Some(ErrorCode::InvalidShareSessionEpoch), lost, lost]);
 }
@@ -160,7 +160,7 @@ fn records_that_waited_are_renewed_once_before_a_poll_returns_them() {
     assert_eq!(take(&mut sessions, later), None);
     assert_eq!(poll(&mut sessions, &[(1, 1), (2, 2)], later), "2@1 2:[0]");
     assert_eq!(take(&mut sessions, later + LOCK * 2 / 3), Some(2));
-    assert!(sessions.take_completed().is_empty(), "the application has not asked for it");
+    assert!(sessions.take_completed().is_empty(), "the application did not request this acknowledgement");
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn records_beyond_the_budget_of_a_poll_are_renewed_and_released_on_close() {
     assert_eq!(sessions.fetches(leaders(&[(1, 0)]), start).len(), 1);
     sessions.handle_response(1, 0, Ok(response(0, compressed(&[1 << 20; 10]), 9)), start);
     assert_eq!(offsets(&mut sessions, start), [0, 1, 2, 3]);
-    assert_eq!(poll(&mut sessions, &[(1, 0)], start), "", "nothing is fetched while records wait");
+    assert_eq!(poll(&mut sessions, &[(1, 0)], start), "", "nothing should be fetched while records are buffered");
 
     let later = start + LOCK / 2;
     assert!(offsets(&mut sessions, later).is_empty());

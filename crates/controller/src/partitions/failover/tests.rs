@@ -16,8 +16,8 @@ fn fixture_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> TestCont
     fixture
 }
 
-/// Requests failover for partitions of `t` in one leader epoch. Returns each new leader or error
-/// code.
+/// Requests failover for partitions of `t` at the given leader epoch. Returns each partition's new
+/// leader or error code.
 fn send(fixture: &mut TestController, indexes: &[i32], leader_epoch: i32) -> Vec<Result<i32, i16>> {
     let partitions = indexes.iter().map(|index| Wanted {
         partition_index: *index,
@@ -108,7 +108,7 @@ fn every_loss_of_a_leader_leaves_its_claim_valid() {
             let mut fixture = fixture_with(&[1, 2], &[&[1]], has_elr);
             assert!(
                 !is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch::NONE),
-                "it has a leader"
+                "the partition has a leader"
             );
             lose(&mut fixture);
             assert!(is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch(0)), "{case} {has_elr}");

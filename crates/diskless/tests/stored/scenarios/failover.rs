@@ -1,4 +1,4 @@
-//! Tests of fencing, of failover with different local logs, and of corrupt journals.
+//! Tests for fencing, failover with different local logs, and corrupt journals.
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ async fn busy_writer_does_not_starve_the_new_leader() {
     let second = broker(&world, 2);
     let (_former, handle) = fail_over(&first, 0, 0).await;
     world.store.set_faults(Faults { delay_max: Duration::from_millis(4), ..Faults::default() });
-    // The old leader writes three objects between every two requests of the new leader.
+    // The old leader writes three objects for each request that the new leader makes.
     let busy = async {
         for _ in 0..400 {
             second.link.is_paused.send_replace(true);
@@ -72,7 +72,7 @@ async fn busy_writer_does_not_starve_the_new_leader() {
                 return;
             }
         }
-        panic!("the writer is not fenced");
+        panic!("the writer was never fenced");
     };
     tokio::join!(fail_over(&second, 0, 1), busy);
     assert_eq!(second.log(0, |log| log.log_end_offset()), acknowledged(&world, 0));

@@ -1,4 +1,4 @@
-//! Tests of journal uploads and trimming.
+//! Tests for journal uploads and trimming.
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

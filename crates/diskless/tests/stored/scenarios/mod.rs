@@ -1,4 +1,4 @@
-//! Tests of individual rules, without random faults.
+//! Tests for individual rules, without random faults.
 //!
 //! # Layout
 //! - `formats`: the encoding of version 1
@@ -22,10 +22,10 @@ use ottla_object_store::ObjectStore;
 
 use crate::node::{Handle, Node, World, partition};
 
-/// A producer without transactions.
+/// A non-transactional producer.
 const PRODUCER: i64 = 1;
 
-/// A broker on an empty disk, whose epoch is its id.
+/// Creates a broker on an empty disk, with its ID as its epoch.
 fn broker(world: &World, node_id: i32) -> Node {
     Node::new(
         world,
@@ -48,13 +48,13 @@ async fn fail_over(node: &Node, index: usize, epoch: i32) -> (Leader<Handle>, Ar
     (leader, handle)
 }
 
-/// Appends batches of one record with this key.
+/// Appends single-record batches with this key.
 fn produce(node: &Node, index: usize, key: u8, count: u64) {
     (0..count).for_each(|value| node.produce(index, PRODUCER, &[(key, Some(value))]));
     node.commit(index);
 }
 
-/// Appends one record, and writes one object of the journal.
+/// Appends a record and writes one journal object.
 async fn journal_one(node: &Node, index: usize) {
     produce(node, index, 0, 1);
     node.journal.upload().await.unwrap();

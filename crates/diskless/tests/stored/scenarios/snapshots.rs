@@ -1,4 +1,4 @@
-//! Tests of pieces and the manifest chain.
+//! Tests for pieces and the manifest chain.
 use ottla_diskless::Error;
 use ottla_ids::{BrokerEpoch, LeaderEpoch};
 
@@ -31,7 +31,7 @@ async fn many_small_snapshots_leave_few_pieces_and_copy_each_record_a_few_times(
         uploaded += leader.snapshot().await.unwrap().bytes;
     }
     let size = node.log(0, |log| log.size());
-    assert!(uploaded < 10 * size, "{uploaded} bytes for a log of {size}");
+    assert!(uploaded < 10 * size, "uploaded {uploaded} bytes for a {size}-byte log");
     assert!(world.keys("/piece-").len() <= 14, "{:?}", world.keys("/piece-"));
     assert_eq!(world.keys("/manifest-").len(), 1);
     node.delete_records(0, 399);

@@ -1,4 +1,4 @@
-//! Tests of garbage collection and lost objects.
+//! Tests for garbage collection and lost objects.
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,7 +27,7 @@ async fn deleted_topic_is_swept_immediately_unless_the_image_is_stale_or_foreign
     let mut leader = lead(&node, 0);
     produce(&node, 0, 0, 3);
     leader.snapshot().await.unwrap();
-    assert_eq!(swept(&world, view(11, Some(false))).await, 0, "the grace is not over");
+    assert_eq!(swept(&world, view(11, Some(false))).await, 0, "the grace period has not elapsed");
     assert_eq!(swept(&world, view(9, None)).await, 0);
     let foreign =
         LogStore::simulated(LogStoreDependencies { cluster_id: "theirs".to_owned(), ..world.parts() }, 1000);
@@ -100,7 +100,7 @@ async fn records_of_a_registered_broker_that_never_returns_are_deleted() {
         brokers: [(NodeId(1), BrokerEpoch(1)), (NodeId(2), BrokerEpoch(2))].into(),
         ..view(11, Some(true))
     };
-    assert_eq!(swept(&world, registered()).await, 0, "the grace is not over");
+    assert_eq!(swept(&world, registered()).await, 0, "the grace period has not elapsed");
     advance_time(2 * HOUR).await;
     swept(&world, registered()).await;
     let left = ["wal/1/1/00000000000000000001", "wal/1/1/start-00000000000000000001"];

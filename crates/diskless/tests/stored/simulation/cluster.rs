@@ -25,7 +25,7 @@ pub struct Assignment {
     pub snapshots_enabled: bool,
     /// True if every acknowledged record is in object storage.
     pub is_in_store: bool,
-    /// The leader's disk may lack acknowledged records.
+    /// Whether the leader's disk may be missing acknowledged records.
     pub needs_store: bool,
 }
 

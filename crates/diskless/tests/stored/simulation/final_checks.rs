@@ -1,4 +1,4 @@
-//! Checks of a restore, and of a cluster that has healed.
+//! Checks for restores and for a cluster that has healed.
 use std::time::Duration;
 
 use ottla_diskless::{SWEEP_GRACE, StoredLog};
@@ -84,7 +84,7 @@ impl Cluster<'_> {
         node.commit(index);
         let offsets = node.log(index, |log| log.offsets());
         let end = self.world.histories[index].lock().end();
-        assert!(node.replicas[index].lock().is_serving, "partition {index} does not serve");
+        assert!(node.replicas[index].lock().is_serving, "partition {index} is not serving");
         assert_eq!(
             (offsets.high_watermark, offsets.log_end),
             (end, end),
@@ -121,7 +121,7 @@ impl Cluster<'_> {
             let is_in = |id: ottla_diskless::JournalId| {
                 key.starts_with(&format!("wal/{}/{}/", id.node_id, id.broker_epoch))
             };
-            assert!(self.processes.iter().any(|process| is_in(process.node.id)), "{key} is left");
+            assert!(self.processes.iter().any(|process| is_in(process.node.id)), "{key} was left behind");
         }
         for index in 0..self.assignments.len() {
             self.rebuild(index).await.unwrap().unwrap();

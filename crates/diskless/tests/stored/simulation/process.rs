@@ -37,7 +37,7 @@ pub async fn stop(task: JoinHandle<()>) {
     }
 }
 
-/// Fails on an error that no fault of the simulation explains.
+/// Fails on any error that the simulated faults cannot explain.
 pub fn assert_expected_error(error: &Error, disk: Option<&MemoryDisk>) {
     use Error::{Conflict, NotLoaded, Cancelled, Store, Superseded};
     let is_usual = matches!(error, Cancelled | Superseded { .. } | Store(_) | Conflict | NotLoaded);

@@ -12,7 +12,7 @@ fn list(harness: &mut Harness, states: &[&str], types: &[&str]) -> Vec<(String, 
         ..ListGroupsRequest::default()
     };
     let Response::ListGroups(response) = harness.call(5, Body::ListGroups(request.into())) else {
-        panic!("not a list answer")
+        panic!("expected a list response")
     };
     let groups = response.groups.into_iter();
     groups
@@ -53,7 +53,7 @@ fn stable_group_is_described_with_protocol_and_assignments() {
     let request = DescribeGroupsRequest { groups: vec![GROUP.into()], ..Default::default() };
     let Response::DescribeGroups(response) = harness.call(6, Body::DescribeGroups(request.clone()))
     else {
-        panic!("not a describe answer")
+        panic!("expected a describe response")
     };
     let group = &response.groups[0];
     assert_eq!(code(group.error_code), ErrorCode::None);
@@ -66,7 +66,7 @@ fn stable_group_is_described_with_protocol_and_assignments() {
 
     harness.rejoin(&members[0]);
     let Response::DescribeGroups(response) = harness.call(6, Body::DescribeGroups(request)) else {
-        panic!("not a describe answer")
+        panic!("expected a describe response")
     };
     let group = &response.groups[0];
     assert_eq!(
@@ -87,7 +87,7 @@ fn missing_group_is_described_as_dead() {
         let Response::DescribeGroups(response) =
             harness.call(version, Body::DescribeGroups(request))
         else {
-            panic!("not a describe answer")
+            panic!("expected a describe response")
         };
         let group = &response.groups[0];
         assert_eq!((code(group.error_code), group.group_state.as_str()), (error, "Dead"));
@@ -103,7 +103,7 @@ fn non_empty_groups_are_not_deleted() {
         let groups_names = vec![GROUP.to_owned(), "other".to_owned(), GROUP.to_owned()];
         let request = DeleteGroupsRequest { groups_names, ..DeleteGroupsRequest::default() };
         let Response::DeleteGroups(response) = harness.call(2, Body::DeleteGroups(request)) else {
-            panic!("not a delete answer")
+            panic!("expected a delete response")
         };
         response.results.iter().map(|result| code(result.error_code)).collect::<Vec<_>>()
     };
@@ -127,5 +127,5 @@ fn rejected_first_join_creates_an_empty_group() {
     harness.send_request(9, Body::JoinGroup(request));
     assert_eq!(harness.state(), "Empty");
     harness.reload();
-    assert_eq!(harness.state(), "Empty", "a record says that it exists");
+    assert_eq!(harness.state(), "Empty", "the group should be restored from its record");
 }

@@ -88,7 +88,7 @@ fn member_id_is_the_client_id_and_a_random_uuid() {
     let mut harness = Harness::new(Config::default());
     let (error, member_id) = join_error(&mut harness, 4, join_request(""));
     assert_eq!(error, ErrorCode::MemberIdRequired);
-    let uuid = member_id.strip_prefix("client-").expect("the client id comes first");
+    let uuid = member_id.strip_prefix("client-").expect("the member ID should start with the client ID");
     let lengths: Vec<usize> = uuid.split('-').map(str::len).collect();
     assert_eq!(lengths, [8, 4, 4, 4, 12]);
     assert_eq!(&uuid[14..15], "4", "version");
@@ -283,7 +283,7 @@ fn new_member_causes_a_rebalance() {
     let joins: Vec<_> = members.iter().map(|member_id| harness.rejoin(member_id)).collect();
     let sizes: Vec<usize> =
         joins.into_iter().map(|join| harness.joined(join).members.len()).collect();
-    assert_eq!(sizes, [3, 0], "the leader stays");
+    assert_eq!(sizes, [3, 0], "the leader should not change");
     assert_eq!(harness.joined(new_member).generation_id, 2);
 }
 
@@ -292,7 +292,7 @@ fn rebalance_waits_for_pending_members() {
     let (mut harness, members) = Harness::stable(1);
     let (error, pending) = join_error(&mut harness, 9, join_request(""));
     assert_eq!(error, ErrorCode::MemberIdRequired);
-    assert_eq!(harness.state(), "Stable", "an id alone changes nothing");
+    assert_eq!(harness.state(), "Stable", "issuing a member ID should not change the state");
     let rejoin = harness.rejoin(&members[0]);
     assert!(harness.take_response(rejoin).is_none());
     let join = harness.rejoin(&pending);

@@ -51,7 +51,7 @@ fn group_is_empty_when_the_last_member_leaves() {
     let records = harness.log.len();
     assert_eq!(errors(&mut harness, &[(&members[0], None)]), [ErrorCode::None]);
     assert_eq!(harness.state(), "Empty");
-    assert_eq!(harness.log.len(), records + 1, "becoming empty is recorded");
+    assert_eq!(harness.log.len(), records + 1, "the transition to Empty should be recorded");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn up_to_version_2_the_response_has_the_members_error() {
             ..LeaveGroupRequest::default()
         };
         let Response::LeaveGroup(response) = harness.call(2, Body::LeaveGroup(request)) else {
-            panic!("not a leave answer")
+            panic!("expected a leave response")
         };
         assert_eq!(code(response.error_code), expected);
         assert_eq!(response.members, []);

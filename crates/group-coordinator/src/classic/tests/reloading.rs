@@ -46,7 +46,7 @@ fn unloading_fails_pending_joins_and_syncs() {
     let rejected = harness.runner.machine().unload();
     assert_eq!(rejected.iter().map(|answer| answer.token).collect::<Vec<_>>(), [join]);
     let crate::Response::JoinGroup(response) = &rejected[0].response else {
-        panic!("not a join answer")
+        panic!("expected a join response")
     };
     assert_eq!(code(response.error_code), ErrorCode::NotCoordinator);
     assert_eq!(response.member_id, members[0]);

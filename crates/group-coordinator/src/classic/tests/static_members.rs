@@ -43,7 +43,7 @@ fn restarted_static_follower_causes_no_rebalance() {
     assert_eq!(response.leader, members[0].member_id);
     assert!(!response.skip_assignment);
     assert_eq!(harness.state(), "Stable");
-    assert_eq!(harness.log.len(), records + 1, "the new id is recorded");
+    assert_eq!(harness.log.len(), records + 1, "the new member ID should be recorded");
     let sync = harness.sync(&response.member_id, 1, &[]);
     assert_eq!(harness.synced(sync).assignment, members[1].member_id.as_bytes());
     assert_eq!(harness.heartbeat(&members[1].member_id, 1), ErrorCode::UnknownMemberId);
@@ -95,7 +95,7 @@ fn replaced_static_member_is_fenced() {
         ..HeartbeatRequest::default()
     };
     let Response::Heartbeat(response) = harness.call(4, Body::Heartbeat(request)) else {
-        panic!("not a heartbeat answer")
+        panic!("expected a heartbeat response")
     };
     assert_eq!(code(response.error_code), ErrorCode::FencedInstanceId);
 }
@@ -148,8 +148,8 @@ fn wait_for_static_members_is_not_a_busy_loop() {
     });
     let mut wakeups = 0;
     while harness.state() != "Empty" {
-        let deadline = harness.runner.next_deadline().expect("sessions end");
-        assert!(wakeups < 200, "looks again and again");
+        let deadline = harness.runner.next_deadline().expect("a session deadline");
+        assert!(wakeups < 200, "too many deadline checks");
         let left = deadline.millis_since(harness.now).max(0) as i32;
         harness.advance(left);
         wakeups += 1;
@@ -164,7 +164,7 @@ fn static_members_stay_until_their_session_expires() {
     request.rebalance_timeout_ms = 5_000;
     let join = harness.send_request(9, Body::JoinGroup(request));
     harness.advance(SESSION_MS - 1);
-    assert!(harness.take_response(join).is_none(), "the other one has 60 s to join");
+    assert!(harness.take_response(join).is_none(), "the other member has 60 s to join");
     harness.advance(1);
-    assert_eq!(harness.joined(join).members.len(), 1, "its session has ended");
+    assert_eq!(harness.joined(join).members.len(), 1, "the other member's session has expired");
 }

@@ -70,7 +70,7 @@ fn leader_that_misses_the_join_phase_is_replaced() {
     let response = harness.joined(follower);
     assert_ne!(response.leader, members[0]);
     let sizes = response.members.len() + harness.joined(new_member).members.len();
-    assert_eq!(sizes, 2, "one of them leads");
+    assert_eq!(sizes, 2, "one of the members should be the leader");
 }
 
 #[test]

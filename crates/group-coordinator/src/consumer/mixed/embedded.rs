@@ -17,7 +17,7 @@ use crate::consumer::state::Member;
 use crate::group::Metadata;
 use crate::modern::Assignment;
 
-/// Protocol type of Kafka's consumers.
+/// The protocol type used by Kafka consumers.
 pub(in crate::consumer) const PROTOCOL_TYPE: &str = "consumer";
 
 /// Decodes the subscription in a JoinGroup request. All of a member's protocols carry the same

@@ -146,7 +146,7 @@ impl GroupCoordinator {
         Ok((error, draft.into_decision()))
     }
 
-    /// Removes members of either protocol. Results are in the order of `members`.
+    /// Removes members using either protocol. Results are in the same order as `members`.
     pub(crate) fn leave_as_classic(
         &self,
         group: &ConsumerGroup,

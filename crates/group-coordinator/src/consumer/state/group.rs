@@ -1,4 +1,4 @@
-//! The state that is specific to consumer groups.
+//! State specific to consumer groups.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub(in crate::consumer) type Counts = OrdMap<String, usize>;
 
 pub(crate) type ConsumerGroup = ModernGroup<Consumer>;
 
-/// The hard state that is specific to consumer groups.
+/// Hard state specific to consumer groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Consumer {
     /// Owner of each partition, including partitions pending revocation.
@@ -62,14 +62,14 @@ pub(crate) struct Consumer {
     /// Subscriptions by regular expression.
     pub(in crate::consumer) regexes: Counts,
     pub(in crate::consumer) assignors: Counts,
-    /// Assignment protocols of classic members.
+    /// The classic members' assignment protocols.
     pub(in crate::consumer) classic_protocols: Counts,
     pub(in crate::consumer) classic_members: usize,
     /// Whether the log holds an obsolete record, written by Kafka before 4.1, that must be deleted.
     pub(in crate::consumer) has_partition_metadata: bool,
 }
 
-/// The soft state that is specific to consumer groups.
+/// Soft state specific to consumer groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ConsumerSoftState {
     /// The topics that the sender of the last heartbeat is authorized to describe. Regular
@@ -149,7 +149,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Returns true if all classic members support at least one of these protocols in common.
+    /// Returns true if at least one of these protocols is supported by every classic member.
     pub(in crate::consumer) fn supports_classic<'a>(
         &self,
         mut names: impl Iterator<Item = &'a str>,

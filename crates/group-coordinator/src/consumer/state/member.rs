@@ -15,12 +15,12 @@ use crate::modern::{self, Assignment, GroupEpoch, MemberDetails, MemberState};
 /// partitions are omitted.
 pub(crate) type OwnedPartitions = BTreeMap<Uuid, BTreeMap<i32, GroupEpoch>>;
 
-/// The code of [`MemberState::Stable`] in records.
+/// The code for [`MemberState::Stable`] in records.
 const STABLE: i8 = 0;
 
 pub(crate) type Member = modern::Member<ConsumerDetails>;
 
-/// The member metadata that is specific to consumer groups.
+/// Member metadata specific to consumer groups.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ConsumerDetails {
     pub(crate) topics: BTreeSet<String>,
@@ -28,7 +28,7 @@ pub(crate) struct ConsumerDetails {
     /// Null in old records.
     pub(crate) regex: Option<String>,
     pub(crate) assignor: Option<String>,
-    /// Metadata of a classic member.
+    /// A classic member's metadata.
     pub(crate) classic: Option<ClassicMemberMetadata>,
 }
 

@@ -167,7 +167,7 @@ impl ConsumerGroup {
         ConsumerRecord::PartitionMetadata(KeyedRecord { key, value: None })
     }
 
-    /// Returns the record of a regular expression, or its tombstone if `resolved` is `None`.
+    /// Returns the record for a regular expression, or its tombstone if `resolved` is `None`.
     pub(in crate::consumer) fn regex_record(
         &self,
         regex: &str,

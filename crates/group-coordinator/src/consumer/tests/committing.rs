@@ -16,7 +16,7 @@ fn commit(harness: &mut Harness, version: i16, member: &str, epoch: i32, topic: 
 fn send(harness: &mut Harness, version: i16, request: OffsetCommitRequest) -> ErrorCode {
     match harness.call(version, Body::OffsetCommit(request)) {
         Response::OffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
-        other => panic!("not a commit answer: {other:?}"),
+        other => panic!("expected a commit response, got {other:?}"),
     }
 }
 
@@ -31,7 +31,7 @@ fn fetch(harness: &mut Harness, member: Option<&str>, epoch: i32) -> ErrorCode {
     let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
     match harness.call(9, Body::OffsetFetch(request)) {
         Response::OffsetFetch(response) => code(response.groups[0].error_code),
-        other => panic!("not a fetch answer: {other:?}"),
+        other => panic!("expected a fetch response, got {other:?}"),
     }
 }
 
@@ -77,10 +77,10 @@ fn older_epoch_is_valid_for_partitions_of_that_epoch() {
     assert_eq!((one.epoch, one.owns("a")[0]), (3, 0));
     assert_eq!(commit(&mut harness, 9, "one", 2, "a"), ErrorCode::None);
     assert_eq!(commit(&mut harness, 9, "one", 1, "a"), ErrorCode::StaleMemberEpoch);
-    assert_eq!(commit(&mut harness, 9, "two", 2, "a"), ErrorCode::StaleMemberEpoch, "not its own");
+    assert_eq!(commit(&mut harness, 9, "two", 2, "a"), ErrorCode::StaleMemberEpoch, "the member does not own the partition");
     let mut request = commit_request("two", 2, "a", 7);
     request.topics[0].partitions[0].committed_metadata = Some("m".repeat(5_000));
-    assert_eq!(send(&mut harness, 9, request), ErrorCode::OffsetMetadataTooLarge, "comes first");
+    assert_eq!(send(&mut harness, 9, request), ErrorCode::OffsetMetadataTooLarge, "this error takes precedence");
 }
 
 #[test]
@@ -104,13 +104,13 @@ fn consumer_groups_are_listed_and_deleted_when_empty() {
         };
         let Response::ListGroups(response) = harness.call(5, Body::ListGroups(request.into()))
         else {
-            panic!("not a list answer")
+            panic!("expected a list response")
         };
         assert_eq!(response.groups.len(), expected, "{states:?} {types:?}");
     }
     let request = DescribeGroupsRequest { groups: vec![GROUP.to_owned()], ..Default::default() };
     let Response::DescribeGroups(response) = harness.call(6, Body::DescribeGroups(request)) else {
-        panic!("not a describe answer")
+        panic!("expected a describe response")
     };
     let group = &response.groups[0];
     assert_eq!(
@@ -131,6 +131,6 @@ fn delete(harness: &mut Harness) -> ErrorCode {
         DeleteGroupsRequest { groups_names: vec![GROUP.to_owned()], ..Default::default() };
     match harness.call(2, Body::DeleteGroups(request)) {
         Response::DeleteGroups(response) => code(response.results[0].error_code),
-        other => panic!("not a delete answer: {other:?}"),
+        other => panic!("expected a delete response, got {other:?}"),
     }
 }

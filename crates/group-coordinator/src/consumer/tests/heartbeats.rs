@@ -135,10 +135,10 @@ fn partitions_are_assigned_only_after_revocation() {
     harness.join(&mut one);
     harness.advance(1_000);
     harness.join(&mut two);
-    assert_eq!(two.owns("a"), [0; 0], "the first one still has them");
+    assert_eq!(two.owns("a"), [0; 0], "the first member still owns the partitions");
     assert_eq!(harness.describe().group_state, "Reconciling");
     let kept = harness.consumer_heartbeat(one.short());
-    assert_eq!(kept.member_epoch, 2, "it has to revoke partitions first");
+    assert_eq!(kept.member_epoch, 2, "the member must revoke partitions first");
     one.take(&kept);
     assert_eq!(one.owns("a").len(), 3);
     two.take(&harness.consumer_heartbeat(two.short()));
@@ -168,7 +168,7 @@ fn heartbeat_interval_is_shorter_until_the_group_is_stable() {
     assert_eq!(response.heartbeat_interval_ms, 3_000, "the rebalance has taken six seconds");
     let done = harness.consumer_heartbeat(one.full());
     one.take(&done);
-    assert_eq!(done.heartbeat_interval_ms, 3_000, "the other member has not got its partitions");
+    assert_eq!(done.heartbeat_interval_ms, 3_000, "the other member has not received its partitions yet");
     let last = harness.consumer_heartbeat(two.short());
     two.take(&last);
     assert_eq!((two.owns("a").len(), last.heartbeat_interval_ms), (3, 5_000));
@@ -222,7 +222,7 @@ fn member_is_removed_when_its_session_expires() {
     assert_eq!(one.owns("a").len(), 6);
     harness.check_reload();
     harness.advance(600_000);
-    assert!(harness.runner.machine().group(GROUP).is_none(), "no members, no offsets, no group");
+    assert!(harness.runner.machine().group(GROUP).is_none(), "a group with no members or offsets should be deleted");
     let is_tombstone = |record: &&Record| record.is_tombstone();
     assert!(harness.log.iter().filter(is_tombstone).count() > 5);
 }
@@ -305,7 +305,7 @@ fn assignment_interval_delays_the_next_assignment() {
     harness.join(&mut one);
     harness.join(&mut two);
     assert_eq!(harness.describe().group_state, "Assigning");
-    assert_eq!(two.epoch, 2, "it has the epoch of the previous assignment");
+    assert_eq!(two.epoch, 2, "the member should have the previous assignment's epoch");
     harness.advance(999);
     two.take(&harness.consumer_heartbeat(two.short()));
     assert_eq!(harness.describe().assignment_epoch, 2);
@@ -325,7 +325,7 @@ fn full_group_rejects_new_members() {
         response.error_message.as_deref(),
         Some("The consumer group has reached its maximum capacity of 1 members.")
     );
-    assert_eq!(harness.consumer_heartbeat(join("one")).error_code, 0, "members may join again");
+    assert_eq!(harness.consumer_heartbeat(join("one")).error_code, 0, "existing members may rejoin");
 }
 
 /// KAFKA-20434: all static members may rejoin with a different assignor and no other change.
@@ -374,5 +374,5 @@ fn assignment_epoch_follows_when_the_last_member_leaves() {
     harness.check_reload();
     let mut next = Consumer::new("next", &["a"]);
     harness.join(&mut next);
-    assert_eq!(next.owns("a").len(), 6, "it need not wait for the assignment interval");
+    assert_eq!(next.owns("a").len(), 6, "the new member should not wait for the assignment interval");
 }

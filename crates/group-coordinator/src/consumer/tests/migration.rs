@@ -25,18 +25,18 @@ fn subscribed(topics: &[&str]) -> Bytes {
         topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
         ..ConsumerProtocolSubscription::default()
     };
-    encode_numbered(1, 1, &subscription).expect("encodes")
+    encode_numbered(1, 1, &subscription).expect("the value should encode")
 }
 
 fn assigned(partitions: &[i32]) -> Bytes {
     let topic = TopicPartition { topic: "a".to_owned(), partitions: partitions.to_vec() };
     let assignment =
         ConsumerProtocolAssignment { assigned_partitions: vec![topic], user_data: None };
-    encode_numbered(1, 1, &assignment).expect("encodes")
+    encode_numbered(1, 1, &assignment).expect("the value should encode")
 }
 
 fn owned(bytes: &Bytes) -> Vec<i32> {
-    let assignment: ConsumerProtocolAssignment = decode_numbered(bytes).expect("decodes");
+    let assignment: ConsumerProtocolAssignment = decode_numbered(bytes).expect("the value should decode");
     assignment.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
 }
 
@@ -80,7 +80,7 @@ fn classic_group_is_upgraded_and_downgraded_online() {
     assert_eq!(response.heartbeat_interval_ms, 5_000, "the classic member keeps its own interval");
     let group = harness.describe();
     let types: Vec<i8> = group.members.iter().map(|member| member.member_type).collect();
-    assert_eq!((types.len(), types.iter().sum::<i8>()), (2, 1), "one of each protocol");
+    assert_eq!((types.len(), types.iter().sum::<i8>()), (2, 1), "expected one member per protocol");
     assert_eq!(consumer.owns("a"), [0; 0]);
     harness.check_reload();
     // The classic member is told to rejoin, revokes half of its partitions, and rejoins again.
@@ -133,7 +133,7 @@ fn empty_group_takes_the_protocol_of_the_next_member() {
     harness.leave(leave);
     let mut consumer = Consumer::new("new", &["a"]);
     harness.join(&mut consumer);
-    assert_eq!((consumer.epoch, consumer.owns("a").len()), (2, 6), "it is a new group");
+    assert_eq!((consumer.epoch, consumer.owns("a").len()), (2, 6), "expected a new group");
     harness.check_reload();
     let leaving = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..consumer.short() };
     harness.consumer_heartbeat(leaving);
@@ -206,7 +206,7 @@ fn invalid_requests_of_classic_members_are_rejected() {
     assert_eq!(
         harness.heartbeat("new", 2),
         ErrorCode::UnknownMemberId,
-        "it uses the consumer protocol"
+        "the member uses the consumer protocol"
     );
     let joined = harness.join_as_classic("c", &["a"]);
     assert_eq!(harness.heartbeat("c", joined.generation_id + 1), ErrorCode::IllegalGeneration);
@@ -296,10 +296,10 @@ fn downgrade_of_an_unreconciled_group_causes_a_rebalance() {
     assert_eq!(code(harness.joined(token).error_code), ErrorCode::None);
     assert_eq!(harness.state(), "PreparingRebalance");
     let (error, _) = harness.sync_as_classic("c", 1);
-    assert_ne!(error, ErrorCode::None, "nothing is assigned before all have joined");
+    assert_ne!(error, ErrorCode::None, "nothing should be assigned until all members have joined");
 }
 
-/// The leader of a classic group learns of new partitions later than its coordinator.
+/// A classic group's leader learns about new partitions later than the coordinator does.
 #[test]
 fn upgrade_assigns_partitions_that_the_leader_did_not_know() {
     let mut harness = harness();

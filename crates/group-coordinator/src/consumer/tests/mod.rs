@@ -100,7 +100,7 @@ impl Harness {
     ) -> ConsumerGroupHeartbeatResponse {
         match self.call(1, Body::ConsumerGroupHeartbeat(request)) {
             Response::ConsumerGroupHeartbeat(response) => response,
-            other => panic!("not a heartbeat answer: {other:?}"),
+            other => panic!("expected a heartbeat response, got {other:?}"),
         }
     }
 
@@ -111,7 +111,7 @@ impl Harness {
         };
         match self.call(1, Body::ConsumerGroupDescribe(request)) {
             Response::ConsumerGroupDescribe(mut response) => response.groups.remove(0),
-            other => panic!("not a describe answer: {other:?}"),
+            other => panic!("expected a describe response, got {other:?}"),
         }
     }
 

@@ -14,7 +14,7 @@ fn expression_is_matched_after_the_response() {
     let mut harness = harness();
     let mut member = matching("m", "a|c.*");
     let response = harness.consumer_heartbeat(member.full());
-    assert_eq!(response.member_epoch, 1, "the expression is not matched yet");
+    assert_eq!(response.member_epoch, 1, "the expression has not been resolved yet");
     member.take(&response);
     assert!(member.owned.is_empty());
     harness.settle(&mut [&mut member]);

@@ -31,8 +31,8 @@ fn static_member_returns_under_another_member_id() {
     harness.advance(20_000);
     let mut second = static_consumer("second");
     harness.join(&mut second);
-    assert_eq!(second.owns("a"), owned, "it has the partitions of the former member");
-    assert_eq!(harness.describe().group_epoch, epoch, "without a rebalance");
+    assert_eq!(second.owns("a"), owned, "the new member should inherit the old member's partitions");
+    assert_eq!(harness.describe().group_epoch, epoch, "expected no rebalance");
     harness.check_reload();
     let response = harness.consumer_heartbeat(at(&first, epoch));
     assert_eq!(code(response.error_code), ErrorCode::FencedInstanceId);
@@ -71,7 +71,7 @@ fn instance_id_in_use_is_rejected() {
     let response = harness.consumer_heartbeat(at(&unknown, 2));
     assert_eq!(code(response.error_code), ErrorCode::UnknownMemberId);
     assert_eq!(response.error_message.as_deref(), Some("Instance id absent is unknown."));
-    assert_eq!(harness.consumer_heartbeat(at(&first, -1)).error_code, 0, "it may leave for good");
+    assert_eq!(harness.consumer_heartbeat(at(&first, -1)).error_code, 0, "the member may leave permanently");
     assert_eq!(harness.describe().group_state, "Empty");
 }
 

@@ -45,7 +45,7 @@ fn commit(harness: &mut Harness, request: TxnOffsetCommitRequest) -> ErrorCode {
 fn error_of(response: &Response) -> ErrorCode {
     match response {
         Response::TxnOffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
-        other => panic!("not a commit answer: {other:?}"),
+        other => panic!("expected a commit response, got {other:?}"),
     }
 }
 
@@ -72,7 +72,7 @@ fn fetch(harness: &mut Harness, require_stable: bool) -> Result<i64, ErrorCode> 
     let request =
         OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
     let Response::OffsetFetch(response) = harness.call(8, Body::OffsetFetch(request)) else {
-        panic!("not a fetch answer")
+        panic!("expected a fetch response")
     };
     let partition = &response.groups[0].topics[0].partitions[0];
     match code(partition.error_code) {
@@ -91,14 +91,14 @@ fn offsets_take_effect_with_the_marker() {
         harness.reload();
         assert_eq!((fetch(&mut harness, false), fetch(&mut harness, true)), (Ok(-1), unstable));
         end(&mut harness, 2, !is_commit);
-        assert_eq!(fetch(&mut harness, true), unstable, "a marker of another producer");
+        assert_eq!(fetch(&mut harness, true), unstable, "another producer's marker should have no effect");
         end(&mut harness, 1, is_commit);
         assert_eq!(
             (fetch(&mut harness, false), fetch(&mut harness, true)),
             (Ok(expected), Ok(expected))
         );
         end(&mut harness, 1, !is_commit);
-        assert_eq!(fetch(&mut harness, true), Ok(expected), "a marker for nothing");
+        assert_eq!(fetch(&mut harness, true), Ok(expected), "a marker with no pending offsets should have no effect");
     }
 }
 
@@ -201,7 +201,7 @@ fn pending_offsets_of_deleted_topics_are_deleted() {
             harness.call(10, Body::OffsetCommit(plain));
         }
         assert_eq!(commit(&mut harness, pending), ErrorCode::None);
-        // Pending offsets of a different topic with the same name are kept.
+        // Pending offsets for a different topic with the same name are kept.
         let deleted = DeletedTopic { name: "topic".to_owned(), id };
         harness.call(0, Body::TopicsDeleted(vec![deleted]));
         let is_kept = id == Uuid::ZERO;
@@ -218,7 +218,7 @@ fn pending_offsets_of_missing_topics_are_deleted_after_loading() {
     harness.set_topics(&[("__consumer_offsets", 1), ("topic", 1)]);
     harness.reload();
     harness.call(0, Body::ForgetMissingTopics);
-    assert!(fetch(&mut harness, true).is_err(), "the topic is there");
+    assert!(fetch(&mut harness, true).is_err(), "the topic still exists");
     harness.set_topics(&[("__consumer_offsets", 1)]);
     harness.reload();
     harness.call(0, Body::ForgetMissingTopics);

@@ -1,4 +1,4 @@
-//! The state that is specific to share groups.
+//! State specific to share groups.
 
 use std::sync::Arc;
 
@@ -31,14 +31,14 @@ impl ShareGroupState {
 
 pub(crate) type ShareGroup = ModernGroup<Share>;
 
-/// The hard state that is specific to share groups.
+/// Hard state specific to share groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Share {
     /// `None` if the group has never had share partition state.
     pub(in crate::share) state_partitions: Option<Arc<StatePartitions>>,
 }
 
-/// The soft state that is specific to share groups.
+/// Soft state specific to share groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ShareSoftState {
     /// Time of the last initialization attempt for each topic.

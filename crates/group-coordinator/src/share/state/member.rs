@@ -8,12 +8,12 @@ use ottla_wire::messages::{ShareGroupCurrentMemberAssignmentValue, ShareGroupMem
 
 use crate::modern::{self, Assignment, GroupEpoch, MemberDetails, read_partitions};
 
-/// The code of the only member state in a share group.
+/// The code for the only member state in a share group.
 const STABLE: i8 = 0;
 
 pub(crate) type Member = modern::Member<ShareDetails>;
 
-/// The member metadata that is specific to share groups.
+/// Member metadata specific to share groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ShareDetails {
     pub(in crate::share) topics: BTreeSet<String>,

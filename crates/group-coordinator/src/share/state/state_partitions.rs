@@ -11,7 +11,7 @@ use ottla_wire::messages::share_group_state_partition_metadata_value::{
     TopicInfo, TopicPartitionsInfo,
 };
 
-/// Partitions of one topic.
+/// A topic's partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::share) struct TopicState {
     pub(in crate::share) name: String,

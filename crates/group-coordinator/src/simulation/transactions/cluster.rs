@@ -26,9 +26,9 @@ pub(super) const IDS: u64 = 2;
 /// then partitions.
 pub(in crate::simulation) struct Cluster {
     pub(super) rng: SimRng,
-    /// `transaction.version` of all clients and brokers.
+    /// The `transaction.version` used by all clients and brokers.
     pub(super) version: i16,
-    /// Set if unused transactional ids expire.
+    /// Set if unused transactional IDs expire.
     pub(super) forgets_ids: bool,
     pub(super) coordinator: CoordinatorHarness,
     pub(super) producers: Vec<Producer>,
@@ -215,7 +215,7 @@ impl Cluster {
         }
     }
 
-    /// Makes the replicas of one log fall behind or catch up.
+    /// Makes one log's replicas fall behind or catch up.
     fn lag_or_commit(&mut self) {
         let lags = self.rng.one_in(3);
         match self.rng.below(1 + TARGETS as u64) as usize {
@@ -268,7 +268,7 @@ impl Cluster {
         self.producers[index].restart(incarnation);
     }
 
-    /// Gives the transactional id to this producer, which fences the others.
+    /// Gives the transactional ID to this producer, which fences the others.
     pub(super) fn supersede(&mut self, index: usize) {
         let producer = &mut self.producers[index];
         producer.took_over = false;

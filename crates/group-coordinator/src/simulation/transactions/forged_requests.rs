@@ -16,7 +16,7 @@ impl Cluster {
         let known = self.producers.iter().filter(|other| other.id == Some(id));
         let Some(known) = known.filter_map(|other| other.producer).next() else { return };
         let ProducerIdAndEpoch { producer_id, producer_epoch } = known;
-        // An epoch that is never reached, or an unknown producer id.
+        // An epoch that is never reached, or an unknown producer ID.
         let unreached = producer_epoch.checked_add(10_000).filter(|_| self.rng.one_in(2));
         let claimed = match unreached {
             Some(producer_epoch) => ProducerIdAndEpoch { producer_id, producer_epoch },
@@ -43,16 +43,16 @@ impl Cluster {
             Some(Response::Verified(codes)) => single(&codes),
             other => panic!("unexpected response to a forged request: {other:?}"),
         };
-        assert_ne!(code, ErrorCode::None, "{claimed:?} is accepted");
+        assert_ne!(code, ErrorCode::None, "{claimed:?} was accepted");
         let has_changed =
             self.coordinator.crashes == crashes && self.coordinator.log.len() != before;
-        assert!(!has_changed, "a forged request changes the log");
+        assert!(!has_changed, "a forged request changed the log");
     }
 
     /// Writes a transactional batch that was not verified with the coordinator.
     fn write_unverified(&mut self, producer: ProducerIdAndEpoch, index: usize) {
         let sent = ProducerBatch { producer, sequence: 0, is_transactional: true, message: 0 };
         let appended = self.partitions[index].append(&sent, Verification::Required(None));
-        assert!(appended.is_err(), "{producer:?} writes a transaction that never ends");
+        assert!(appended.is_err(), "{producer:?} started a hanging transaction");
     }
 }

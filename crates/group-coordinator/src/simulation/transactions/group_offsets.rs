@@ -1,5 +1,5 @@
-//! Simulates a group's offsets with a coordinator and a real log of the same partition, which
-//! validates producers.
+//! Simulates a group's offsets using a coordinator, plus a real log for the same partition to
+//! validate producers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,8 @@ pub(super) struct Ledger {
     pub(super) open: BTreeMap<i64, BTreeSet<(u64, Tag)>>,
     pub(super) committed: BTreeSet<Tag>,
     pub(super) aborted: BTreeSet<Tag>,
-    /// Last committed transaction of each transactional id, which is also its committed offset.
+    /// The last committed transaction for each transactional ID. Its number is also that ID's
+    /// committed offset.
     latest: BTreeMap<u64, Tag>,
 }
 
@@ -76,7 +77,7 @@ impl GroupOffsets {
         self.mirror.verify(&sent(producer), false)
     }
 
-    /// Commits the transaction's number as the offset of its transactional id.
+    /// Commits the transaction's number as the offset for its transactional ID.
     pub(super) fn write(
         &mut self,
         producer: ProducerIdAndEpoch,
@@ -134,7 +135,7 @@ impl GroupOffsets {
         &self.ledger
     }
 
-    /// Checks that each committed offset is that of the last committed transaction.
+    /// Checks that each committed offset comes from the last committed transaction.
     fn check_offsets(&self) {
         let committed: BTreeMap<u64, Tag> = self
             .harness

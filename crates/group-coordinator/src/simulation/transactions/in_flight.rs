@@ -87,7 +87,7 @@ impl Cluster {
         if self.is_current(batch) && self.producers[batch.index].took_over {
             self.supersede(batch.index);
         }
-        // The marker of the previous transaction may have removed the guard meanwhile.
+        // The previous transaction's marker may have removed the guard in the meantime.
         let guard = self.partitions[batch.partition].verify(&batch.sent, adds);
         Some(Ok(Verification::Required(guard)))
     }

@@ -108,7 +108,7 @@ impl Cluster {
             Err(ErrorCode::TransactionCoordinatorFenced) => {
                 assert!(
                     marker.coordinator_epoch < self.coordinator.epoch(),
-                    "the current coordinator is fenced"
+                    "the current coordinator was fenced"
                 );
                 false
             }

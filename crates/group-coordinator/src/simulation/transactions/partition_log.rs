@@ -53,7 +53,7 @@ pub(super) struct PartitionLog {
     leader_epoch: LeaderEpoch,
     /// Set while appended records wait for [`PartitionLog::commit`].
     pub(super) lags: bool,
-    /// Messages that a consumer with `read_committed` has read.
+    /// Messages that a `read_committed` consumer has read.
     seen: Vec<ConsumedMessage>,
 }
 
@@ -170,7 +170,7 @@ impl PartitionLog {
     /// Advances the high watermark to the log end.
     pub(super) fn commit(&mut self) {
         let end = self.log.log_end_offset();
-        self.log.update_high_watermark(end).expect("the disk is sound");
+        self.log.update_high_watermark(end).expect("the disk is healthy");
     }
 
     /// Elects a new leader that has only the first `kept` uncommitted records. If `restarts` is
@@ -181,15 +181,15 @@ impl PartitionLog {
         if restarts {
             self.log = open(&self.disk, self.now);
         }
-        self.log.truncate_to(end, self.now).expect("the disk is sound");
-        self.log.update_high_watermark(committed).expect("the disk is sound");
+        self.log.truncate_to(end, self.now).expect("the disk is healthy");
+        self.log.update_high_watermark(committed).expect("the disk is healthy");
         self.leader_epoch = self.leader_epoch.next();
-        self.log.assign_epoch_start(self.leader_epoch).expect("the disk is sound");
+        self.log.assign_epoch_start(self.leader_epoch).expect("the disk is healthy");
     }
 
     /// Truncates the log after a leader change.
     pub(super) fn truncate(&mut self, end: i64) {
-        self.log.truncate_to(end, self.now).expect("the disk is sound");
+        self.log.truncate_to(end, self.now).expect("the disk is healthy");
     }
 
     /// Returns all messages in the log.
@@ -233,7 +233,7 @@ impl PartitionLog {
             };
             let read = self.log.read(options).expect("a read");
             let mut aborted = read.aborted_transactions.unwrap_or_default();
-            let bytes = read.slice.read().expect("the disk is sound");
+            let bytes = read.slice.read().expect("the disk is healthy");
             let before = next;
             for view in BatchViews::new(&bytes) {
                 let Ok(view) = view else { break };
@@ -251,7 +251,7 @@ impl PartitionLog {
                     found.push(message(&view));
                 }
             }
-            assert!(next > before, "a read at {before} of {end} finds nothing");
+            assert!(next > before, "a read at offset {before} returned nothing (end offset {end})");
         }
         found
     }

@@ -7,14 +7,14 @@ use ottla_wire::records::ProducerIdAndEpoch;
 
 use super::partition_log::ProducerBatch;
 
-/// Number of a transaction in this simulation.
+/// A transaction's number in this simulation.
 pub(super) type Tag = u64;
 
 /// Maximum number of in-flight batches, which equals the number of batches that a log retains per
 /// producer for deduplication.
 const IN_FLIGHT_MAX: i32 = 5;
 
-/// Open transaction of a producer.
+/// A producer's open transaction.
 #[derive(Clone, Debug)]
 pub(super) struct OpenTransaction {
     pub(super) tag: Tag,
@@ -25,7 +25,7 @@ pub(super) struct OpenTransaction {
     pub(super) ending: Option<bool>,
 }
 
-/// Sequence numbers and unacknowledged batches of a producer for one partition.
+/// A producer's sequence numbers and unacknowledged batches for one partition.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sender {
     next_sequence: i32,
@@ -69,12 +69,12 @@ impl Sender {
 
 #[derive(Debug)]
 pub(super) struct Producer {
-    /// Transactional id; `None` for a producer that is idempotent only.
+    /// The transactional ID, or `None` for an idempotent-only producer.
     pub(super) id: Option<u64>,
     /// The incarnation number, which is unique across all producers.
     pub(super) incarnation: u64,
     pub(super) producer: Option<ProducerIdAndEpoch>,
-    /// Id and epoch before an error that the producer recovers from (KIP-360).
+    /// The producer ID and epoch from before a recoverable error (KIP-360).
     pub(super) expected: Option<ProducerIdAndEpoch>,
     /// Set if the producer keeps running even though another producer owns its transactional ID.
     pub(super) is_fenced: bool,

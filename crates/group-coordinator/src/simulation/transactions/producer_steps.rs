@@ -92,7 +92,7 @@ impl Cluster {
                 // Once an expired ID has been removed, the coordinator cannot know that the
                 // producer was fenced.
                 let is_fenced = self.producers[index].is_fenced && !self.forgets_ids;
-                assert!(!is_fenced, "a fenced producer recovers with {expected:?}");
+                assert!(!is_fenced, "a fenced producer recovered with {expected:?}");
                 self.supersede(index);
                 self.producers[index].begin(producer);
             }
@@ -177,7 +177,7 @@ impl Cluster {
         }
         match self.groups[group].write(producer, (id, tag), guard) {
             WriteOutcome::Done => {
-                assert!(!self.superseded.contains(&incarnation), "a fenced producer commits offsets");
+                assert!(!self.superseded.contains(&incarnation), "a fenced producer committed offsets");
                 self.written_groups.entry(tag).or_default().insert(group);
             }
             WriteOutcome::Unknown => {}
@@ -185,7 +185,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a new message or retries an unacknowledged message.
+    /// Sends a new message or retries an unacknowledged one.
     fn send(&mut self, index: usize, producer: ProducerIdAndEpoch, partition: usize, faults: bool) {
         let number = self.messages.len() as u64;
         let own = &mut self.producers[index];
@@ -272,5 +272,5 @@ pub(super) fn named(id: u64, producer: ProducerIdAndEpoch) -> Named {
 /// Returns the error code of the request's only partition.
 pub(super) fn single(codes: &BTreeMap<String, BTreeMap<i32, ErrorCode>>) -> ErrorCode {
     let mut codes = codes.values().flat_map(BTreeMap::values);
-    *codes.next().expect("a code for the one partition")
+    *codes.next().expect("an error code for the only partition")
 }

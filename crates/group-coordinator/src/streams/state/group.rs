@@ -1,4 +1,4 @@
-//! The state that is specific to streams groups.
+//! State specific to streams groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(super) type Holders = OrdMap<TaskId, BTreeSet<Arc<str>>>;
 
 pub(crate) type StreamsGroup = ModernGroup<Streams>;
 
-/// The hard state that is specific to streams groups.
+/// Hard state specific to streams groups.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Streams {
     /// The epoch of the topology whose topics were validated, or -1 if there is none.
@@ -75,7 +75,7 @@ impl Default for Streams {
     }
 }
 
-/// The soft state that is specific to streams groups.
+/// Soft state specific to streams groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct StreamsSoftState {
     pub(in crate::streams) configured: Option<Arc<ConfiguredTopology>>,
@@ -111,7 +111,7 @@ impl StreamsGroup {
         }
     }
 
-    /// Returns true if members use the offsets of `topic`.
+    /// Returns true if members use the offsets for `topic`.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         let topology = self.details.topology.as_ref().filter(|_| !self.is_empty());
         topology.is_some_and(|topology| topology.reader_of(topic).is_some())
@@ -164,7 +164,7 @@ impl StreamsGroup {
     }
 }
 
-/// Tasks of a member, by subtopology and partition.
+/// A member's tasks, by subtopology and partition.
 #[cfg(test)]
 #[derive(Debug)]
 pub(crate) struct Holding<'a> {

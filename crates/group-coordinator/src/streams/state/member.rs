@@ -11,13 +11,13 @@ use ottla_wire::messages::{
 use crate::modern::{self, GroupEpoch, MemberDetails, MemberState};
 use crate::streams::tasks::{OwnedTasks, TaskId, by_subtopology, task_ids};
 
-/// The code of [`MemberState::Stable`] in records.
+/// The code for [`MemberState::Stable`] in records.
 const STABLE: i8 = 1;
 
 /// A member: one thread of an application.
 pub(crate) type Member = modern::Member<StreamsDetails>;
 
-/// The member metadata that is specific to streams groups.
+/// Member metadata specific to streams groups.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StreamsDetails {
     pub(in crate::streams) topology_epoch: i32,

@@ -11,7 +11,7 @@ use super::process::{Member, Process, Role};
 use super::quota::Quota;
 use crate::streams::tasks::{TaskId, Tasks};
 
-/// Input of the assignor.
+/// The assignor's input.
 pub(in crate::streams) struct GroupSpec<'a> {
     pub(in crate::streams) members: Vec<MemberSpec<'a>>,
     /// Sorted by ID.
@@ -198,8 +198,8 @@ impl<'a> StickyAssignor<'a> {
         true
     }
 
-    /// Returns the member with state for the task that has the lowest process load and member load.
-    /// For a standby, its process must not already have the task.
+    /// Among the members with state for the task, returns the one with the lowest process load and
+    /// member load. For a standby, its process must not already have the task.
     fn least_loaded_holder(&self, task: &TaskId, is_standby: bool) -> Option<usize> {
         let mut best: Option<(usize, f64, usize)> = None;
         for holder in self.state_holders.get(task)? {

@@ -105,7 +105,7 @@ fn recorded_exchange_matches_kafka() {
                 let value = (value != "-").then(|| bytes(value));
                 let record = Record::decode(bytes(key), value.clone()).expect("a record");
                 assert_eq!(
-                    record.encode().expect("it encodes"),
+                    record.encode().expect("the record should encode"),
                     (bytes(key), value),
                     "line {}",
                     number + 1

@@ -49,7 +49,7 @@ fn standbys_are_assigned_to_other_processes() {
     let [a, b, c] = &mut threads;
     harness.settle_threads(&mut [a, b, c]);
     let standbys: usize = threads.iter().map(|thread| thread.standby.len()).sum();
-    assert_eq!(standbys, 4, "one for each task with state");
+    assert_eq!(standbys, 4, "expected one standby per stateful task");
     for task in threads.iter().flat_map(|thread| &thread.standby) {
         let has = |thread: &&Thread| thread.active.contains(task) || thread.standby.contains(task);
         let processes: BTreeSet<&str> =
@@ -74,7 +74,7 @@ fn static_members_return_to_their_tasks() {
     assert_eq!(left.response.member_epoch, -2);
     harness.send_heartbeat(&mut returned);
     assert_eq!(returned.active, one.active);
-    assert_eq!(harness.describe_streams().group_epoch, epoch, "no rebalance");
+    assert_eq!(harness.describe_streams().group_epoch, epoch, "expected no rebalance");
     one.epoch = 1;
     assert_eq!(harness.rejected_heartbeat(one.short()).0, ErrorCode::FencedInstanceId);
     harness.settle_threads(&mut [&mut returned, &mut two]);
@@ -238,7 +238,7 @@ fn empty_classic_group_is_replaced() {
     assert_eq!(harness.commit("", -1, 5), ErrorCode::None);
     let mut thread = Thread::new("m", "p");
     harness.settle_threads(&mut [&mut thread]);
-    assert_eq!(harness.committed(), [("topic".to_owned(), 0, 5)], "the offsets stay");
+    assert_eq!(harness.committed(), [("topic".to_owned(), 0, 5)], "the offsets should be kept");
     thread.epoch = -1;
     harness.streams_heartbeat(thread.short());
     harness.join_new();

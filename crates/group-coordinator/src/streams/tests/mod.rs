@@ -128,7 +128,7 @@ impl Harness {
     fn streams_heartbeat(&mut self, request: StreamsGroupHeartbeatRequest) -> StreamsHeartbeat {
         match self.call(1, Body::StreamsGroupHeartbeat(request)) {
             Response::StreamsGroupHeartbeat(heartbeat) => *heartbeat,
-            other => panic!("not a heartbeat answer: {other:?}"),
+            other => panic!("expected a heartbeat response, got {other:?}"),
         }
     }
 
@@ -136,7 +136,7 @@ impl Harness {
     fn rejected_heartbeat(&mut self, request: StreamsGroupHeartbeatRequest) -> (ErrorCode, String) {
         let written = self.log.len();
         let response = self.streams_heartbeat(request).response;
-        assert_eq!(self.log.len(), written, "a refused request writes nothing");
+        assert_eq!(self.log.len(), written, "a rejected request should write nothing");
         (code(response.error_code), response.error_message.unwrap_or_default())
     }
 
@@ -156,7 +156,7 @@ impl Harness {
         };
         match self.call(1, Body::StreamsGroupDescribe(request)) {
             Response::StreamsGroupDescribe(mut response) => response.groups.remove(0),
-            other => panic!("not a describe answer: {other:?}"),
+            other => panic!("expected a describe response, got {other:?}"),
         }
     }
 

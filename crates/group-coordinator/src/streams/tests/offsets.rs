@@ -3,12 +3,12 @@
 use super::*;
 use crate::harness::commit_request;
 
-/// Commits an offset of partition 0 of `topic`.
+/// Commits an offset for partition 0 of `topic`.
 fn commit(harness: &mut Harness, member_id: &str, epoch: i32, topic: &str) -> ErrorCode {
     let request = commit_request(member_id, epoch, topic, 5);
     match harness.call(9, Body::OffsetCommit(request)) {
         Response::OffsetCommit(response) => code(response.topics[0].partitions[0].error_code),
-        other => panic!("not a commit answer: {other:?}"),
+        other => panic!("expected a commit response, got {other:?}"),
     }
 }
 
@@ -55,5 +55,5 @@ fn offsets_of_source_topics_stay_while_there_are_members() {
     harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed(), []);
     let (running, _) = harness.running_and_replayed();
-    assert_eq!(running.groups().count(), 0, "the group is gone with its last offset");
+    assert_eq!(running.groups().count(), 0, "the group should be deleted along with its last offset");
 }

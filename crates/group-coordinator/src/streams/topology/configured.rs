@@ -27,9 +27,9 @@ const DEFAULT_REPLICAS: i16 = -1;
 pub(in crate::streams) struct ConfiguredTopology {
     /// Keyed by ID. Empty while source topics are missing or incorrectly partitioned.
     pub(in crate::streams) subtopologies: BTreeMap<String, ConfiguredSubtopology>,
-    /// Internal topics that have to be created.
+    /// Internal topics that must be created.
     pub(in crate::streams) missing: Vec<CreatableTopic>,
-    /// Why tasks cannot run, if they cannot.
+    /// The problem that prevents tasks from running, if any.
     pub(in crate::streams) problem: Option<Status>,
 }
 
@@ -180,8 +180,7 @@ fn describe_topic(
     })
 }
 
-/// Returns the missing internal topics, and checks the partition counts of the existing internal
-/// topics.
+/// Returns the missing internal topics, and checks the partition counts of those that exist.
 fn missing_topics(
     subtopologies: &BTreeMap<String, ConfiguredSubtopology>,
     metadata: &Metadata,

@@ -44,7 +44,7 @@ impl<'a> PartitionCounts<'a> {
         self.metadata.partition_count_of(topic).or_else(|| self.decided.get(topic).copied())
     }
 
-    /// Returns the computed partition count of an internal topic.
+    /// Returns an internal topic's computed partition count.
     pub(super) fn decided(&self, topic: &str) -> Option<i32> {
         self.decided.get(topic).copied()
     }

@@ -55,7 +55,7 @@ fn read(case: &str) -> (Metadata, Topology) {
             }
             ["copartition", sources, repartitioned] => {
                 let indexes =
-                    |text| items(text).map(|index: &str| index.parse().expect("a place")).collect();
+                    |text| items(text).map(|index: &str| index.parse().expect("an index")).collect();
                 last.copartition_groups.push(CopartitionGroup {
                     source_topics: indexes(sources),
                     repartition_source_topics: indexes(repartitioned),

@@ -10,7 +10,7 @@ use ottla_client::wire::records::BatchViews;
 use ottla_client::{Admin, Cluster, Error, ErrorCode, Target, TopicPartition};
 use ottla_iceberg::LastRecord;
 
-/// Fetch size of a scan for removed records.
+/// Fetch size when scanning for removed records.
 const SCAN_BYTES: i32 = 1 << 20;
 
 /// Finds the offset at which a log may diverge from its table, using the leader epoch of the
@@ -110,7 +110,7 @@ pub(super) async fn scan(
     let request =
         FetchRequest { max_bytes: SCAN_BYTES, topics: vec![topic], ..FetchRequest::default() };
     let leader = Target::Leader(partition.clone());
-    // Later versions name topics by their IDs.
+    // Later versions identify topics by ID.
     let (response, _) = cluster.send_versioned(&leader, 4..=12, |_| request.clone()).await?;
     let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
     let bytes = data.and_then(|data| data.records?.bytes().cloned()).unwrap_or_default();

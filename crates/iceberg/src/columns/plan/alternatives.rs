@@ -9,7 +9,7 @@ use ottla_registry::model::{Kind, Model, Record, Type, TypeId};
 use super::{DEPTH_MAX, PlannedType, Planner, Primitive, DecodeStep, is_string_or_null};
 
 impl Planner<'_> {
-    /// Plans a union. It is JSON text if a legacy column already holds it in that form.
+    /// Plans a union. It is stored as JSON text if a legacy column already holds it in that form.
     pub(super) fn alternatives(&mut self, id: TypeId) -> Result<PlannedType, String> {
         if self.has_legacy_string() {
             return Ok(PlannedType::json(id));
@@ -30,7 +30,8 @@ impl Planner<'_> {
         !self.is_merged && self.legacy.has_string(&self.path)
     }
 
-    /// Plans a value of any of the `types`, which are not unions. `id` stands for the value if it is kept as JSON text.
+    /// Plans a value that may have any of `types`, none of which is a union. `id` is used if the
+    /// value is stored as JSON text.
     fn common_type(&mut self, id: TypeId, types: &[TypeId]) -> Result<PlannedType, String> {
         let model = self.model;
         if let [first, others @ ..] = types
@@ -74,7 +75,7 @@ impl Planner<'_> {
     }
 }
 
-/// Replaces unions by their branches, and removes null and duplicates.
+/// Replaces unions with their branches, and removes null and duplicates.
 fn flatten(model: &Model, ids: &[TypeId]) -> Vec<TypeId> {
     let mut types = Vec::new();
     let mut seen = HashSet::new();
@@ -96,7 +97,8 @@ fn flatten(model: &Model, ids: &[TypeId]) -> Vec<TypeId> {
 fn are_strings(model: &Model, types: &[TypeId]) -> bool {
     let is_string = |declared: &Type| match &declared.kind {
         Kind::String => !declared.is_loose,
-        // The model calls a constant without `type` loose, but it allows no other value.
+        // The model marks a constant without `type` as loose, but such a constant allows no other
+        // value.
         Kind::Enum(symbols) => symbols.iter().all(is_string_or_null),
         _ => false,
     };

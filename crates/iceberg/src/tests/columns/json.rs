@@ -35,7 +35,7 @@ fn field_that_becomes_a_decimal_gets_a_new_column() {
     assert_eq!(fixture.table.properties["ottla.last-legacy-column-id"], "9");
 }
 
-/// Returns a table with legacy string columns of these names.
+/// Returns a table that has legacy string columns with these names.
 fn legacy_fixture(names: &[&str]) -> Fixture {
     let mut fixture = schema_fixture();
     for name in names {

@@ -20,10 +20,10 @@ fn every_leaf_of_a_generated_value_is_in_its_row() {
         fixture.send_parts(&[&prefix, index, &case.data]);
         fixture.commit();
         let row = fixture.values().to_string();
-        assert!(!row.contains("kafka_error"), "{row}\nof\n{}", case.schema);
+        assert!(!row.contains("kafka_error"), "{row}\nfrom\n{}", case.schema);
         row
     };
-    // A JSON union is a JSON string, in which bytes and decimals keep their Base64.
+    // A JSON union is stored as a JSON string, in which bytes and decimals stay Base64-encoded.
     let within_json = |bytes: &[u8]| format!("\\\"{}\\\"", STANDARD.encode(bytes));
     check_leaves(row, |leaf| match leaf {
         Leaf::Plain(text) => vec![text.clone()],

@@ -16,7 +16,7 @@ pub struct RowFiller {
     placeholder: Placeholder,
     /// Rows that have no previous row.
     without_origin: Vec<UnfilledRow>,
-    /// The other rows, by the location and the position of their previous row.
+    /// The remaining rows, keyed by the previous row's location and position.
     by_origin: BTreeMap<String, BTreeMap<i64, UnfilledRow>>,
     cursor: Option<FileCursor>,
 }
@@ -93,8 +93,8 @@ impl RowFiller {
         FilledRow { key, partition, offset, row, missing }
     }
 
-    /// Replaces the placeholders of a change by the values of the previous row. A value that was left out is never null, so
-    /// the columns in which the previous row has null are returned as missing.
+    /// Replaces the placeholders in a change with values from the previous row. An omitted value is
+    /// never null, so columns that are null in the previous row are returned as missing.
     fn overlay(
         &self,
         mut previous: Vec<Value>,

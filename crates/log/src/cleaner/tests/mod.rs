@@ -1,4 +1,4 @@
-//! Tests of compaction against a model, with transactions, and across crashes.
+//! Tests compaction against a model, with transactions, and across crashes.
 mod unsynced;
 
 use std::collections::BTreeMap;
@@ -153,7 +153,7 @@ fn compaction_keeps_last_value_of_every_key_at_its_offset() {
         if let Some(to) = cleaned_to {
             let clean =
                 records(&log).into_iter().filter(|(offset, _, _)| *offset < to).collect::<Vec<_>>();
-            assert_eq!(latest(&clean).len(), clean.len(), "seed {seed}: a key is there twice");
+            assert_eq!(latest(&clean).len(), clean.len(), "seed {seed}: duplicate key");
         }
     }
 }
@@ -242,7 +242,7 @@ fn empty_last_batch_is_retained_only_at_the_high_watermark() {
         if has_later {
             put(&mut log, &[pair("b", Some("1"))]);
         }
-        compact(&mut log, None, NOW).expect("a tombstone to date");
+        compact(&mut log, None, NOW).expect("a tombstone needs its delete horizon set");
         compact(&mut log, None, NOW + 25 * 60 * 60 * 1000).expect("an old tombstone");
         let bytes = log.read(everything(0)).unwrap().slice.read().unwrap();
         let first = BatchViews::new(&bytes).next().expect("a batch").unwrap();
@@ -264,7 +264,7 @@ fn full_offset_map_leaves_the_rest_for_the_next_run() {
         CleanerMemory { dedupe_bytes: 24 * 7, load_factor: 1.0, ..CleanerMemory::default() };
     while let Some(plan) = log.plan_compaction(cleaned_to, NOW).unwrap() {
         let cleaned = plan.run(&memory, NOW, &Unthrottled).unwrap();
-        assert!(Some(cleaned.cleaned_to()) > cleaned_to, "a run that gets nowhere");
+        assert!(Some(cleaned.cleaned_to()) > cleaned_to, "every run should make progress");
         cleaned_to = Some(cleaned.cleaned_to());
         assert!(log.install_compaction(cleaned, NOW).unwrap());
         runs += 1;
@@ -280,7 +280,7 @@ fn compaction_starts_by_dirty_ratio_or_lag() {
     for _ in 0..10 {
         put(&mut log, &[pair("a", Some("1"))]);
     }
-    assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "nothing is closed");
+    assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "no segment is closed");
     log.roll(NOW).unwrap();
     assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "nothing is on disk");
     log.flush(NOW).unwrap();
@@ -292,7 +292,7 @@ fn compaction_starts_by_dirty_ratio_or_lag() {
         Arc::new(changed)
     };
     log.update_config(with(|config| config.min_compaction_lag_ms = 10));
-    assert!(log.plan_compaction(None, NOW + 9).unwrap().is_none(), "too young");
+    assert!(log.plan_compaction(None, NOW + 9).unwrap().is_none(), "the records are too recent");
     assert!(log.plan_compaction(None, NOW + 10).unwrap().is_some());
     log.update_config(with(|config| config.min_cleanable_dirty_ratio = 1.0));
     assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "not dirty enough");
@@ -384,11 +384,11 @@ fn stopped_compaction_leaves_no_files() {
         }
         assert_eq!(names(), before, "after {bytes} bytes");
     }
-    assert!(stopped > 40, "reads and writes count: {stopped}");
+    assert!(stopped > 40, "both reads and writes should be throttled: {stopped}");
     assert_eq!(records(&log), kept);
 }
 
-/// The latest value of each key survives a power failure at any point during compaction.
+/// The latest value for each key survives a power failure at any point during compaction.
 #[test]
 fn compaction_survives_crashes() {
     for seed in 0..200 {

@@ -47,10 +47,10 @@ fn transaction_counts_as_open_until_its_marker_is_synced() {
         put(&mut log, &[pair("c", None)]);
         log.flush(NOW).unwrap();
         end(&mut log, 0, is_commit);
-        assert_eq!(compact_flushed(&mut log, NOW), None, "a crash may take the marker");
-        assert!(log.has_closed_unflushed(), "nobody would flush the marker");
+        assert_eq!(compact_flushed(&mut log, NOW), None, "the marker could be lost in a crash");
+        assert!(log.has_closed_unflushed(), "the marker should trigger a flush");
         let in_progress = log.prepare_flush().unwrap().expect("a marker to sync");
-        assert_eq!(compact_flushed(&mut log, NOW), None, "the flush is under way");
+        assert_eq!(compact_flushed(&mut log, NOW), None, "the flush is still in progress");
         log.finish_flush(in_progress.run(), NOW).unwrap();
         assert!(!log.has_closed_unflushed());
         assert_eq!(compact_flushed(&mut log, NOW), Some(2));
@@ -99,7 +99,7 @@ fn marker_above_high_watermark_does_not_count_after_restart() {
         drop(log);
         let mut log = open(&disk, true, 0);
         log.update_high_watermark(marker_at).unwrap();
-        assert_eq!(compact_flushed(&mut log, NOW), None, "a cut may take the marker");
+        assert_eq!(compact_flushed(&mut log, NOW), None, "the marker could still be truncated");
         log.update_high_watermark(log.log_end_offset()).unwrap();
         assert_eq!(compact_flushed(&mut log, NOW), Some(2));
         let left = if is_commit { "second" } else { "first" };
@@ -146,7 +146,7 @@ fn last_synced_batch_stays_while_a_later_one_is_unsynced() {
         append(&mut log, AppendOrigin::Client, records);
     }
     assert_eq!(compact_flushed(&mut log, NOW), Some(2));
-    assert_eq!(counts(&log)[..2], [(0, 0), (1, 1)], "emptied, and not gone");
+    assert_eq!(counts(&log)[..2], [(0, 0), (1, 1)], "the batch should be emptied, not removed");
     log.truncate_to(recovery_point, NOW).unwrap();
     let left = log.active_producers();
     assert_eq!((left[0].producer_epoch.0, left[0].last_sequence), (0, 0));
@@ -166,7 +166,7 @@ fn last_committed_batch_stays_while_a_later_one_is_above_the_high_watermark() {
     log.append(later, AppendOrigin::Client, leader(0)).unwrap();
     log.flush(NOW).unwrap();
     assert_eq!(compact_flushed(&mut log, NOW), Some(2));
-    assert_eq!(counts(&log), [(0, 0), (1, 1)], "emptied, and not gone");
+    assert_eq!(counts(&log), [(0, 0), (1, 1)], "the batch should be emptied, not removed");
 }
 
 #[test]

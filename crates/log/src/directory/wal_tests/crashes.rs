@@ -30,7 +30,7 @@ fn run_workload(fixture: &mut TestDirectory, model: &mut Model, random: &SeededR
         fixture.apply_commit(&commit);
         let idle = random.below(2) as usize;
         for (number, log) in fixture.logs.iter_mut().enumerate() {
-            let needs_flush = commit.logs_to_flush.contains(&log.wal_key().expect("it has an id"));
+            let needs_flush = commit.logs_to_flush.contains(&log.wal_key().expect("the log has a topic ID"));
             if (needs_flush || (random.below(6) == 0 && number == idle)) && log.flush(NOW).is_err() {
                 return;
             }
@@ -51,7 +51,7 @@ fn check(fixture: &TestDirectory, model: &Model, what: &str) {
         let acknowledged = model.acknowledged[number];
         assert!(
             found.len() >= acknowledged,
-            "{what}, log {number}: {} of {acknowledged}",
+            "{what}, log {number}: found {} of {acknowledged} acknowledged records",
             found.len()
         );
         assert_eq!(found, sent[..found.len()], "{what}, log {number}");
@@ -118,7 +118,7 @@ fn restoration_survives_a_second_stop() {
             }
             stop += 1;
         }
-        assert!(stop > 3, "seed {seed}: it stopped {stop} times");
+        assert!(stop > 3, "seed {seed}: the machine stopped only {stop} times");
     }
 }
 

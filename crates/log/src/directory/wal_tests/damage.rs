@@ -1,4 +1,4 @@
-//! Tests of WAL corruption and disk errors.
+//! Tests for WAL corruption and disk errors.
 use ottla_ids::LeaderEpoch;
 use ottla_wire::TopicPartition;
 use ottla_world::OpenMode;
@@ -10,7 +10,7 @@ use super::*;
 use crate::CleanupPolicy;
 
 const WAL: &str = "/data/ottla-journal-0";
-/// Alignment of commits.
+/// Commit alignment.
 const BLOCK_BYTES: u64 = 4096;
 const COMMIT_HEADER_BYTES: usize = 48;
 
@@ -26,13 +26,13 @@ fn three_commits(seed: u64) -> MemoryDisk {
     }
     drop(fixture);
     let records = Path::new("/data/topic-0/00000000000000000000.log");
-    disk.open(records, OpenMode::Write).expect("a segment").set_len(0).expect("a disk that works");
+    disk.open(records, OpenMode::Write).expect("a segment").set_len(0).expect("no disk error");
     disk
 }
 
 fn overwrite(disk: &MemoryDisk, position: u64, bytes: &[u8]) {
-    let file = disk.open(Path::new(WAL), OpenMode::Write).expect("a journal");
-    file.write_at(&[IoSlice::new(bytes)], position).expect("a disk that works");
+    let file = disk.open(Path::new(WAL), OpenMode::Write).expect("a WAL file");
+    file.write_at(&[IoSlice::new(bytes)], position).expect("no disk error");
 }
 
 fn found(disk: &MemoryDisk) -> Vec<(i64, String)> {
@@ -59,7 +59,7 @@ fn everything_before_a_damaged_commit_is_restored() {
         // The log accepts new appends from that point.
         let mut fixture = TestDirectory::open(&disk);
         fixture.put(0, left..left + 1);
-        fixture.logs[0].flush(NOW).expect("a disk that works");
+        fixture.logs[0].flush(NOW).expect("no disk error");
         fixture.put(0, left + 1..left + 2);
         fixture.commit();
         let fixture = fixture.crash();
@@ -71,7 +71,7 @@ fn everything_before_a_damaged_commit_is_restored() {
 fn inconsistent_commit_with_valid_checksum_is_ignored() {
     for wrong_length in [0u32, 1, 57, 3999, u32::MAX] {
         let disk = three_commits(1);
-        let file = disk.open(Path::new(WAL), OpenMode::Write).expect("a journal");
+        let file = disk.open(Path::new(WAL), OpenMode::Write).expect("a WAL file");
         let mut commit = vec![0; BLOCK_BYTES as usize];
         read_exact_at(file.as_ref(), &mut commit, 2 * BLOCK_BYTES).expect("a commit");
         let entry_bytes = u32::from_be_bytes(commit[4..8].try_into().expect("four bytes"));
@@ -93,9 +93,9 @@ fn wal_of_another_directory_is_marked_stray() {
     let other = Uuid::from_halves(9, 9);
     let mut fixture = TestDirectory::open_as(&disk, other);
     assert_eq!(values(&fixture.logs[0]), []);
-    assert!(disk.exists(Path::new("/data/ottla-journal-0-stray")).expect("a disk that works"));
+    assert!(disk.exists(Path::new("/data/ottla-journal-0-stray")).expect("no disk error"));
     fixture.put(0, 0..1);
-    fixture.logs[0].flush(NOW).expect("a disk that works");
+    fixture.logs[0].flush(NOW).expect("no disk error");
     drop(fixture);
     // The directory's own WAL now reuses the file number of the foreign WAL.
     let fixture = TestDirectory::open_as(&disk, other);
@@ -106,10 +106,10 @@ fn wal_of_another_directory_is_marked_stray() {
 fn files_with_other_names_are_left_alone() {
     let disk = three_commits(1);
     for name in ["ottla-journal-", "ottla-journal-01", "ottla-journal-x", "ottla-journal-+1"] {
-        disk.open(&Path::new("/data").join(name), OpenMode::Create).expect("a free name");
+        disk.open(&Path::new("/data").join(name), OpenMode::Create).expect("an unused name");
     }
     assert_eq!(found(&disk), numbered(0..3));
-    assert!(disk.exists(Path::new("/data/ottla-journal-01")).expect("a disk that works"));
+    assert!(disk.exists(Path::new("/data/ottla-journal-01")).expect("no disk error"));
 }
 
 #[test]
@@ -126,10 +126,10 @@ fn wal_stops_at_a_failed_disk_and_loses_nothing() {
         fixture.commit();
         fixture.put(log, 5..8);
         disk.set_faults_under(Path::new(WAL), faults);
-        fixture.wal.commit().expect_err("the disk refuses");
+        fixture.wal.commit().expect_err("an injected disk error");
         disk.set_faults(Faults::default());
         assert!(fixture.wal.has_failed());
-        fixture.wal.commit().expect_err("it is not tried again");
+        fixture.wal.commit().expect_err("a failed commit is not retried");
         assert_eq!(fixture.logs[log].durable_end(), 5);
         let rejected = fixture.logs[log].append(batch("x"), AppendOrigin::Client, leader(0));
         assert!(rejected.is_err() && fixture.logs[log].is_offline());
@@ -163,7 +163,7 @@ fn wal_keeps_records_of_a_failed_flush() {
         // The WAL retains the records either way. If the disk is only full, other logs can still
         // use the WAL.
         assert_eq!(fixture.wal.has_failed(), !sync_reports_full);
-        fixture.wal.close().expect_err("it is needed");
+        fixture.wal.close().expect_err("the WAL is still needed");
         let fixture = fixture.crash();
         assert_eq!(values(&fixture.logs[0]), numbered(0..5), "seed {seed}");
         assert_eq!(values(&fixture.logs[1]), numbered(0..1), "seed {seed}");
@@ -185,7 +185,7 @@ fn full_disk_affects_one_log_and_loses_nothing_acknowledged() {
     assert!(fixture.logs[log].is_disk_full() && !fixture.wal.has_failed());
     fixture.put(other, 0..1);
     fixture.commit();
-    assert_eq!(fixture.logs[other].durable_end(), 1, "others serve on");
+    assert_eq!(fixture.logs[other].durable_end(), 1, "other logs keep working");
     disk.set_faults(Faults::default());
     let fixture = fixture.crash();
     assert_eq!(values(&fixture.logs[0]), numbered(0..5));
@@ -198,10 +198,10 @@ fn unopened_log_keeps_the_wal() {
     let faults = Faults { read_error_one_in: 1, ..Faults::default() };
     disk.set_faults_under(Path::new("/data/topic-0"), faults);
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-    let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("a free lock");
-    let wal = directory.open_wal(DIRECTORY_ID, SMALL).expect("a disk that works");
+    let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
+    let wal = directory.open_wal(DIRECTORY_ID, SMALL).expect("no disk error");
     let options = LoadOptions { config_for: &|_| config(), threads: 1, now_ms: NOW };
-    let loaded = directory.load(&options).expect("a directory that can be listed");
+    let loaded = directory.load(&options).expect("a readable directory");
     assert_eq!(loaded.failed.len(), 1);
     assert!(wal.has_failed());
     drop(directory);
@@ -230,7 +230,7 @@ fn records_are_restored_into_segments_with_smaller_limits() {
 /// Truncates one of the log's files.
 fn cut(disk: &MemoryDisk, name: &str, len: u64) {
     let path = Path::new("/data/topic-0").join(name);
-    disk.open(&path, OpenMode::Write).expect("a file").set_len(len).expect("a disk that works");
+    disk.open(&path, OpenMode::Write).expect("a file").set_len(len).expect("no disk error");
 }
 
 #[test]
@@ -242,11 +242,11 @@ fn holes_not_left_by_compaction_are_filled() {
         fixture.put(log, 0..2);
         let whole = fixture.logs[log].size();
         fixture.put(log, 2..3);
-        fixture.logs[log].roll(NOW).expect("a disk that works");
+        fixture.logs[log].roll(NOW).expect("no disk error");
         fixture.put(log, 3..6);
         fixture.commit();
         let points = [(TopicPartition::new("topic", 0), synced_to)].into();
-        fixture.directory.checkpoint_recovery_points(&points).expect("a disk that works");
+        fixture.directory.checkpoint_recovery_points(&points).expect("no disk error");
         drop(fixture);
         // The file size is stale: a whole batch is missing, but nothing looks torn.
         cut(&disk, "00000000000000000000.log", whole);
@@ -271,7 +271,7 @@ fn restored_batch_keeps_the_log_start() {
     fixture.logs[log].append(records, AppendOrigin::Client, leader(0)).expect("accepted");
     fixture.commit();
     let starts = [(TopicPartition::new("topic", 0), 2)].into();
-    fixture.directory.checkpoint_log_start_offsets(&starts).expect("a disk that works");
+    fixture.directory.checkpoint_log_start_offsets(&starts).expect("no disk error");
     drop(fixture);
     cut(&disk, "00000000000000000000.log", 0);
     let fixture = TestDirectory::open(&disk);

@@ -18,7 +18,7 @@ fn file(slot: usize) -> PathBuf {
 }
 
 fn has_file(fixture: &TestDirectory, slot: usize) -> bool {
-    fixture.disk.exists(&file(slot)).expect("a disk that works")
+    fixture.disk.exists(&file(slot)).expect("no disk error")
 }
 
 #[test]
@@ -29,21 +29,21 @@ fn logs_are_flushed_without_space_for_a_wal() {
         exhaust_space(&fixture.disk, slot);
         fixture.put(log, 0..5);
         let commit = fixture.commit();
-        assert_eq!(commit.rejected_logs, [fixture.logs[log].wal_key().expect("it has an id")]);
+        assert_eq!(commit.rejected_logs, [fixture.logs[log].wal_key().expect("the log has a topic ID")]);
         assert_eq!((commit.entries, commit.logs.len()), (0, 0));
         fixture.logs[log].on_wal_rejected();
         assert!(fixture.logs[log].waits_for_flush());
-        assert_eq!(fixture.logs[log].durable_end(), 0, "the segment may lose it");
-        assert!(!has_file(&fixture, 0) && !has_file(&fixture, 1), "what there was is taken back");
-        fixture.logs[log].flush(NOW).expect("a disk that works");
+        assert_eq!(fixture.logs[log].durable_end(), 0, "the segment could still lose the data");
+        assert!(!has_file(&fixture, 0) && !has_file(&fixture, 1), "partially allocated files are removed");
+        fixture.logs[log].flush(NOW).expect("no disk error");
         assert_eq!(fixture.logs[log].durable_end(), 5);
         // Without disk space, the WAL accepts no entries.
         fixture.put(log, 5..7);
         assert!(fixture.logs[log].waits_for_flush());
-        fixture.logs[log].truncate_to(6, NOW).expect("a disk that works");
+        fixture.logs[log].truncate_to(6, NOW).expect("no disk error");
         assert!(fixture.commit().rejected_logs.is_empty());
         assert!(!fixture.wal.has_failed());
-        fixture.wal.close().expect("nothing to void");
+        fixture.wal.close().expect("nothing to invalidate");
         let fixture = fixture.kill();
         assert_eq!(values(&fixture.logs[0]), numbered(0..6));
         let fixture = fixture.crash();
@@ -52,7 +52,7 @@ fn logs_are_flushed_without_space_for_a_wal() {
         fixture.disk.set_faults(Faults::default());
         let mut fixture = fixture.kill();
         let end = fixture.logs[0].log_end_offset();
-        fixture.logs[0].flush(NOW).expect("a disk that works");
+        fixture.logs[0].flush(NOW).expect("no disk error");
         fixture.put(0, end..end + 1);
         fixture.commit();
         assert_eq!(fixture.logs[0].durable_end(), end + 1);
@@ -71,7 +71,7 @@ fn wal_without_space_for_all_files_uses_fewer() {
         assert_eq!(commit.rejected_logs, []);
         if fixture.logs[log].durable_end() == number {
             // The WAL is full: neither file can be reused until the segment is flushed.
-            fixture.logs[log].flush(NOW).expect("a disk that works");
+            fixture.logs[log].flush(NOW).expect("no disk error");
             fixture.commit();
         }
         assert_eq!(fixture.logs[log].durable_end(), number + 1);
@@ -90,7 +90,7 @@ fn oversized_wal_is_restored_from_and_removed() {
     fixture.commit();
     let disk = fixture.into_disk();
     disk.crash();
-    disk.remove_file(&file(1)).expect("it was made ahead");
+    disk.remove_file(&file(1)).expect("the file was preallocated");
     exhaust_space(&disk, 1);
     let fixture = TestDirectory::open(&disk);
     assert_eq!(values(&fixture.logs[0]), numbered(0..5));
@@ -98,7 +98,7 @@ fn oversized_wal_is_restored_from_and_removed() {
     let mut fixture = fixture.crash();
     assert_eq!(values(&fixture.logs[0]), numbered(0..5), "removed after it was restored");
     fixture.put(0, 5..6);
-    assert_eq!(fixture.commit().entries, 1, "the disk has room again");
+    assert_eq!(fixture.commit().entries, 1, "the disk has free space again");
 }
 
 #[test]
@@ -106,30 +106,30 @@ fn wal_starts_once_there_is_space() {
     let mut fixture = TestDirectory::open(&new_disk(1));
     let log = fixture.create(0);
     assert!(
-        !fixture.wal.resume_if_space_available().expect("a disk that works"),
-        "it lacks nothing"
+        !fixture.wal.resume_if_space_available().expect("no disk error"),
+        "nothing to resume"
     );
     exhaust_space(&fixture.disk, 1);
     fixture.put(log, 0..5);
     assert_eq!(fixture.commit().rejected_logs.len(), 1);
     fixture.logs[log].on_wal_rejected();
-    fixture.logs[log].flush(NOW).expect("a disk that works");
+    fixture.logs[log].flush(NOW).expect("no disk error");
     // There is still no space, so no files are left behind and no entries are submitted.
-    assert!(!fixture.wal.resume_if_space_available().expect("a disk that works"));
+    assert!(!fixture.wal.resume_if_space_available().expect("no disk error"));
     assert!(!has_file(&fixture, 0) && !has_file(&fixture, 1));
     fixture.put(log, 5..6);
     assert!(fixture.logs[log].waits_for_flush());
-    fixture.logs[log].flush(NOW).expect("a disk that works");
+    fixture.logs[log].flush(NOW).expect("no disk error");
     fixture.disk.set_faults(Faults::default());
-    assert!(fixture.wal.resume_if_space_available().expect("a disk that works"));
+    assert!(fixture.wal.resume_if_space_available().expect("no disk error"));
     assert!(
-        !fixture.wal.resume_if_space_available().expect("a disk that works"),
-        "it has one now"
+        !fixture.wal.resume_if_space_available().expect("no disk error"),
+        "the WAL has already resumed"
     );
     fixture.put(log, 6..9);
     let commit = fixture.commit();
     assert_eq!((commit.rejected_logs.len(), commit.entries), (0, 3));
     assert_eq!(fixture.logs[log].durable_end(), 9);
     let fixture = fixture.crash();
-    assert_eq!(values(&fixture.logs[0]), numbered(0..9), "the journal has what the segment lost");
+    assert_eq!(values(&fixture.logs[0]), numbered(0..9), "the WAL restores what the segment lost");
 }

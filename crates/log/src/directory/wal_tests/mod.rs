@@ -1,4 +1,4 @@
-//! Tests of a directory's write-ahead log (WAL) and the logs that rely on it, on an in-memory disk.
+//! Tests a directory's write-ahead log (WAL) and the logs that rely on it, on an in-memory disk.
 mod crashes;
 mod damage;
 mod room;
@@ -53,11 +53,11 @@ impl TestDirectory {
 
     fn open_with(disk: &MemoryDisk, id: Uuid, config: Arc<LogConfig>) -> TestDirectory {
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-        let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("a free lock");
-        let wal = directory.open_wal(id, SMALL).expect("a disk that works");
+        let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
+        let wal = directory.open_wal(id, SMALL).expect("no disk error");
         let config_for = |_: &TopicPartition| Arc::clone(&config);
         let options = LoadOptions { config_for: &config_for, threads: 1, now_ms: NOW };
-        let loaded = directory.load(&options).expect("a directory that can be listed");
+        let loaded = directory.load(&options).expect("a readable directory");
         assert!(loaded.failed.is_empty(), "{:?}", loaded.failed);
         TestDirectory { disk: disk.clone(), directory, wal, logs: loaded.logs }
     }
@@ -70,7 +70,7 @@ impl TestDirectory {
     fn create_with_id(&mut self, partition: i32, id: Uuid) -> usize {
         let name = TopicPartition::new("topic", partition);
         let mut log = self.directory.create_log(&name, Some(id), config(), NOW).expect("a new log");
-        log.flush(NOW).expect("a disk that works");
+        log.flush(NOW).expect("no disk error");
         self.logs.push(log);
         self.logs.len() - 1
     }
@@ -86,7 +86,7 @@ impl TestDirectory {
     }
 
     fn commit(&mut self) -> CommitOutcome {
-        let commit = self.wal.commit().expect("a disk that works");
+        let commit = self.wal.commit().expect("no disk error");
         self.apply_commit(&commit);
         commit
     }
@@ -142,14 +142,14 @@ fn values(log: &Log) -> Vec<(i64, String)> {
             .expect("in range")
             .slice
             .read()
-            .expect("a disk that works");
+            .expect("no disk error");
         for batch in BatchViews::new(&bytes) {
             let batch = batch.expect("a batch");
             for record in batch.records(1 << 20).expect("records").views() {
                 let record = record.expect("a record");
                 let value = record.value.expect("a value");
                 let offset = batch.base_offset + i64::from(record.offset_delta);
-                found.push((offset, String::from_utf8(value.to_vec()).expect("text")));
+                found.push((offset, String::from_utf8(value.to_vec()).expect("valid UTF-8")));
             }
             start_offset = batch.next_offset();
         }
@@ -168,9 +168,9 @@ fn committed_records_are_restored_into_torn_segment() {
         let mut fixture = TestDirectory::open(&new_disk(seed));
         let log = fixture.create(0);
         fixture.put(log, 0..10);
-        assert_eq!(fixture.logs[log].durable_end(), 0, "nothing waited for the disk");
+        assert_eq!(fixture.logs[log].durable_end(), 0, "nothing has been synced yet");
         let commit = fixture.commit();
-        assert_eq!((commit.entries, fixture.wal.stats().commits), (10, 1), "one sync for all");
+        assert_eq!((commit.entries, fixture.wal.stats().commits), (10, 1), "a single sync covers all entries");
         assert_eq!(fixture.logs[log].durable_end(), 10);
         let disk = fixture.into_disk();
         disk.crash();
@@ -181,14 +181,14 @@ fn committed_records_are_restored_into_torn_segment() {
         let fixture = fixture.crash();
         assert_eq!(values(&fixture.logs[0]), numbered(0..10), "seed {seed}, again");
     }
-    assert!(lost > 10, "the segments lost hardly anything: the journal had nothing to show");
+    assert!(lost > 10, "the segments lost too little data to exercise the WAL");
 }
 
 /// Opens the log without replaying the WAL, leaving the disk unchanged.
 fn without_wal(disk: &MemoryDisk) -> Log {
     let options = crate::OpenLogOptions::new("/data/topic-0", config(), NOW);
     let found = crate::UnopenedLog::find(Arc::new(disk.clone()), options).expect("a log");
-    found.open(&crate::RecoveryProgress::default()).expect("a disk that works")
+    found.open(&crate::RecoveryProgress::default()).expect("no disk error")
 }
 
 #[test]
@@ -201,9 +201,9 @@ fn log_is_flushed_before_its_wal_appends_are_durable() {
     fixture.put(0, 0..3);
     fixture.commit();
     let log = &mut fixture.logs[0];
-    assert!(log.waits_for_flush(), "its names may not be on disk");
+    assert!(log.waits_for_flush(), "the directory entries may not be on disk");
     assert_eq!(log.durable_end(), 0);
-    log.flush(NOW).expect("a disk that works");
+    log.flush(NOW).expect("no disk error");
     assert_eq!((log.durable_end(), log.waits_for_flush()), (3, false));
     fixture.put(0, 3..5);
     assert_eq!(fixture.logs[0].durable_end(), 3);
@@ -218,18 +218,18 @@ fn batches_too_large_for_the_wal_are_flushed() {
     let large = "x".repeat(SMALL.file_bytes as usize / 2);
     let size = WalSize { files: 3, file_bytes: 4 * 4096 };
     let replay = crate::Replay::read(&fixture.disk, Path::new("/data"), DIRECTORY_ID, true)
-        .expect("a disk that works");
+        .expect("no disk error");
     let disk: Arc<dyn Disk> = Arc::new(fixture.disk.clone());
     let small = Arc::new(Wal::new(disk, Path::new("/data"), DIRECTORY_ID, size, &replay));
-    small.start(&replay).expect("a disk that works");
+    small.start(&replay).expect("no disk error");
     fixture.logs[log].attach_wal(Arc::clone(&small));
     fixture.append(log, LeaderEpoch(0), &large);
     assert!(fixture.logs[log].waits_for_flush());
-    assert_eq!(small.commit().expect("a disk that works").entries, 0);
-    fixture.logs[log].flush(NOW).expect("a disk that works");
+    assert_eq!(small.commit().expect("no disk error").entries, 0);
+    fixture.logs[log].flush(NOW).expect("no disk error");
     assert_eq!(fixture.logs[log].durable_end(), 1);
     fixture.append(log, LeaderEpoch(0), "small");
-    assert!(!fixture.logs[log].waits_for_flush(), "it goes on after what was flushed");
+    assert!(!fixture.logs[log].waits_for_flush(), "the WAL resumes from the flushed offset");
 }
 
 #[test]
@@ -242,19 +242,19 @@ fn full_wal_waits_for_segments() {
     let logs_to_flush = loop {
         fixture.put(busy, acknowledged..acknowledged + 1);
         let commit = fixture.commit();
-        assert!(acknowledged < 100, "it is never full");
+        assert!(acknowledged < 100, "the WAL never filled up");
         if fixture.logs[busy].durable_end() == acknowledged {
             break commit.logs_to_flush;
         }
         acknowledged += 1;
         // Only the busy log is flushed.
-        fixture.logs[busy].flush(NOW).expect("a disk that works");
+        fixture.logs[busy].flush(NOW).expect("no disk error");
     };
-    assert_eq!(logs_to_flush, [fixture.logs[idle].wal_key().expect("it has an id")]);
+    assert_eq!(logs_to_flush, [fixture.logs[idle].wal_key().expect("the log has a topic ID")]);
     assert_eq!(fixture.wal.stats().waits, 1);
     fixture.commit();
-    assert_eq!(fixture.logs[busy].durable_end(), acknowledged, "nothing is written over");
-    fixture.logs[idle].flush(NOW).expect("a disk that works");
+    assert_eq!(fixture.logs[busy].durable_end(), acknowledged, "nothing is overwritten");
+    fixture.logs[idle].flush(NOW).expect("no disk error");
     fixture.commit();
     assert_eq!(fixture.logs[busy].durable_end(), acknowledged + 1);
     let fixture = fixture.crash();
@@ -266,25 +266,25 @@ fn full_wal_waits_for_segments() {
 fn truncated_and_deleted_records_are_not_restored() {
     type Change = fn(&mut TestDirectory);
     let truncate: Change = |fixture| {
-        fixture.logs[0].truncate_to(6, NOW).expect("a disk that works");
+        fixture.logs[0].truncate_to(6, NOW).expect("no disk error");
     };
     let raise: Change = |fixture| {
         fixture.logs[0].update_high_watermark(10).expect("online");
         fixture.logs[0].increment_log_start_offset(7).expect("below the high watermark");
     };
     let truncate_fully: Change = |fixture| {
-        fixture.logs[0].truncate_fully_and_start_at(20, NOW).expect("a disk that works");
+        fixture.logs[0].truncate_fully_and_start_at(20, NOW).expect("no disk error");
     };
     let recreate: Change = |fixture| {
         let log = fixture.logs.remove(0);
-        let gone = fixture.directory.delete_log(log, "0123").expect("a disk that works");
-        fixture.directory.remove(&gone).expect("a disk that works");
+        let gone = fixture.directory.delete_log(log, "0123").expect("no disk error");
+        fixture.directory.remove(&gone).expect("no disk error");
         fixture.create_with_id(0, Uuid::from_halves(2, 2));
     };
     let again: Change = |fixture| {
         let log = fixture.logs.remove(0);
-        let gone = fixture.directory.delete_log(log, "0123").expect("a disk that works");
-        fixture.directory.remove(&gone).expect("a disk that works");
+        let gone = fixture.directory.delete_log(log, "0123").expect("no disk error");
+        fixture.directory.remove(&gone).expect("no disk error");
         fixture.create(0);
     };
     for (change, left) in
@@ -311,7 +311,7 @@ fn new_records_replace_truncated_ones_after_crash() {
         let log = fixture.create(0);
         fixture.put(log, 0..10);
         fixture.commit();
-        fixture.logs[log].truncate_to(4, NOW).expect("a disk that works");
+        fixture.logs[log].truncate_to(4, NOW).expect("no disk error");
         for value in ["new 4", "new 5"] {
             fixture.append(log, LeaderEpoch(1), value);
         }
@@ -343,7 +343,7 @@ fn records_after_truncation_within_a_gap_are_restored() {
             replicate(&mut fixture, base_offset);
             fixture.commit();
         }
-        fixture.logs[log].truncate_to(10, NOW).expect("a disk that works");
+        fixture.logs[log].truncate_to(10, NOW).expect("no disk error");
         replicate(&mut fixture, 10);
         fixture.commit();
         assert_eq!(fixture.logs[log].durable_end(), 11);
@@ -366,9 +366,9 @@ fn records_outside_the_wal_stay_after_replayed_records() {
     fixture.logs[log].update_config(config());
     fixture.put(log, 8..9);
     fixture.commit();
-    assert!(fixture.logs[log].waits_for_flush(), "the journal has a gap");
+    assert!(fixture.logs[log].waits_for_flush(), "the WAL has a gap");
     assert_eq!(fixture.logs[log].durable_end(), 0);
-    fixture.logs[log].flush(NOW).expect("a disk that works");
+    fixture.logs[log].flush(NOW).expect("no disk error");
     assert_eq!(fixture.logs[log].durable_end(), 9);
     let fixture = fixture.kill();
     assert_eq!(values(&fixture.logs[0]), numbered(0..9));
@@ -381,15 +381,15 @@ fn clean_shutdown_empties_the_wal() {
     let log = fixture.create(0);
     fixture.put(log, 0..10);
     fixture.commit();
-    fixture.logs[log].close(NOW).expect("a disk that works");
+    fixture.logs[log].close(NOW).expect("no disk error");
     fixture.wal.close().expect("every log is closed");
-    fixture.directory.mark_clean_shutdown(BrokerEpoch(1)).expect("a disk that works");
+    fixture.directory.mark_clean_shutdown(BrokerEpoch(1)).expect("no disk error");
     drop(fixture);
     // A process that does not use the WAL truncates the log and leaves no clean shutdown marker.
     let mut log = without_wal(&disk);
-    log.truncate_to(3, NOW).expect("a disk that works");
+    log.truncate_to(3, NOW).expect("no disk error");
     drop(log);
-    disk.remove_file(Path::new("/data/.kafka_cleanshutdown")).expect("it is there");
+    disk.remove_file(Path::new("/data/.kafka_cleanshutdown")).expect("the file exists");
     let fixture = TestDirectory::open(&disk);
     assert_eq!(values(&fixture.logs[0]), numbered(0..3));
 }
@@ -412,10 +412,10 @@ fn backlog_is_reported() {
     while !fixture.logs[log].is_backlogged() {
         fixture.append(log, LeaderEpoch(0), &large);
         count += 1;
-        assert!(count < 10_000, "it is never behind");
+        assert!(count < 10_000, "the WAL never fell behind");
     }
-    while fixture.wal.commit().expect("a disk that works").entries > 0 {
-        fixture.logs[log].flush(NOW).expect("a disk that works");
+    while fixture.wal.commit().expect("no disk error").entries > 0 {
+        fixture.logs[log].flush(NOW).expect("no disk error");
     }
     assert!(!fixture.logs[log].is_backlogged());
 }
@@ -435,7 +435,7 @@ fn end_of_a_deleted_transaction_is_restored() {
         let log = &mut fixture.logs[log];
         log.append(records, AppendOrigin::Client, leader(0)).expect("accepted");
         log.append(marker(5, true), AppendOrigin::Coordinator, leader(0)).expect("accepted");
-        log.roll(NOW).expect("a disk that works");
+        log.roll(NOW).expect("no disk error");
         log.update_high_watermark(2).expect("online");
         log.increment_log_start_offset(2).expect("below the high watermark");
         fixture.commit();

@@ -1,4 +1,4 @@
-//! Tests of tiered logs with a WAL, crashing the machine at every disk operation.
+//! Tests tiered logs with a WAL, crashing the machine at every disk operation.
 use ottla_ids::LeaderEpoch;
 
 use super::{NOW, TestDirectory, everything, new_disk};

@@ -17,7 +17,7 @@ use crate::segment::{FileName, LazyFile};
 /// Changes that may not be on disk.
 #[derive(Clone, Debug, Default)]
 pub(in crate::log) struct UnsyncedChanges {
-    /// Bytes of records since the last flush began.
+    /// Record bytes written since the last flush began.
     pub(in crate::log) bytes: u64,
     /// True if the log's directory has unsynced entries.
     pub(in crate::log) names: bool,
@@ -27,7 +27,7 @@ pub(in crate::log) struct UnsyncedChanges {
     pub(in crate::log) directory: bool,
     /// Small files that may be gone by the time they are synced.
     pub(in crate::log) paths: Vec<PathBuf>,
-    /// First offset of the transactions whose markers are not synced.
+    /// The earliest start offset among transactions whose markers are not synced.
     pub(in crate::log) ended_from: Option<i64>,
     /// The changes covered by the latest flush, kept until it succeeds.
     pub(in crate::log) in_progress: Option<Box<UnsyncedChanges>>,
@@ -166,7 +166,7 @@ impl Log {
                 && self.first_unsynced_end().is_some_and(|first| first < active))
     }
 
-    /// Returns the first offset of the transactions whose markers could be lost in a crash.
+    /// Returns the earliest start offset among transactions whose markers could be lost in a crash.
     pub(in crate::log) fn first_unsynced_end(&self) -> Option<i64> {
         let in_progress = self.unsynced.in_progress.as_ref().and_then(|before| before.ended_from);
         min_offset([self.producers.ended_from(), self.unsynced.ended_from, in_progress])
@@ -199,7 +199,8 @@ impl Log {
         Ok(flushed)
     }
 
-    /// Collects the files to sync that `is_needed` accepts, with all indexes if `everything` is set.
+    /// Collects the files to sync, filtered by `is_needed`. Includes all indexes if `everything` is
+    /// set.
     fn collect(
         &mut self,
         everything: bool,

@@ -9,8 +9,8 @@ use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::status::Requirement;
 
-/// Unsynced bytes at which a compacted log is flushed. This bounds the amount that a roll must sync
-/// under the log's lock.
+/// The number of unsynced bytes that triggers a flush of a compacted log. This bounds how much a
+/// roll must sync under the log's lock.
 const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
 
 impl Log {

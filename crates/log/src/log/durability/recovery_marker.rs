@@ -23,7 +23,7 @@ use crate::error::{Error, Result};
 /// The marker's file name in the log's directory. Apache Kafka ignores the file.
 pub const RECOVERY_MARKER_FILE: &str = "ottla-doubt";
 
-/// The state of one log's marker.
+/// The state of a log's marker.
 #[derive(Debug)]
 pub(in crate::log) struct RecoveryMarker {
     disk: Arc<dyn Disk>,

@@ -18,7 +18,7 @@ use crate::log::{Log, replay};
 use crate::producers::Producers;
 use crate::segment::Segment;
 
-/// Parts of a log that have to be scanned.
+/// The parts of a log that must be scanned.
 struct RecoveryScope<'a> {
     /// Base offset of the first segment that may be torn.
     torn_from: i64,
@@ -168,7 +168,8 @@ impl Log {
     /// their indexes.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] when a segment lacks records: the page cache has dropped them.
+    /// Returns [`Error::Corrupt`] if a segment is missing records because the page cache dropped
+    /// them.
     pub(in crate::log) fn recover_unsynced(&mut self, now_ms: i64) -> Result<()> {
         self.mark_metadata_for_rewrite();
         self.rewrite_metadata_files()?;
@@ -252,7 +253,7 @@ impl Log {
             }
             self.producers.set_end_offset(base_offset);
         }
-        let segment = self.segments.get_mut(&base_offset).expect("listed from these segments");
+        let segment = self.segments.get_mut(&base_offset).expect("the base offset came from this segment map");
         let mut recovery = Recovery {
             epochs: &mut self.epochs,
             producers: &mut self.producers,
@@ -273,7 +274,7 @@ impl Log {
 
     /// Syncs a segment below the recovery point, which a flush would skip.
     fn sync_segment(&mut self, base_offset: i64) -> Result<()> {
-        let segment = self.segments.get_mut(&base_offset).expect("listed from these segments");
+        let segment = self.segments.get_mut(&base_offset).expect("the base offset came from this segment map");
         let was_set = self.recovery_marker.is_set();
         let in_progress = self.recovery_marker.set_for_sync();
         let mut synced = Ok(());
@@ -290,7 +291,7 @@ impl Log {
     }
 
     fn rewrite(&mut self, base_offset: i64) -> Result<()> {
-        let segment = self.segments.get_mut(&base_offset).expect("listed from these segments");
+        let segment = self.segments.get_mut(&base_offset).expect("the base offset came from this segment map");
         segment.rewrite()
     }
 

@@ -29,7 +29,7 @@ pub struct OpenLogOptions {
     pub directory: PathBuf,
     /// The log's settings.
     pub config: Arc<LogConfig>,
-    /// End of the records that are known to be on disk.
+    /// End offset of the records known to be on disk.
     pub recovery_point: i64,
     /// The checkpointed log start offset (set by DeleteRecords), or 0.
     pub log_start_offset: i64,

@@ -11,7 +11,7 @@ use crate::log::durability::RecoveryMarker;
 use crate::producers::Producers;
 use crate::segment::{AppendedBatch, ScanResult, LazyFile, LocatedBatch, Scan, Segment};
 
-/// State that the scan of a segment rebuilds.
+/// State rebuilt by scanning a segment.
 pub(super) struct Recovery<'a> {
     pub(super) epochs: &'a mut LeaderEpochs,
     /// State as of the segment's base offset.

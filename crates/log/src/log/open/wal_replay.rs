@@ -60,7 +60,7 @@ impl Log {
         })
     }
 
-    /// Appends the missing batches of one WAL entry.
+    /// Appends the missing batches from a WAL entry.
     fn restore(
         &mut self,
         append: &PlannedAppend,

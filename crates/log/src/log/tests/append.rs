@@ -1,4 +1,4 @@
-//! Tests of appends: offsets, epochs, timestamps, codecs, producers and rejections.
+//! Append tests: offsets, epochs, timestamps, codecs, producers and rejections.
 use bytes::{Bytes, BytesMut};
 use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::ErrorCode;
@@ -307,7 +307,7 @@ fn failed_write_takes_the_log_offline() {
     disk.set_faults(Faults::default());
     let failed = log.append(batch(&[NOW]), AppendOrigin::Client, leader(0));
     assert!(matches!(failed, Err(AppendError::Storage(Error::Offline { .. }))), "{failed:?}");
-    assert!(!log.try_resume(NOW).unwrap(), "only a start recovers it");
+    assert!(!log.try_resume(NOW).unwrap(), "only a restart can recover the log");
     // Earlier records can still be read.
     assert_eq!(ranges(&log, 0), [(0, 0)]);
 }

@@ -15,13 +15,13 @@ enum Kind {
 }
 
 struct Model {
-    /// Ranges of the batches that were appended.
+    /// Offset ranges of the appended batches.
     appended: Vec<(i64, i64)>,
     flushed: i64,
     checkpointed: i64,
 }
 
-/// Appends, rolls, flushes, restarts and crashes at random, from the seed.
+/// Runs a seeded random sequence of appends, rolls, flushes, restarts and crashes.
 fn run(seed: u64, kind: Kind) {
     let random = SeededRandom::new(seed);
     let mut disk = crate::fixture::disk(seed);
@@ -110,7 +110,7 @@ fn check(log: &Log, model: &mut Model, seed: u64, restart: i32) {
 fn restored_sequence(log: &Log, sequence: i32) -> i32 {
     let restored = log.active_producers().first().map_or(0, |producer| producer.last_sequence + 1);
     assert!(restored <= sequence);
-    assert_eq!(i64::from(restored), log.log_end_offset(), "every record had the next sequence");
+    assert_eq!(i64::from(restored), log.log_end_offset(), "sequence numbers should be consecutive");
     restored
 }
 

@@ -1,4 +1,4 @@
-//! Tests of a log with far more files than the open file limit.
+//! Tests a log with far more files than the open file limit.
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
@@ -36,7 +36,7 @@ fn log_works_with_two_open_files() {
     assert!(log.offset_for_timestamp(NOW).unwrap().is_some());
     assert!(descriptors.open_files() <= 2);
     log.close(NOW).unwrap();
-    assert_eq!(descriptors.open_files(), 0, "a closed log holds none");
+    assert_eq!(descriptors.open_files(), 0, "a closed log holds no open files");
     drop(log);
     for clean in [true, false] {
         let log = start(clean);
@@ -46,13 +46,13 @@ fn log_works_with_two_open_files() {
     let mut log = start(true);
     log.update_high_watermark(120).unwrap();
     log.flush(NOW).unwrap();
-    let plan = log.plan_compaction(None, NOW).unwrap().expect("all of it is dirty");
+    let plan = log.plan_compaction(None, NOW).unwrap().expect("the whole log is dirty");
     // Retention may rename the source segments before the compaction runs. They are still found.
     assert!(log.increment_log_start_offset(30).unwrap());
     assert!(log.delete_old_segments(NOW).unwrap() > 2);
     let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
-    assert!(!log.install_compaction(cleaned, NOW).unwrap(), "its segments are gone");
-    let plan = log.plan_compaction(None, NOW).unwrap().expect("all of it is dirty");
+    assert!(!log.install_compaction(cleaned, NOW).unwrap(), "the source segments are gone");
+    let plan = log.plan_compaction(None, NOW).unwrap().expect("the whole log is dirty");
     let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
     assert!(log.install_compaction(cleaned, NOW).unwrap());
     assert!(log.segment_count() < segments);
@@ -102,9 +102,9 @@ fn unopened_log_shows_how_much_recovery_reads() {
     assert_eq!(needs(find(60, true)), (0, 0));
     let (some, some_bytes) = needs(find(60, false));
     assert!(some > 2 && some < segments && some_bytes < bytes, "{some} {some_bytes}");
-    assert_eq!(needs(find(1_000, false)).0, 1, "the newest is always looked at");
+    assert_eq!(needs(find(1_000, false)).0, 1, "the newest segment is always scanned");
     disk.remove_file(&Path::new(DIRECTORY).join("00000000000000000000.index")).unwrap();
-    assert_eq!(needs(find(60, true)).0, 1, "its index has to be built");
+    assert_eq!(needs(find(60, true)).0, 1, "the missing index must be rebuilt");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn garbage_in_a_time_index_does_not_expire_segments() {
         log.update_high_watermark(30).unwrap();
         let retention_ms = log.config().retention_ms;
         assert_eq!(log.delete_old_segments(NOW + retention_ms).unwrap(), 0, "{garbage:?}");
-        let found = log.offset_for_timestamp(NOW).unwrap().expect("it is in the records");
+        let found = log.offset_for_timestamp(NOW).unwrap().expect("a record matches the timestamp");
         assert_eq!(found.offset, 0, "{garbage:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of filling the disk, freeing space, and resuming writes.
+//! Tests for filling the disk, freeing space, and resuming writes.
 use ottla_wire::Uuid;
 use ottla_world::memory::{Faults, MemoryDisk};
 
@@ -37,7 +37,7 @@ fn eventually(mut attempt: impl FnMut() -> bool) -> bool {
 fn fail(log: &mut Log, records: Bytes) -> Error {
     match log.append(records, AppendOrigin::Client, leader(0)) {
         Err(AppendError::Storage(error)) => error,
-        other => panic!("expected a fault, got {other:?}"),
+        other => panic!("expected a storage error, got {other:?}"),
     }
 }
 
@@ -160,7 +160,7 @@ fn failed_sync_on_full_disk_is_repaired_before_the_log_resumes() {
         assert!(log.flush(NOW).is_err());
         assert_eq!((log.is_disk_full(), log.is_offline()), (true, true), "reads may find gaps");
         disk.set_faults(Faults::default());
-        assert!(log.prepare_flush().is_err(), "it would succeed and keep nothing");
+        assert!(log.prepare_flush().is_err(), "a retried flush would succeed without persisting anything");
         match log.try_resume(NOW) {
             Ok(true) => {
                 resumed += 1;
@@ -179,7 +179,7 @@ fn failed_sync_on_full_disk_is_repaired_before_the_log_resumes() {
                 assert!(matches!(error, Error::Corrupt { .. }), "seed {seed}: {error}");
                 assert_eq!((log.is_disk_full(), log.is_offline()), (false, true));
             }
-            Ok(false) => panic!("seed {seed}: there is room"),
+            Ok(false) => panic!("seed {seed}: did not resume despite free space"),
         }
     }
     assert!(resumed > 0 && lost > 0, "{resumed} resumed, {lost} lost records");
@@ -224,7 +224,7 @@ fn log_opens_on_full_disk_after_a_crash_and_resumes() {
         if has_recovery_marker {
             log.flush(NOW).unwrap();
             assert!(is_marked(), "seed {seed}: not everything is on disk");
-            assert!(log.close(NOW).is_err(), "the next start has to look at it again");
+            assert!(log.close(NOW).is_err(), "the next startup must recover the log again");
         }
         disk.set_faults(Faults::default());
         assert!(log.try_resume(NOW).unwrap());

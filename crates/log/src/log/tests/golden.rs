@@ -81,7 +81,7 @@ fn appended_files_equal_kafkas() {
     assert_eq!(names(&disk), FILES);
 }
 
-/// Appends the same batches as a leader does.
+/// Appends the same batches as leader.
 #[test]
 fn appending_makes_kafkas_files() {
     let disk = MemoryDisk::new(1);

@@ -1,4 +1,4 @@
-//! Tests of a partition's log on an in-memory disk.
+//! Partition log tests on an in-memory disk.
 mod append;
 mod crash;
 mod descriptors;
@@ -94,7 +94,7 @@ pub(super) fn append(log: &mut Log, records: Bytes) -> AppendInfo {
 pub(super) fn expect_rejection(log: &mut Log, records: Bytes) -> AppendRejection {
     match log.append(records, AppendOrigin::Client, leader(0)) {
         Err(AppendError::Rejected(rejection)) => rejection,
-        other => panic!("expected a refusal, got {other:?}"),
+        other => panic!("expected a rejection, got {other:?}"),
     }
 }
 
@@ -109,8 +109,8 @@ pub(super) fn ranges(log: &Log, start: i64) -> Vec<(i64, i64)> {
             batch.check_crc().unwrap();
             found.push((batch.base_offset, batch.last_offset()));
         }
-        let end = found.last().expect("a read below the end finds something").1 + 1;
-        assert!(end > next, "nothing at {next} of {}: {found:?}", log.log_end_offset());
+        let end = found.last().expect("a read below the log end offset returns a batch").1 + 1;
+        assert!(end > next, "nothing at offset {next} (log end {}): {found:?}", log.log_end_offset());
         next = end;
     }
     found

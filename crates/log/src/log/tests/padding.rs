@@ -1,4 +1,4 @@
-//! Tests of the zero padding that is added at high write rates.
+//! Tests the zero padding added at high write rates.
 use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::*;
@@ -37,7 +37,7 @@ fn grown(disk: &MemoryDisk) -> (Log, u64) {
 fn padding_is_trimmed_when_log_is_idle_rolled_or_closed() {
     let ends: [fn(&mut Log); 3] = [
         |log| {
-            assert!(log.trim_padding(NOW + 1).unwrap(), "it is still written");
+            assert!(log.trim_padding(NOW + 1).unwrap(), "the log is still being written");
             assert!(log.has_padding());
             assert!(!log.trim_padding(NOW + 250).unwrap());
         },

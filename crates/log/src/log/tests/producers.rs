@@ -1,5 +1,4 @@
-//! Tests of duplicate detection after a restart, when a snapshot has only each producer's last
-//! batch.
+//! Tests duplicate detection after a restart, when a snapshot has only each producer's last batch.
 use ottla_wire::ErrorCode;
 use ottla_world::memory::{Faults, MemoryDisk};
 
@@ -170,9 +169,9 @@ fn producer_read_back_is_bounded() {
     for (end, bytes_max) in (1..=60).flat_map(|end| [(end, 0), (end, 150), (end, 1_500)]) {
         let start = log.read_back_from(end, bytes_max).unwrap();
         let bytes = bytes_from(&log, start, end);
-        assert!(bytes <= bytes_max, "{bytes} of {bytes_max} before {end}");
+        assert!(bytes <= bytes_max, "{bytes} bytes before offset {end}, limit {bytes_max}");
         // The index has an entry for every few of these batches.
-        assert!(start == 0 || bytes + 500 > bytes_max, "{bytes} of {bytes_max} before {end}");
+        assert!(start == 0 || bytes + 500 > bytes_max, "{bytes} bytes before offset {end}, limit {bytes_max}");
     }
     assert_eq!(log.read_back_from(60, 1 << 20).unwrap(), 0);
     log.update_high_watermark(60).unwrap();

@@ -1,4 +1,4 @@
-//! Tests of reads by offset and timestamp, and of their bounds.
+//! Tests reads by offset and timestamp, and their bounds.
 use ottla_wire::records::{Compression, CompressionType};
 
 use super::*;

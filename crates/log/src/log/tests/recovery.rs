@@ -1,4 +1,4 @@
-//! Tests of opening logs after clean and unclean shutdowns.
+//! Tests opening logs after clean and unclean shutdowns.
 use std::io::IoSlice;
 use std::path::Path;
 
@@ -51,7 +51,7 @@ fn closing_trims_and_opening_restores() {
     assert_eq!(append(&mut log, produced(4, 0, 60, 2)).base_offset, 60);
 }
 
-/// A producer retries all of its unacknowledged batches, of which there can be five.
+/// A producer retries all of its unacknowledged batches, up to five.
 #[test]
 fn batches_in_flight_are_known_after_crash() {
     let disk = MemoryDisk::new(1);
@@ -187,7 +187,7 @@ fn records_of_formats_before_2017_are_not_cut_off() {
     let options = OpenLogOptions::new(DIRECTORY, Arc::new(small()), NOW);
     let failed = Log::open(Arc::new(disk.clone()), options.clone());
     assert!(matches!(failed, Err(Error::Corrupt { .. })));
-    // A header that a crash partly zeroed also has the magic byte of an old format.
+    // A header partly zeroed by a crash also has an old format's magic byte.
     overwrite(&disk, "00000000000000000000.log", 12, &[0; 22]);
     assert_eq!(Log::open(Arc::new(disk), options).unwrap().log_end_offset(), 0);
 }

@@ -1,4 +1,4 @@
-//! Tests of restarts after a process was killed and its writes may not have reached the disk.
+//! Tests restarting after a kill, when the process's writes may not have reached the disk.
 use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 use ottla_world::OpenMode;
@@ -50,7 +50,7 @@ fn crash_at_each_operation(
         }
         disk.stop_after(stop);
         let is_complete = act(&mut log);
-        // The broker writes checkpoints of logs that are offline as well.
+        // The broker also checkpoints offline logs.
         let checkpoint = log.recovery_point();
         drop(log);
         look(&disk, stop, checkpoint);
@@ -81,7 +81,7 @@ fn records_of_failed_sync_are_written_again_after_kill() {
         disk.kill();
         assert!(has_recovery_marker(&disk), "seed {seed}");
         let mut log = small_segments(&disk, recovery_point);
-        assert!(!has_recovery_marker(&disk), "seed {seed}: nothing is doubted once it is synced");
+        assert!(!has_recovery_marker(&disk), "seed {seed}: the doubt marker should be removed after a sync");
         append_in(&mut log, 9);
         log.flush(NOW).unwrap();
         let expected = batches(&log);
@@ -130,10 +130,10 @@ fn unsynced_truncation_of_killed_process_is_kept() {
             let found = batches(&small_segments(disk, 8));
             assert!(
                 expected.starts_with(&found),
-                "seed {seed}, stop {stop}: {found:?} of {expected:?}"
+                "seed {seed}, stop {stop}: {found:?} is not a prefix of {expected:?}"
             );
         });
-        assert!(stops > 5, "it stopped {stops} times");
+        assert!(stops > 5, "the machine stopped only {stops} times");
     }
 }
 
@@ -148,14 +148,14 @@ fn checkpoint_from_before_a_truncation_is_ignored() {
         let checkpoint = log.recovery_point();
         log.truncate_to(1, NOW).unwrap();
         (0..11).for_each(|_| append_in(&mut log, 7));
-        assert!(has_recovery_marker(&disk), "the checkpoint has {checkpoint}");
+        assert!(has_recovery_marker(&disk), "the checkpoint is still at {checkpoint}");
         let expected = batches(&log);
         drop(log);
         disk.crash();
         let mut log = small_segments(&disk, checkpoint);
         let found = batches(&log);
         found_torn += usize::from(found.len() < expected.len());
-        assert!(expected.starts_with(&found), "seed {seed}: {found:?} of {expected:?}");
+        assert!(expected.starts_with(&found), "seed {seed}: {found:?} is not a prefix of {expected:?}");
         // The checkpoint is trusted again once the log has been flushed up to it.
         while log.log_end_offset() < checkpoint {
             append_in(&mut log, 8);
@@ -174,7 +174,7 @@ fn checkpoint_from_a_recovery_is_ignored_after_a_truncation() {
         (0..12).for_each(|_| append_in(&mut log, 0));
         drop(log);
         disk.kill();
-        // A torn end makes the recovery sync the log, so that no flush comes before the checkpoint.
+        // A torn tail makes recovery sync the log, so no flush precedes the checkpoint.
         let last = names(&disk).into_iter().filter(|name| name.ends_with(".log")).max().unwrap();
         let file = disk.open(&Path::new(DIRECTORY).join(last), OpenMode::Write).unwrap();
         file.set_len(file.len().unwrap() - 1).unwrap();
@@ -187,7 +187,7 @@ fn checkpoint_from_a_recovery_is_ignored_after_a_truncation() {
         drop(log);
         disk.crash();
         let found = batches(&small_segments(&disk, checkpoint));
-        assert!(expected.starts_with(&found), "seed {seed}: {found:?} of {expected:?}");
+        assert!(expected.starts_with(&found), "seed {seed}: {found:?} is not a prefix of {expected:?}");
     }
 }
 
@@ -232,7 +232,7 @@ fn full_truncation_is_atomic() {
             let log = small_segments(disk, checkpoint);
             assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, end + 1));
         });
-        assert!(stops > 10, "it stopped {stops} times");
+        assert!(stops > 10, "the machine stopped only {stops} times");
     }
 }
 
@@ -285,8 +285,8 @@ fn clean_shutdown_syncs_only_changed_files() {
     let mut log = reopen();
     let before = disk.operations();
     log.close(NOW).unwrap();
-    assert_eq!(disk.operations(), before, "it was not touched");
-    // Deleted segments still stay deleted.
+    assert_eq!(disk.operations(), before, "an untouched log needs no disk operations");
+    // Deleted segments stay deleted.
     let mut log = reopen();
     log.update_high_watermark(8).unwrap();
     log.increment_log_start_offset(5).unwrap();
@@ -299,7 +299,7 @@ fn clean_shutdown_syncs_only_changed_files() {
         expected.into_iter().filter(|(base, _)| *base >= start - 2).collect();
     let log = reopen();
     assert!(left.ends_with(&ranges(&log, log.log_start_offset())));
-    assert!(log.log_start_offset() > 0, "what was given up is back");
+    assert!(log.log_start_offset() > 0, "deleted segments reappeared");
 }
 
 #[test]
@@ -350,7 +350,7 @@ fn clean_shutdown_makes_deletions_durable() {
         log.close(NOW).unwrap();
         drop(log);
         disk.crash();
-        assert_eq!(reopen(0).log_start_offset(), start, "seed {seed}: what was given up is back");
+        assert_eq!(reopen(0).log_start_offset(), start, "seed {seed}: deleted segments reappeared");
     }
 }
 
@@ -387,14 +387,14 @@ fn recovery_marker_exists_during_a_sync() {
     let in_progress = log.prepare_flush().unwrap().expect("something to sync");
     assert!(has_recovery_marker(&disk));
     log.truncate_to(1, NOW).unwrap();
-    assert!(has_recovery_marker(&disk), "what a cut has synced does not tell how that ends");
+    assert!(has_recovery_marker(&disk), "the truncation's sync says nothing about the flush in progress");
     log.finish_flush(in_progress.run(), NOW).unwrap();
     assert!(!has_recovery_marker(&disk));
     append_in(&mut log, 1);
     let in_progress = log.prepare_flush().unwrap().expect("something to sync");
     append_in(&mut log, 1);
     log.flush(NOW).unwrap();
-    assert!(has_recovery_marker(&disk), "the first one may fail yet");
+    assert!(has_recovery_marker(&disk), "the first flush may still fail");
     log.finish_flush(in_progress.run(), NOW).unwrap();
     assert!(!has_recovery_marker(&disk));
     // An abandoned flush is no longer in progress.

@@ -1,4 +1,4 @@
-//! Tests of rolling, retention, deletion and truncation.
+//! Tests for rolling, retention, deletion and truncation.
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
@@ -96,9 +96,9 @@ fn deleted_files_stay_for_a_while() {
     assert!(log.log_start_is_within_segment());
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
     let deleted = || names(&disk).iter().filter(|name| name.ends_with(".deleted")).count();
-    assert_eq!(deleted(), 3, "records and two indexes");
+    assert_eq!(deleted(), 3, "the log file and two indexes");
     log.remove_deleted_files(NOW + 59_999).unwrap();
-    assert_eq!(deleted(), 3, "records and two indexes");
+    assert_eq!(deleted(), 3, "the log file and two indexes");
     log.remove_deleted_files(NOW + 60_000).unwrap();
     assert_eq!(deleted(), 0);
     assert!(slice.read().is_ok() || slice.file().is_some());

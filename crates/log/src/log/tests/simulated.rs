@@ -89,7 +89,7 @@ fn truncated_records_do_not_come_back() {
         let log = open(&disk);
         assert!([1, 2].contains(&log.log_end_offset()), "seed {seed}");
         let is_new = log.epoch_for_offset(1) == Some(LeaderEpoch(7));
-        assert!(log.log_end_offset() == 1 || is_new, "seed {seed}: an old record is back");
+        assert!(log.log_end_offset() == 1 || is_new, "seed {seed}: an old record reappeared");
     }
 }
 
@@ -210,7 +210,7 @@ fn interrupted_rebuild_of_epochs_is_repeated() {
             }
             stop += 1;
         }
-        assert!(stop > 3, "it stopped {stop} times");
+        assert!(stop > 3, "the machine stopped only {stop} times");
     }
 }
 

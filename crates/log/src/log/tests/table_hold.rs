@@ -1,4 +1,4 @@
-//! Tests of retention and compaction for a topic with an Iceberg table.
+//! Tests retention and compaction for a topic with an Iceberg table.
 
 use ottla_ids::LeaderEpoch;
 
@@ -8,7 +8,8 @@ use crate::{CleanerMemory, CleanupPolicy, Unthrottled, TablePosition};
 
 const HOLD_MS: i64 = 60_000;
 
-/// Three segments of four records with one key and very old timestamps. The segments were last written at [`NOW`].
+/// Three segments of four records each, all with the same key and very old timestamps. The segments
+/// were last written at [`NOW`].
 fn held_log(change: impl FnOnce(&mut LogConfig)) -> Log {
     let disk = MemoryDisk::new(1);
     let mut log = open_with(&disk, |_, config| {

@@ -1,4 +1,4 @@
-//! Tests of logs with records in remote storage.
+//! Tests for logs with records in remote storage.
 use std::path::Path;
 
 use ottla_ids::LeaderEpoch;
@@ -100,7 +100,7 @@ fn log_that_is_opened_without_its_settings_hides_remote_records_and_keeps_them()
         (starts(&log), log.epoch_for_offset(3), log.highest_remote_offset()),
         ((0, 4), Some(LeaderEpoch(1)), None)
     );
-    assert_eq!(log.active_producers().len(), 4, "two are known from the snapshot alone");
+    assert_eq!(log.active_producers().len(), 4, "two producers are known only from the snapshot");
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn closed_segment_has_the_same_producers_without_its_snapshots() {
             );
         }
         disk.remove_file(&path).unwrap();
-        assert_eq!(closed.read_indexes().unwrap(), indexes, "without the one at {offset}");
+        assert_eq!(closed.read_indexes().unwrap(), indexes, "without the snapshot at {offset}");
     }
     assert!(log.closed_segment(6).unwrap().is_none());
 }

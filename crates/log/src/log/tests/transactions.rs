@@ -1,4 +1,4 @@
-//! Tests of transactions: the last stable offset, markers, and aborted transactions.
+//! Transaction tests: the last stable offset, markers, and aborted transactions.
 use bytes::Bytes;
 use ottla_ids::ProducerEpoch;
 use ottla_wire::ErrorCode;
@@ -148,7 +148,7 @@ fn transaction_begins_with_a_guard() {
     assert_eq!(try_append(&mut log, 0, 0, None), Err(ErrorCode::InvalidTxnState));
     let guard = log.verify(verifying(0, 0), NOW);
     assert!(guard.is_some());
-    assert_eq!(log.verify(verifying(0, 1), NOW), guard, "one question is enough");
+    assert_eq!(log.verify(verifying(0, 1), NOW), guard, "a repeated verification returns the same guard");
     assert_eq!(try_append(&mut log, 0, 1, guard), Err(ErrorCode::OutOfOrderSequenceNumber));
     assert_eq!(try_append(&mut log, 0, 0, guard), Ok(false));
     assert_eq!(try_append(&mut log, 0, 1, None), Ok(false), "the transaction is open");

@@ -129,7 +129,7 @@ impl ClosedSegment {
     }
 
     fn segment(&self) -> &Segment {
-        self.segments.last().expect("the segment itself is among them")
+        self.segments.last().expect("the list includes this segment")
     }
 
     /// Builds the producer snapshot for the end of the segment by replaying batches on top of the

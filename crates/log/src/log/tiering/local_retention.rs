@@ -11,7 +11,7 @@ use crate::log::{Log, TieringConfig};
 use crate::names::FileKind;
 
 impl Log {
-    /// Deletes copied segments that exceed `local.retention.*`, and returns their number.
+    /// Deletes copied segments that exceed `local.retention.*`, and returns how many were deleted.
     pub(in crate::log) fn delete_copied(
         &mut self,
         tiering: &TieringConfig,

@@ -1,4 +1,4 @@
-//! The local log's part of tiered storage (KIP-405). This module does not access object storage.
+//! The local log's side of tiered storage (KIP-405). This module does not access object storage.
 //!
 //! ```text
 //! log start      local log start   highest remote offset      log end

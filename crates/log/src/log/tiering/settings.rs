@@ -1,7 +1,7 @@
 //! Settings for a topic with `remote.storage.enable=true`.
 use crate::config::LogConfig;
 
-/// The value of `local.retention.*` that means to use `retention.*`.
+/// The `local.retention.*` value that means "use `retention.*`".
 const USE_TOTAL_RETENTION: i64 = -2;
 
 /// Tiered log settings for [`crate::Log::set_tiering`], with Kafka's values and defaults.

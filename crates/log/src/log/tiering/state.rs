@@ -128,9 +128,9 @@ impl Log {
         self.epochs.earliest().is_some_and(|earliest| earliest.start_offset < self.log_start)
     }
 
-    /// Determines the start offset that a newly opened log has if it is tiered. Erring low is safe:
-    /// the leader advances a start offset that no remote segment contains, whereas an offset that
-    /// is too high would make it delete segments.
+    /// Determines a newly opened log's start offset, assuming it is tiered. Erring low is safe: the
+    /// leader advances a start offset that no remote segment contains, whereas an offset that is
+    /// too high would make it delete segments.
     pub(in crate::log) fn find_remote_start(&mut self, checkpointed: i64) {
         let earliest = self.epochs.earliest().filter(|_| self.has_remote_epochs());
         let start = checkpointed.max(earliest.map_or(0, |earliest| earliest.start_offset));

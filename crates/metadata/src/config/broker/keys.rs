@@ -1,4 +1,4 @@
-//! The type that defines a broker setting, and lookups across all the tables of settings.
+//! The type that defines a broker setting, and lookups across all the setting tables.
 
 use ottla_settings::{Effect, Key, Kind, Rule};
 

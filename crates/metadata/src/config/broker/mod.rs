@@ -1,4 +1,4 @@
-//! The definitions of broker settings.
+//! Broker setting definitions.
 //!
 //! # Layout
 //! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],

@@ -19,10 +19,10 @@ use crate::metadata_log::log::decode;
 
 const LEGACY_FILE_NAME: &str = "bootstrap.checkpoint";
 
-/// Far more than feature levels and the credentials of a few users need.
+/// Far more than is needed for feature levels and a few users' credentials.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// The bootstrap records of a metadata directory.
+/// The bootstrap records in a metadata directory.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BootstrapRecords {
     /// Feature levels by name; empty if no tool has formatted the directory. A feature without a level is not in use.

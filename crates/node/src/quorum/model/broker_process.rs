@@ -24,10 +24,10 @@ use crate::membership::in_sync_changes::{Proposals, apply_decisions, topics};
 /// Time after which a request counts as lost.
 const REQUEST_TIMEOUT_MS: i64 = 700;
 
-/// Interval of heartbeats.
+/// Heartbeat interval.
 const HEARTBEAT_MS: i64 = 300;
 
-/// Interval at which the leader looks for followers that lag.
+/// How often the leader checks for lagging followers.
 const SHRINK_MS: i64 = 500;
 
 /// A request to the controller.

@@ -64,7 +64,7 @@ impl Clients {
     pub fn check(&self, hosts: &Hosts) {
         for (id, image) in hosts.images() {
             let missing = self.created.iter().find(|name| !has_topic(&image, name));
-            assert_eq!(missing, None, "node {id} lacks a confirmed topic");
+            assert_eq!(missing, None, "node {id} is missing an acknowledged topic");
         }
     }
 

@@ -8,7 +8,7 @@ use ottla_wire::records::crc32c;
 
 #[derive(Default)]
 pub struct History {
-    /// Digests of the metadata by the offset of their last record.
+    /// Metadata digests, keyed by the offset of the last record.
     digests: BTreeMap<i64, u32>,
     /// The last offset of each node.
     last_offsets: BTreeMap<NodeId, i64>,

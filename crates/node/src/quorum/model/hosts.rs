@@ -46,7 +46,7 @@ struct Outbox(Mutex<Vec<(NodeId, RequestBody, ResponseCallback)>>);
 impl RaftTransport for Outbox {
     fn send(&self, to: &Address, request: RequestBody, on_response: ResponseCallback) {
         let id = to.host.strip_prefix('n').and_then(|id| id.parse().ok());
-        self.0.lock().push((id.expect("a host of the model"), request, on_response));
+        self.0.lock().push((id.expect("a simulated host"), request, on_response));
     }
 }
 
@@ -63,7 +63,7 @@ struct Process {
     outbox: Arc<Outbox>,
     /// Received requests that still await a response.
     received: Vec<(NodeId, oneshot::Receiver<ResponseBody>, ResponseCallback)>,
-    /// ID of the current timer. Each iteration sets a new timer and invalidates the previous timer.
+    /// ID of the current timer. Each iteration sets a new timer and invalidates the previous one.
     timer: u64,
 }
 
@@ -90,7 +90,7 @@ pub struct Hosts {
     clock: Arc<ManualClock>,
     scheduled_events: BTreeMap<(i64, u64), SimEvent>,
     count: u64,
-    /// Pairs of sender and receiver whose messages are lost.
+    /// Sender and receiver pairs whose messages are dropped.
     cut: BTreeSet<(NodeId, NodeId)>,
     delay_max_ms: u64,
     history: History,
@@ -173,7 +173,7 @@ impl Hosts {
         let (responder, response) = oneshot::channel();
         if let Some(process) = &self.hosts[&id].process {
             let request = ControllerRequest { request: request(versioned, rng), responder };
-            process.channels.inbox.send_request(request).expect("room");
+            process.channels.inbox.send_request(request).expect("the queue has space");
             self.schedule(0, SimEvent::Wake(id));
         }
         response
@@ -322,7 +322,7 @@ impl Hosts {
                 println!("node {id} does not start: {error}");
                 return self.crash(id, true, rng);
             }
-            Err(error) => panic!("node {id} can't start any more: {error}"),
+            Err(error) => panic!("node {id} can no longer start: {error}"),
         };
         let started = replica.join(first);
         host.process =

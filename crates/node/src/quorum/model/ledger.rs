@@ -14,7 +14,7 @@ use ottla_sim::SimRng;
 use super::network::ProcessId;
 use super::producer::{IdempotentProducer, check_sequences};
 
-/// A record that awaits acknowledgment.
+/// A record awaiting acknowledgment.
 struct SentRecord {
     process: ProcessId,
     partition: Arc<Partition>,
@@ -66,7 +66,7 @@ impl Ledger {
         };
         let epoch = appended.leader_epoch;
         let writer = *self.writers.entry((index, epoch)).or_insert(process);
-        assert_eq!(writer, process, "two leaders of partition {index} in epoch {epoch}");
+        assert_eq!(writer, process, "two leaders for partition {index} in epoch {epoch}");
         let partition = Arc::clone(partition);
         let value = value.into();
         self.sent.push(SentRecord { process, partition, appended, value, sequence });
@@ -113,7 +113,8 @@ impl Ledger {
         let before = self.high_watermarks.insert((index, process), offsets.high_watermark);
         assert!(
             before <= Some(offsets.high_watermark),
-            "the high watermark of partition {index} went back on {process:?}: {before:?}, {offsets:?}"
+            "the high watermark of partition {index} moved backward on {process:?}: \
+             {before:?}, {offsets:?}"
         );
         for record in log.iter().filter(|record| record.offset < offsets.high_watermark) {
             let at = (index, record.offset);

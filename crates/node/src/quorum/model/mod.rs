@@ -56,7 +56,7 @@ const BURST_MS: i64 = 2_500;
 /// broker re-registration.
 const RECOVERY_MS: i64 = 30_000;
 
-/// Interval of the clients' requests.
+/// Interval between client requests.
 const REQUEST_INTERVAL_MS: i64 = 250;
 
 /// Interval at which brokers fetch and a producer sends.
@@ -76,7 +76,7 @@ fn controllers_agree_and_keep_their_word_under_faults() {
     assert!(topics > 0 && terms > 0);
 }
 
-/// Runs a seed. Returns the number of topics that were created, and the last epoch.
+/// Runs a seed. Returns the number of topics created and the last epoch.
 fn run(seed: u64) -> (usize, LeaderEpoch) {
     let rng = SimRng::new(seed);
     let mut hosts = Hosts::new(&rng, rng.pick(&[1, 3, 3, 3, 5]));
@@ -143,7 +143,7 @@ fn replicate(seed: u64) -> usize {
     while brokers.is_producing || !brokers.are_equal(&hosts) {
         assert!(
             hosts.now() < healed + RECOVERY_MS,
-            "replication does not recover: {}\n{}",
+            "replication did not recover: {}\n{}",
             hosts.describe(),
             brokers.describe(&hosts)
         );

@@ -44,7 +44,7 @@ impl Message {
 pub struct Network {
     messages: BTreeMap<(i64, u64), Message>,
     count: u64,
-    /// Pairs of sender and receiver whose messages are lost.
+    /// Sender and receiver pairs whose messages are dropped.
     cut: BTreeSet<(NodeId, NodeId)>,
     delay_max_ms: u64,
 }

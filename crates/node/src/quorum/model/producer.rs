@@ -20,11 +20,11 @@ const PREFIX: &str = "sequence-";
 
 #[derive(Default)]
 pub struct IdempotentProducer {
-    /// Sequence of the oldest record that is not acknowledged.
+    /// Sequence number of the oldest unacknowledged record.
     first: i32,
     /// Acknowledgment status of each record, starting at `first`.
     acknowledged: VecDeque<bool>,
-    /// Newest leader epoch that an acknowledgement came from.
+    /// The latest leader epoch seen in an acknowledgment.
     epoch: LeaderEpoch,
 }
 
@@ -90,7 +90,7 @@ impl IdempotentProducer {
     }
 }
 
-/// Checks that a log has each record of the producer once, and in order.
+/// Checks that a log contains each of the producer's records exactly once and in order.
 pub fn check_sequences(log: &[SimulatedRecord]) {
     let text = |record: &SimulatedRecord| String::from_utf8_lossy(&record.value).into_owned();
     let all: Vec<String> = log.iter().map(text).filter(|value| value.starts_with(PREFIX)).collect();

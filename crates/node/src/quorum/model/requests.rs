@@ -14,7 +14,7 @@ use super::hosts::CLUSTER_ID;
 /// A request and its version.
 pub type VersionedRequest = (RequestBody, i16);
 
-/// The process that registers.
+/// The registering process.
 #[derive(Clone, Copy, Debug)]
 pub struct Registrant {
     pub broker_id: NodeId,

@@ -62,7 +62,7 @@ pub(super) struct Failovers {
     /// Leader epochs created by this task's failovers, kept while the new leaders recover. Such an
     /// epoch is treated as claimed.
     granted_epochs: BTreeMap<TopicIdPartition, LeaderEpoch>,
-    /// True from the warning that no broker is available until a broker returns.
+    /// Set when warning that no broker is available, and cleared when a broker returns.
     lacks_brokers: bool,
     job: Job,
 }
@@ -73,9 +73,9 @@ struct LeaderlessPartition {
     partition: PartitionImage,
     /// Time of the next attempt.
     due: Instant,
-    /// The obstacle that was logged last.
+    /// The most recently logged obstacle.
     logged_blocker: Option<Blocker>,
-    /// The reason why the last attempt failed.
+    /// Why the last attempt failed.
     failure: Option<String>,
 }
 

@@ -43,7 +43,7 @@ pub(super) struct Sweeper {
     pub topic_deleted: Arc<Notify>,
 }
 
-/// The cluster as of one image.
+/// The cluster as of a given image.
 struct Cluster<'a> {
     file: &'a Values,
     image: Arc<MetadataImage>,

@@ -1,4 +1,4 @@
-//! Infers the owner of a bucket from its objects when the cluster has not recorded the bucket's
+//! Infers a bucket's owner from its objects when the cluster has not recorded the bucket's
 //! identity.
 //!
 //! Topic IDs are random, so an image, snapshot or remote segment with the ID of a known topic must
@@ -13,7 +13,7 @@ use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject, StoredImage};
 use crate::remote_storage::requests::with_request_timeout;
 use crate::remote_storage::tiering::tiered_topics;
 
-/// The cluster that has written the objects of a bucket.
+/// The cluster that wrote a bucket's objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BucketOwner {
     /// No object identifies an owner.
@@ -21,7 +21,7 @@ pub(super) enum BucketOwner {
     Own,
     /// Another cluster, with a description for error messages.
     Foreign(String),
-    /// A restored cluster that has replaced this cluster.
+    /// A restored cluster that has replaced this one.
     Successor,
 }
 
@@ -100,5 +100,5 @@ impl OwnershipChecker {
     }
 }
 
-/// Describes a cluster that was formatted separately, with the same cluster id.
+/// Describes a separately formatted cluster with the same cluster ID.
 pub(super) const SAME_ID: &str = "a cluster with this node's cluster id but a different history";

@@ -26,7 +26,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const CREATION_PENDING: &str = "the identity of the bucket is not confirmed yet; the active controller creates it, and needs \
      the same object storage settings and credentials as the brokers";
 
-/// The result of the identity check, shared by all object stores of a node.
+/// The result of the identity check, shared by all of a node's object stores.
 #[derive(Debug)]
 pub(crate) struct IdentityGuard {
     store: Arc<dyn ObjectStore>,
@@ -63,7 +63,7 @@ impl IdentityGuard {
         matches!(*self.ownership.borrow(), Ownership::Own(_))
     }
 
-    /// Resolves when a request has found the identity changed.
+    /// Resolves when a request finds that the identity has changed.
     pub(super) async fn mismatch_seen(&self) {
         self.mismatch.notified().await;
     }
@@ -82,7 +82,7 @@ impl IdentityGuard {
         Ok(matches)
     }
 
-    /// Waits for the check, and returns the identity that it has found.
+    /// Waits for the check, and returns the identity it found.
     async fn admit(&self, key: &str) -> Result<Option<Arc<Identity>>, StoreError> {
         if !self.is_open() {
             let mut changes = self.ownership.clone();

@@ -17,7 +17,7 @@ pub(super) enum Relation {
     Unproven,
     /// The image belongs to a separately formatted cluster.
     Foreign,
-    /// The image belongs to a restored cluster that has replaced this cluster.
+    /// The image belongs to a restored cluster that has replaced this one.
     Successor,
 }
 

@@ -1,4 +1,4 @@
-//! The object `identity.json`. It holds no secrets, and is never replaced.
+//! The `identity.json` object. It holds no secrets and is never replaced.
 
 use bytes::Bytes;
 use ottla_object_store::{ObjectStore, StoreError};
@@ -10,17 +10,17 @@ pub(crate) const IDENTITY: &str = "identity.json";
 
 const VERSION: i64 = 1;
 
-/// The identity of a bucket. A copy of the bucket has the same identity.
+/// A bucket's identity. A copy of the bucket has the same identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub id: String,
     pub cluster_id: String,
-    /// An offset of the metadata log at which the cluster had recorded the id.
+    /// A metadata log offset by which the cluster had recorded the ID.
     pub metadata_offset: i64,
 }
 
 impl Identity {
-    /// Reads the identity; `None` if the bucket has none. A damaged object is an error.
+    /// Reads the identity, or returns `None` if the bucket has none. A corrupt object is an error.
     pub(crate) async fn read(store: &dyn ObjectStore) -> Result<Option<Self>, StoreError> {
         let bytes = match with_request_timeout(store, IDENTITY, store.get(IDENTITY)).await {
             Err(StoreError::NotFound { .. }) => return Ok(None),
@@ -32,7 +32,8 @@ impl Identity {
         })
     }
 
-    /// Writes the identity unless the bucket has one. Only a read shows which identity the bucket has afterwards.
+    /// Writes the identity unless the bucket already has one. Read it back to find out which
+    /// identity the bucket ended up with.
     pub(super) async fn create(&self, store: &dyn ObjectStore) -> Result<(), StoreError> {
         match with_request_timeout(store, IDENTITY, store.put_if_absent(IDENTITY, self.encode()))
             .await

@@ -18,7 +18,7 @@ use crate::remote_storage::tiering::needs_bucket;
 /// The setting that lets an operator abandon a bucket.
 pub(super) const REPLACE_ID: &str = "ottla.remote.storage.replace.id";
 
-/// The value of that setting for a cluster that has recorded no id.
+/// The value of that setting for a cluster with no recorded ID.
 const NO_ID: &str = "none";
 
 /// Time allowed for this node's metadata to catch up with an object that the active controller has
@@ -38,12 +38,13 @@ pub(super) enum Ownership {
     Rejected(Rejection),
 }
 
-/// The reason why a bucket must not be used.
+/// The reason a bucket must not be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Rejection {
     pub detail: String,
     pub hint: String,
-    /// True if the node has nothing to serve without the bucket, so that it stops even when it is already running.
+    /// True if the node has nothing to serve without the bucket, in which case even a running node
+    /// stops.
     pub stops_node: bool,
 }
 
@@ -73,14 +74,16 @@ impl OwnershipChecker {
         &self,
         is_active: bool,
     ) -> Result<(Ownership, Option<Step>), StoreError> {
-        // An id is confirmed after its object is written, so a missing object is compared with older metadata.
+        // An ID is confirmed after its object is written, so a missing object is compared with
+        // older metadata.
         let mut recorded = RecordedIdentity::from_image(&self.quorum.image());
         let found = Identity::read(self.store.as_ref()).await?.map(Arc::new);
         if let Some(found) = &found {
             if found.cluster_id != self.cluster_id {
                 return Ok((self.foreign(&self.other_cluster(&found.cluster_id)), None));
             }
-            // An id is chosen before its object is written, so an existing object is compared with newer metadata.
+            // An ID is chosen before its object is written, so an existing object is compared with
+            // newer metadata.
             if recorded.id() != Some(&found.id) {
                 self.catch_up(found.metadata_offset).await;
                 recorded = RecordedIdentity::from_image(&self.quorum.image());
@@ -134,7 +137,7 @@ impl OwnershipChecker {
         Ok((Ownership::Own(Some(Arc::clone(found))), step))
     }
 
-    /// Waits a limited time until this node has read the metadata up to `offset`.
+    /// Waits, with a timeout, until this node has read the metadata up to `offset`.
     pub(super) async fn catch_up(&self, offset: i64) {
         let caught_up = async {
             while !self.is_standalone && self.quorum.image().provenance.offset < offset {

@@ -18,9 +18,9 @@ const ALTER_CONFIGS_VERSION: i16 = 1;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RecordedIdentity {
     Nothing,
-    /// The controller has chosen this id, and may have written it to the bucket.
+    /// The controller has chosen this ID, and may have written it to the bucket.
     Creating(String),
-    /// The bucket has this id.
+    /// The bucket has this ID.
     Confirmed(String),
 }
 
@@ -87,7 +87,7 @@ impl RecordedIdentity {
                     None => return Ok(()),
                 }
             }
-            Ok(_) => unreachable!("the controller responds to the API of the request"),
+            Ok(_) => unreachable!("the controller's response type matches the request"),
             Err(code) => code.name().to_owned(),
         };
         Err(format!("cannot record {STORE_ID}: {reason}"))

@@ -35,7 +35,7 @@ const CHECK: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// Interval between reads of an identity that has matched.
+/// How often to reread the identity once it has matched.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Interval between checks of a rejected bucket.

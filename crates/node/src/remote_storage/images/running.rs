@@ -29,7 +29,8 @@ const IMAGE: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
-/// Time between two searches for images while snapshots are off. A late upload, or another node, may have added one.
+/// How often to look for images while snapshots are disabled. A late upload or another node may
+/// have added one.
 const PURGE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Timeout for uploading the final image at shutdown.
@@ -58,7 +59,7 @@ struct Task {
 enum Duty {
     /// Another node is the active controller, or the bucket must not be used.
     Idle,
-    /// Keep the newest image at most this old.
+    /// Keep the newest image no older than this.
     Write(Duration),
     /// Snapshots are off. Old images would keep the credentials of deleted users, and a restore would use them.
     Purge,
@@ -137,7 +138,7 @@ impl Task {
                 }
                 Duty::Write(interval) => {
                     purged_at = None;
-                    // The other half of the interval is for the upload.
+                    // The other half of the interval is reserved for the upload.
                     writer.write(self.quorum.image()).await.map(|delay| delay.min(interval / 2))
                 }
                 Duty::Purge => self.purge(writer, &mut purged_at).await.map(|()| Duration::ZERO),

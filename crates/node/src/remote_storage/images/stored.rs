@@ -1,7 +1,7 @@
 //! Stores images as `metadata/CLUSTERID/OFFSET-EPOCH.checkpoint` objects in KRaft's snapshot
 //! format.
 //!
-//! The latest image is the image with the highest offset, regardless of when it was written, so a
+//! The latest image is the one with the highest offset, regardless of when it was written, so a
 //! late upload from a deposed controller cannot shadow it.
 
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
@@ -68,7 +68,7 @@ impl StoredImage {
 pub(crate) struct SnapshotObject {
     pub topic_id: Uuid,
     pub index: i32,
-    /// The number of a manifest; `None` for a piece.
+    /// The manifest number; `None` for a piece.
     pub manifest: Option<u64>,
 }
 

@@ -68,7 +68,7 @@ impl ImageWriter {
             self.written = Some(image);
             return Ok(Duration::ZERO);
         }
-        // An upload that fails may still arrive.
+        // A failed upload may still reach the bucket.
         self.written = None;
         let store = self.store.as_ref();
         let id = SnapshotId::from_provenance(image.provenance);
@@ -99,7 +99,7 @@ impl ImageWriter {
         Ok(owed.saturating_sub(BURST_MAX))
     }
 
-    /// Deletes all images of this cluster and returns how many there were. The oldest is deleted
+    /// Deletes all of this cluster's images and returns how many there were. The oldest is deleted
     /// first, so that an interruption never makes a restore use an older image.
     pub(super) async fn delete_all(&mut self) -> Result<usize, StoreError> {
         self.written = None;
@@ -144,7 +144,7 @@ mod tests {
         assert!(matches!(error, Err(WriteError::Stale { .. })), "{error:?}");
         let stored = StoredImage::list(store.as_ref()).await.expect("listed");
         assert_eq!(stored.iter().map(|image| image.id.offset).collect::<Vec<_>>(), [20, 30, 40]);
-        let newest = stored[2].read(store.as_ref()).await.expect("there").expect("whole");
+        let newest = stored[2].read(store.as_ref()).await.expect("should exist").expect("complete, valid data");
         assert_eq!(newest, *image(39, 4));
     }
 }

@@ -28,7 +28,7 @@ const UNFINISHED_BYTES_MAX: u64 = 1 << 20;
 /// started.
 const IGNORED_ENTRIES: [&str; 2] = ["lost+found", ".lock"];
 
-/// The directories of the node, locked.
+/// The node's locked directories.
 pub(super) struct Directories {
     /// The directories in `log.dirs`, followed by the metadata directory if it is separate.
     all: Vec<Directory>,
@@ -36,7 +36,7 @@ pub(super) struct Directories {
     metadata: usize,
 }
 
-/// One directory, with the checkpoints of its logs.
+/// A directory and the checkpoints for its logs.
 pub(super) struct Directory {
     pub open: LogDirectory,
     pub id: Uuid,
@@ -112,7 +112,7 @@ impl Directories {
         self.all[..self.for_logs].iter().map(|directory| directory.id).collect()
     }
 
-    /// Returns the directory of the metadata log.
+    /// Returns the metadata log directory.
     pub(super) fn metadata(&self) -> &Directory {
         &self.all[self.metadata]
     }

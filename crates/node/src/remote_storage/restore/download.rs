@@ -155,8 +155,9 @@ impl Source<'_> {
         Ok(())
     }
 
-    /// Leaves out the segments of a history that was discarded, as by a restore from a backup of the disks. They have the
-    /// offsets and leader epochs of the records that replaced them, and differ only in that a later snapshot does not list them.
+    /// Skips segments from a discarded history, such as one abandoned by restoring a disk backup.
+    /// They have the same offsets and leader epochs as the records that replaced them, and differ
+    /// only in that a later snapshot does not list them.
     fn skip_discarded(
         &self,
         partition: &PartitionId,
@@ -172,7 +173,7 @@ impl Source<'_> {
         kept.retain(|found| {
             known.contains(&found.segment.id)
                 || found.written_ms >= snapshot.as_of_ms.saturating_sub(CLOCK_SLACK_MS)
-                // It has expired, and is listed so that the leader deletes it.
+                // The segment has expired, and is listed so that the leader deletes it.
                 || found.segment.next_offset() <= snapshot.log_start
         });
         let local_start = into.log.as_ref().map_or(0, Log::local_log_start_offset);
@@ -182,7 +183,8 @@ impl Source<'_> {
             gaps(snapshot.log_start..end, segments.map(|one| one.start_offset..one.next_offset()))
         };
         let segments = into.segments.complete.len() - kept.len();
-        // The snapshot's list may be incomplete, so a segment that nothing replaces is never left out.
+        // The snapshot's list may be incomplete, so a segment is never skipped unless something
+        // replaces it.
         if segments > 0 && gaps_in(&kept) == gaps_in(&into.segments.complete) {
             tracing::warn!(
                 %partition, segments, folder = self.store.url(&partition.key_prefix()),

@@ -22,14 +22,14 @@ use crate::error::StartError;
 /// Maximum number of concurrent partition downloads.
 const DOWNLOADS_MAX: usize = 16;
 
-/// The state of an in-progress restore of the logs.
+/// The state of a log restore in progress.
 pub(super) struct Logs<'a> {
     source: &'a Source<'a>,
     /// `None` in a dry run.
     directories: Option<&'a Directories>,
     skips_damaged: bool,
     report: &'a mut RestoreReport,
-    /// Directory and leader epoch, by topic id and partition.
+    /// Directory and leader epoch, by topic ID and partition.
     replicas: HashMap<TopicIdPartition, (Uuid, LeaderEpoch)>,
     commits: Commits,
     offsets: GroupOffsets,

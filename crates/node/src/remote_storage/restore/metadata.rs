@@ -30,14 +30,14 @@ use crate::remote_storage::images::RESTORE_GAP;
 /// have already seen.
 pub(super) const EPOCH_GAP: i32 = 1_000;
 
-/// Number of producer IDs that one metadata record allocates.
+/// Number of producer IDs allocated per metadata record.
 const PRODUCER_ID_BLOCK: i64 = 1_000;
 
 /// The restored node and the directories of its replicas.
 pub(super) struct SingleNode {
     pub node_id: NodeId,
     pub directories: Vec<Uuid>,
-    /// Directory and leader epoch, by topic id and partition.
+    /// Directory and leader epoch, by topic ID and partition.
     pub replicas: HashMap<TopicIdPartition, (Uuid, LeaderEpoch)>,
     /// The bucket's actual identity, which may be newer than the image.
     pub bucket: RecordedIdentity,

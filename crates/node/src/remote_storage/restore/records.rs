@@ -7,15 +7,15 @@ use ottla_wire::records::{BatchBuilder, BatchHeader, BatchOptions, Batches, Reco
 
 use crate::metadata_log::log::BATCH_BYTES_MAX;
 
-/// Bytes read at a time.
+/// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// A batch is closed at this size, far below the limits that topics usually have.
+/// A batch is closed at this size, which is far below typical topic limits.
 const APPEND_BYTES: usize = 16 << 10;
 
 pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A log that is being restored, and the leader epoch for records that the restore appends.
+/// A log being restored, and the leader epoch for records that the restore appends.
 pub(super) struct RestoredLog {
     pub log: Log,
     pub leader_epoch: LeaderEpoch,

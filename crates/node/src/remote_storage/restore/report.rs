@@ -10,7 +10,7 @@ pub struct RestoreReport {
     /// The object storage URL.
     pub url: String,
     pub node_id: NodeId,
-    /// Time of the last change of the metadata.
+    /// Time of the last metadata change.
     pub metadata_ms: i64,
     pub topics: usize,
     pub partitions: usize,
@@ -34,7 +34,7 @@ pub struct RestoreReport {
     pub reset_groups: Vec<String>,
     /// Per-broker settings that do not apply to this node.
     pub dropped_settings: Vec<String>,
-    /// Topic ids with snapshots of partitions that are not in the metadata.
+    /// IDs of topics that have snapshots for partitions missing from the metadata.
     pub unknown_topics: Vec<String>,
     /// One message per partition whose earliest remote segments were deleted after its snapshot.
     pub expired: Vec<String>,

@@ -20,7 +20,7 @@ use ottla_wire::records::EndTransactionMarker;
 use super::records::{BoxError, RestoredLog};
 use super::report::RestoreReport;
 
-/// Commits in `__transaction_state`, by producer id.
+/// Commits in `__transaction_state`, by producer ID.
 #[derive(Default)]
 pub(super) struct Commits(HashMap<i64, Vec<Commit>>);
 
@@ -74,7 +74,7 @@ impl Commits {
         }
     }
 
-    /// Writes a marker for every open transaction of a log, whose snapshot was taken at `as_of_ms`.
+    /// Writes a marker for every open transaction in a log whose snapshot was taken at `as_of_ms`.
     pub(super) fn end_open_transactions(
         &self,
         log: &mut RestoredLog,
@@ -103,7 +103,8 @@ impl Commits {
                 open.producer_epoch.0.checked_add(1).map(ProducerEpoch)
                     == Some(commit.producer_epoch)
             } else {
-                // Transactions of older clients share their epoch, and only the time tells them apart.
+                // Older clients reuse an epoch across transactions, so only the time tells them
+                // apart.
                 commit.producer_epoch == open.producer_epoch
                     && (commit.started_ms..=commit.updated_ms).contains(&open_ms)
             }

@@ -85,7 +85,7 @@ struct Run {
     now: Millis,
     log: Log,
     leader: i32,
-    /// The leader that the producer knows.
+    /// The leader as known to the producer.
     known_leader: i32,
     /// Requests to each node, in order.
     in_flight: [VecDeque<InFlightRequest>; NODES as usize],
@@ -255,7 +255,7 @@ impl Run {
                 self.deliver_response(node);
             }
         }
-        panic!("batches are left: {:?}", self.accumulator);
+        panic!("batches still pending: {:?}", self.accumulator);
     }
 }
 
@@ -284,7 +284,7 @@ async fn records_are_written_once_and_in_order_whatever_fails() {
         for (number, pending) in (0..).zip(run.completions) {
             assert!(pending.completion.is_complete(), "seed {seed}: {number}");
             let written = Delivery::from(pending).await;
-            assert!(written.is_err() || values.contains(&number), "seed {seed}: {number} is lost");
+            assert!(written.is_err() || values.contains(&number), "seed {seed}: record {number} was lost");
         }
     }
 }

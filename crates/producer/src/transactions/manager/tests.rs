@@ -21,7 +21,7 @@ fn offsets() -> (Vec<(TopicPartition, OffsetAndMetadata)>, GroupMetadata) {
     (vec![(key(0), committed)], GroupMetadata::new("g"))
 }
 
-/// A manager under test, with a coordinator of one `transaction.version`.
+/// A manager under test, with a coordinator at a given `transaction.version`.
 struct Fixture {
     manager: TransactionManager,
     versions: CoordinatorVersions,
@@ -71,7 +71,7 @@ fn text(result: Result<impl std::fmt::Debug, Error>) -> String {
 }
 
 fn failed(call: &TransactionalCall) -> Error {
-    call.result().expect("the result is available").expect_err("failed")
+    call.result().expect("the result is available").expect_err("the call should fail")
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn offsets_are_added_before_they_are_committed_up_to_transaction_version_1() {
     assert!(matches!(fixture.respond(Ok(CoordinatorResponse::OffsetsAdded)), Request::AddOffsets { .. }));
     let loading = ErrorCode::CoordinatorLoadInProgress;
     fixture.respond(Ok(CoordinatorResponse::Partitions(vec![(key(0), loading)])));
-    assert!(sent.result().is_none(), "tried again");
+    assert!(sent.result().is_none(), "the request should be retried");
     let request = fixture.respond(Ok(CoordinatorResponse::Partitions(vec![(key(0), ErrorCode::None)])));
     assert!(matches!(request, Request::CommitOffsets { .. }));
     assert!(sent.result().expect("the result is available").is_ok());

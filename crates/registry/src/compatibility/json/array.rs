@@ -53,7 +53,7 @@ impl<'a> Comparison<'a> {
             (true, false) => differences.add(changes::UNIQUE_ITEMS_REMOVED, "/uniqueItems"),
             _ => {}
         }
-        // The schema of `contains` is not compared, only how many items match it.
+        // The `contains` schema is not compared, only the number of items that must match it.
         limit(old.max_contains, new.max_contains, &changes::MAX_CONTAINS, "/maxContains", differences);
         limit(old.min_contains, new.min_contains, &changes::MIN_CONTAINS, "/minContains", differences);
     }

@@ -102,7 +102,7 @@ impl<'a> Comparison<'a> {
         is_covered
     }
 
-    /// Adds the differences of the first pair that is compatible.
+    /// Adds the differences from the first compatible pair.
     fn any_compatible(
         &mut self,
         mut pairs: impl Iterator<Item = (Side<'a>, Side<'a>)>,

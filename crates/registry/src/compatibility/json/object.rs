@@ -198,7 +198,7 @@ fn keys<'a, V>(old: &'a BTreeMap<String, V>, new: &'a BTreeMap<String, V>) -> BT
     old.keys().chain(new.keys()).collect()
 }
 
-/// Reports a change in whether a property of both schemas is required.
+/// Reports a change in whether a property present in both schemas is required.
 fn required(
     name: &str,
     old: &ObjectRules,

@@ -1,6 +1,6 @@
 //! Compares the fields of two messages: their types, and moves into, out of and between oneofs.
 //!
-//! A reader keeps only the last field that it sees of a oneof. Fields that a writer can set
+//! Within a oneof, a reader keeps only the last field it sees. Fields that a writer can set
 //! together must therefore not end up in the same oneof.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,10 +14,10 @@ use crate::schema::protobuf::source::{Field, Label, Message, Type};
 /// Maximum recursion depth for imported messages. Deeper pairs are postponed.
 const DEPTH_MAX: usize = 40;
 
-/// The fields of a message by number, each with its oneof, if any. Groups are ignored.
+/// A message's fields by number, each with its oneof, if any. Groups are ignored.
 struct Members<'s> {
     fields: BTreeMap<i32, (&'s Field, Option<&'s str>)>,
-    /// Numbers of the fields of each oneof.
+    /// The field numbers in each oneof.
     oneofs: BTreeMap<&'s str, Vec<i32>>,
 }
 
@@ -191,7 +191,7 @@ impl<'s> Comparison<'s> {
         }
     }
 
-    /// Compares imported messages of the field at `path`.
+    /// Compares the imported message types of the field at `path`.
     pub(super) fn imported(&mut self, pair: &Pair<'s>, path: &str, differences: &mut Differences) {
         let (old, new) = pair.messages;
         let key = (std::ptr::from_ref(old) as usize, std::ptr::from_ref(new) as usize);
@@ -218,7 +218,7 @@ impl<'s> Comparison<'s> {
     }
 }
 
-/// Reports a oneof that contains fields that could previously be set together.
+/// Reports a oneof containing fields that could previously be set together.
 fn check_moved_to_oneof(numbers: &[i32], old: &Members<'_>, path: &str, differences: &mut Differences) {
     let mut origins = BTreeSet::new();
     let mut from_top_level = 0;
@@ -255,7 +255,7 @@ fn local<'n>(name: &'n str, package: &str) -> &'n str {
 /// A field type, reduced to the distinctions that affect its encoding.
 enum Shape<'s> {
     Scalar(ScalarKind),
-    /// Types of keys and values.
+    /// The key and value types.
     Map(String, String),
     /// A message type, or `None` if its name cannot be resolved.
     Message(Option<(String, Target<'s>)>),

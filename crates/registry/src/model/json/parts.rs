@@ -7,13 +7,13 @@ use ottla_java::json::Json;
 /// Keywords that list alternatives.
 const CHOICES: [&str; 2] = ["oneOf", "anyOf"];
 
-/// Keywords whose subschema applies to some values only.
+/// Keywords whose subschema applies only to some values.
 const CONDITIONS: [&str; 3] = ["then", "else", "if"];
 
 /// Keywords with subschemas that apply if an object has a certain member.
 const DEPENDENCIES: [&str; 2] = ["dependencies", "dependentSchemas"];
 
-/// Keywords that suggest a type where a schema names none.
+/// Keywords that imply a type when a schema declares none.
 const IMPLIED_TYPES: [(&str, &[&str]); 4] = [
     ("object", &["properties", "additionalProperties", "required", "patternProperties"]),
     ("array", &["items", "minItems", "maxItems", "uniqueItems"]),
@@ -74,7 +74,7 @@ impl<'a> Part<'a> {
         }
     }
 
-    /// Returns the type that the keywords suggest.
+    /// Returns the type implied by the keywords.
     pub fn implied_type(self) -> Option<&'static str> {
         let has_keyword = |keywords: &[&str]| keywords.iter().any(|word| self.get(word).is_some());
         let implied = IMPLIED_TYPES.iter().find(|(_, keywords)| has_keyword(keywords));
@@ -86,7 +86,8 @@ impl<'a> Part<'a> {
         })
     }
 
-    /// Returns each list of branches from which none has been chosen, and the part as it is after that choice.
+    /// Returns each branch list that has no chosen branch yet, along with the part that results
+    /// from making that choice.
     pub fn open_choices(self) -> impl Iterator<Item = (&'a [Json], Self)> {
         (0..CHOICES.len()).filter(move |index| !self.chosen[*index]).filter_map(move |index| {
             let branches = self.get(CHOICES[index])?.elements();
@@ -105,7 +106,7 @@ impl<'a> Part<'a> {
         subschemas.filter(|json| matches!(json, Json::Object(_)))
     }
 
-    /// Returns true if the part says something about the structure, besides what its `$ref` and `allOf` say.
+    /// Returns true if the part describes any structure beyond its `$ref` and `allOf`.
     pub fn has_structure(self) -> bool {
         STRUCTURE.iter().any(|keyword| self.get(keyword).is_some())
             || self.implied_type().is_some()

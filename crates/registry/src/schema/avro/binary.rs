@@ -1,5 +1,5 @@
 //! The building blocks of Avro's binary encoding: integers, strings and blocks. The reader enforces
-//! limits, so that data with false sizes cannot exhaust the stack or memory.
+//! limits, so that data with bogus sizes cannot exhaust the stack or memory.
 
 use crate::decoding::{Budget, TooLarge};
 use crate::framing::{read_number, write_number};
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
         &mut self.budget
     }
 
-    /// Reads the symbol of an enum.
+    /// Reads an enum symbol.
     ///
     /// # Errors
     /// The enum has no such symbol, or the budget is exceeded.
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         self.copy(symbol)
     }
 
-    /// Counts a name that is copied from the schema into the decoded value.
+    /// Charges for a name copied from the schema into the decoded value.
     ///
     /// # Errors
     /// The budget is exceeded.

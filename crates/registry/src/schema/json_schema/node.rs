@@ -120,7 +120,7 @@ pub struct Dependencies {
 
 #[derive(Clone, Debug, Default)]
 pub struct ArrayRules {
-    /// Schemas of the first items, by position.
+    /// Schemas for the leading items, by position.
     pub first: Vec<NodeId>,
     /// The schema that every item has to match.
     pub all: Option<NodeId>,

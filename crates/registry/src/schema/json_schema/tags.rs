@@ -67,8 +67,8 @@ impl JsonSchema {
     }
 }
 
-/// Collects the tags of the objects and properties under `schema`, whose path is `scope`. Tags on
-/// the object schema of a property belong to the property.
+/// Collects the tags of the objects and properties under `schema`, whose path is `scope`. Tags on a
+/// property's object schema belong to the property.
 fn collect(
     schema: &Json,
     scope: &str,

@@ -27,7 +27,7 @@ struct TypeTags {
 const IN_FILE: TypeTags = TypeTags { message: 4, enumeration: 5 };
 const IN_MESSAGE: TypeTags = TypeTags { message: 3, enumeration: 4 };
 
-/// Exclusive upper bound of field numbers.
+/// Exclusive upper bound on field numbers.
 const FIELD_NUMBER_END: i32 = 536_870_912;
 
 /// Prints the file with names, options and the order of types as they were written.

@@ -65,7 +65,7 @@ pub enum Reserved {
     Range(i32, i32),
 }
 
-/// Field numbers that are set aside for extensions.
+/// Field numbers set aside for extensions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Extensions {
     pub ranges: Vec<Reserved>,
@@ -82,7 +82,7 @@ pub enum Label {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Field {
     pub label: Option<Label>,
-    /// The type as it is written: `int32`, `map<string, a.B>`, `.a.B`.
+    /// The type as written: `int32`, `map<string, a.B>`, `.a.B`.
     pub kind: String,
     pub name: String,
     pub number: i32,

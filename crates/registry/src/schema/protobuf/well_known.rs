@@ -10,7 +10,7 @@ use protox::prost_reflect::prost::Message as _;
 
 use super::source::{Source, describe, read};
 
-/// The files that are bundled with the compiler.
+/// The files bundled with the compiler.
 const BUNDLED_FILES: [&str; 11] = [
     "google/protobuf/any.proto",
     "google/protobuf/api.proto",

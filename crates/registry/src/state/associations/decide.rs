@@ -1,8 +1,7 @@
 //! Creates, updates and deletes associations.
 //!
 //! A single request can register several schemas and delete several subjects. Each step is
-//! therefore decided on a copy of the registry to which the records of the previous steps have been
-//! applied.
+//! therefore evaluated against a copy of the registry with the previous steps' records applied.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ use super::{
 };
 use refusals::invalid;
 
-/// The associations of a resource after a change.
+/// A resource's associations after a change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AssociationsResponse {
     pub resource_name: String,
@@ -54,7 +53,7 @@ impl WorkingCopy {
         self.entries.extend(entries);
     }
 
-    /// Decides and applies a request, skipping the association checks.
+    /// Evaluates and applies a request, skipping the association checks.
     fn execute(&mut self, request: Request) -> Result<Response, RequestError> {
         let (response, records) = self.registry.decide_request(request)?;
         let entries = self.registry.with_contexts(records);
@@ -175,7 +174,7 @@ impl Registry {
         Ok(if dry_run { Vec::new() } else { working_copy.entries })
     }
 
-    /// Decides a batch of operations on one resource. Either all of them are accepted or none is.
+    /// Evaluates a batch of operations on one resource. Either all of them are accepted or none is.
     ///
     /// # Errors
     /// Fails if any operation is rejected.

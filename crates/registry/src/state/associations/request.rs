@@ -44,7 +44,7 @@ pub enum Operation {
     Upsert(AssociationRequest),
     Delete {
         association_type: Option<String>,
-        /// Deletes the subject of a strong association too.
+        /// Also deletes a strong association's subject.
         cascade: bool,
     },
 }

@@ -1,4 +1,4 @@
-//! Tests of diskless failover, covering both the new and the previous leader.
+//! Tests for diskless failover, covering both the new and the previous leader.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::fixture::{BROKER, START_MS, append, batch, config};
 use crate::partition::LeaderLogHandle;
 use crate::{Fetch, IsrDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
-/// Returns the errors of Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and
+/// Returns the errors from Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and
 /// DescribeProducers.
 fn errors(partition: &Arc<Partition>) -> [Option<ErrorCode>; 6] {
     let request = PartitionRequest {
@@ -66,7 +66,7 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
     next.partition.serving_unblocked().await;
     assert_eq!(next.high_watermark(), 3);
     let former_end =
-        next.partition.epoch_end(None, LeaderEpoch(0)).expect("serves").expect("a known epoch");
+        next.partition.epoch_end(None, LeaderEpoch(0)).expect("the leader should be serving").expect("a known epoch");
     assert_eq!(former_end.end_offset, 3);
     let (_, proposal) = next.fixture.partitions().take_isr_proposals().pop().expect("a report");
     let partition_epoch = proposal.partition_epoch.next();
@@ -77,7 +77,7 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
     };
     next.partition.on_isr_decision(&proposal, decision);
     next.fixture.partitions().maybe_shrink_isrs();
-    assert_eq!(next.partition.isr_proposal(), None, "it is reported once");
+    assert_eq!(next.partition.isr_proposal(), None, "should be reported only once");
     assert_eq!(errors(&next.partition), [None; 6]);
 }
 
@@ -100,10 +100,10 @@ async fn cleaner_is_notified_of_a_rebuilt_log() {
     host.produce(3).await;
     let host = host.restart().await;
     host.served().await;
-    assert!(host.partition.take_rebuilt(), "the last process may have replaced the log");
-    assert!(!host.partition.take_rebuilt(), "the log has stayed since");
+    assert!(host.partition.take_rebuilt(), "the previous process may have replaced the log");
+    assert!(!host.partition.take_rebuilt(), "the log has not been replaced since");
     let log = LeaderLogHandle::in_epoch(&host.partition, host.partition.leader().1);
-    log.with_log(|log| log.truncate_fully_and_start_at(0, START_MS).expect("a disk that works"));
+    log.with_log(|log| log.truncate_fully_and_start_at(0, START_MS).expect("a working disk"));
     assert!(host.partition.take_rebuilt() && !host.partition.take_rebuilt());
 }
 

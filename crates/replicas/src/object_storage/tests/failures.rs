@@ -1,4 +1,4 @@
-//! Tests of missing objects, deferred deletions and the job monitor.
+//! Tests for missing objects, deferred deletions and the job monitor.
 
 use std::time::Duration;
 
@@ -165,7 +165,7 @@ async fn missing_remote_segment_is_listed_while_consumers_ask_for_it() {
         bytes_left: 1000,
         min_one_batch: true,
     };
-    host.partition.fetch_any_tier(&request, &fetch).expect("the consumer waits");
+    host.partition.fetch_any_tier(&request, &fetch).expect("the consumer should wait");
     sleep(Duration::from_secs(5)).await;
     assert!(host.failing_jobs().contains(&"remote-read"));
     sleep(Duration::from_secs(60)).await;

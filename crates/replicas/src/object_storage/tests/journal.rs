@@ -1,4 +1,4 @@
-//! Tests of diskless acknowledgments and of toggling `ottla.diskless.enable`.
+//! Tests for diskless acknowledgments and for toggling `ottla.diskless.enable`.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ async fn journal_wakes_acks_1_while_the_high_watermark_waits_for_followers() {
     let appended = host.append();
     let waiter = Waiter::for_commit();
     let _registration = host.partition.waiters().register(&waiter, WakeCondition::Committed(1));
-    timeout(OUTAGE, waiter.woken()).await.expect("the upload wakes it");
+    timeout(OUTAGE, waiter.woken()).await.expect("the upload should wake the waiter");
     let is_acknowledged = |acks| host.partition.is_acknowledged(&appended, acks);
     assert_eq!((is_acknowledged(1), is_acknowledged(-1)), (Ok(true), Ok(false)));
     follow(&host.partition, 2, 0, 1);
@@ -62,7 +62,7 @@ async fn uploads_respect_their_interval() {
         sleep(Duration::from_millis(1)).await;
     }
     wait_until(|| host.high_watermark() == 100).await;
-    let counts = host.fixture.partitions().log_store_report().expect("there is a store").counts;
+    let counts = host.fixture.partitions().log_store_report().expect("object storage is configured").counts;
     assert!((1..=12).contains(&counts.uploads), "{counts:?}");
 }
 
@@ -103,7 +103,7 @@ async fn switch_off_releases_waiters_with_the_next_epoch_and_needs_no_store() {
     let appended = host.append();
     host.fixture.apply([config("t", DISKLESS_ENABLE, Some("false"))]);
     sleep(OUTAGE / 4).await;
-    assert_eq!(host.partition.is_acknowledged(&appended, -1), Ok(false), "the claim holds");
+    assert_eq!(host.partition.is_acknowledged(&appended, -1), Ok(false), "the claim is still valid");
     host.switch_off();
     assert_eq!(host.partition.is_acknowledged(&appended, -1), Ok(true));
     let host = host.restart().await;

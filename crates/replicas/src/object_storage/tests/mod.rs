@@ -1,4 +1,4 @@
-//! Tests of snapshots and diskless partitions, with an in-memory disk and object store.
+//! Tests for snapshots and diskless partitions, using an in-memory disk and object store.
 //!
 //! # Layout
 //! - `snapshots`: snapshot scheduling
@@ -31,7 +31,7 @@ const DISKLESS: [(&str, &str); 1] = [(DISKLESS_ENABLE, "true")];
 /// Longer than every timeout, but shorter than the limit of [`wait_until`].
 const OUTAGE: Duration = Duration::from_secs(1200);
 
-/// A broker that has topic `t` with one partition.
+/// A broker hosting the single-partition topic `t`.
 struct Host {
     fixture: Fixture,
     bucket: Bucket,
@@ -99,7 +99,7 @@ impl Host {
     }
 
     fn append(&self) -> AppendInfo {
-        self.partition.append(batch(&["value"]), append(1)).expect("a leader that serves")
+        self.partition.append(batch(&["value"]), append(1)).expect("the leader should be serving")
     }
 
     /// Appends `records` records, waiting for each acknowledgment.
@@ -119,7 +119,7 @@ impl Host {
     }
 
     fn report(&self) -> StoredTopicReport {
-        let report = self.fixture.partitions().log_store_report().expect("there is a store");
+        let report = self.fixture.partitions().log_store_report().expect("object storage is configured");
         report.by_topic.get("t").copied().unwrap_or_default()
     }
 
@@ -138,7 +138,7 @@ impl Host {
             cluster_id: "cluster".to_owned(),
             catalog: None,
         });
-        store.describe(&self.partition.remote_id()).await.expect("the store is there")
+        store.describe(&self.partition.remote_id()).await.expect("the store should be available")
     }
 
     async fn stored_end(&self) -> Option<i64> {

@@ -1,4 +1,4 @@
-//! Tests of snapshot scheduling.
+//! Tests for snapshot scheduling.
 
 use std::time::Duration;
 

@@ -40,8 +40,8 @@ impl ReplicaManager {
         let is_active = self.cluster.image().broker(own).is_some_and(|broker| broker.is_active());
         if known == Some(actual) {
             if is_active && candidacy(image, own) == Candidacy::Next {
-                // Apache Kafka's controller elects based on the directories before a report, so a
-                // second report is needed to trigger the election.
+                // Apache Kafka's controller bases the election on the directory assignments from
+                // before the report, so a second report is needed to trigger it.
                 self.report_assignment(replica, actual);
             } else {
                 self.assignments.0.lock().remove(&replica);

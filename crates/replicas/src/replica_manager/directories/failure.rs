@@ -19,8 +19,8 @@ impl ReplicaManager {
         self.states.notify(DirectoryEvent::Stop);
     }
 
-    /// Takes all partitions in a directory offline and returns their number. Their requests fail
-    /// with `KAFKA_STORAGE_ERROR` until the node restarts.
+    /// Takes all partitions in a directory offline and returns how many there were. Requests for
+    /// them fail with `KAFKA_STORAGE_ERROR` until the node restarts.
     pub fn take_offline(&self, directory: usize) -> usize {
         let _state_change_guard = self.state_change_lock.lock();
         let topics: Vec<Arc<TopicReplicas>> = self.topics.all();

@@ -90,7 +90,8 @@ impl ReplicaManager {
         // check.
         if let Some(directory) = self.loading.waiting_in(name) {
             let open = &self.directories[directory];
-            // The assigned directory cannot have held the logs of two topics under one name, so its file need not be read.
+            // The assigned directory cannot have held logs for two topics with the same name, so
+            // there is no need to read the file.
             return Some(open.id) == assigned
                 || is_own(open.log_directory.read_topic_id(name).ok().flatten());
         }

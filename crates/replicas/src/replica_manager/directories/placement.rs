@@ -23,7 +23,7 @@ pub enum Placement {
     /// Fewest logs first.
     #[default]
     Logs,
-    /// Most free bytes first; fewest logs among those that share a file system.
+    /// Most free bytes first, then fewest logs among directories that share a file system.
     Bytes,
 }
 
@@ -60,7 +60,7 @@ impl DirectorySettings {
 /// topic.
 const REQUESTED_DIRECTORIES_MAX: usize = 100_000;
 
-/// Directories that were requested for logs that do not exist yet.
+/// Directories requested for logs that do not exist yet.
 #[derive(Debug, Default)]
 pub(in crate::replica_manager) struct RequestedDirectories(Mutex<HashMap<TopicPartition, usize>>);
 

@@ -1,4 +1,4 @@
-//! The state of each log directory: whether it is online or cordoned, and its number of logs.
+//! The state of each log directory: whether it is online or cordoned, and its log count.
 //!
 //! Storage errors are reported here, and a dedicated thread takes a failed directory's partitions
 //! offline. As in Kafka, the directory stays offline until the node restarts.
@@ -26,7 +26,7 @@ pub enum DirectoryEvent {
     Stop,
 }
 
-/// One log directory.
+/// A log directory's state.
 #[derive(Debug)]
 struct State {
     path: PathBuf,
@@ -44,7 +44,7 @@ pub(crate) struct DirectoryStates {
     waiting: Mutex<Option<Receiver<DirectoryEvent>>>,
 }
 
-/// A guard that counts one log toward its directory's total until it is released.
+/// A guard that counts a log toward its directory's total until it is released.
 #[derive(Debug)]
 pub(crate) struct DirectorySlot {
     states: Arc<DirectoryStates>,
@@ -83,7 +83,7 @@ impl DirectoryStates {
 
     /// Reports a storage error. The directory goes offline if its disk is the cause.
     pub(crate) fn report(&self, directory: usize, error: &Error) {
-        // A log that has moved may still fail on the disk that it came from.
+        // A log that has moved may still hit an error on its old disk.
         let directory = error.path().and_then(|path| self.directory_containing(path)).unwrap_or(directory);
         if error.is_disk_failure() || (error.is_path_error() && self.is_gone(directory)) {
             self.fail(directory, error);
@@ -146,7 +146,7 @@ impl DirectoryStates {
         self.states[directory].logs.load(Ordering::Relaxed)
     }
 
-    /// Adds one log to a directory's count.
+    /// Increments a directory's log count.
     pub(crate) fn slot(self: &Arc<Self>, directory: usize) -> DirectorySlot {
         self.states[directory].logs.fetch_add(1, Ordering::Relaxed);
         DirectorySlot { states: Arc::clone(self), directory, is_taken: AtomicBool::new(true) }
@@ -188,7 +188,7 @@ mod tests {
 
     fn states() -> Arc<DirectoryStates> {
         let disk = MemoryDisk::new(1);
-        disk.create_dir_all(Path::new("/a")).expect("a free name");
+        disk.create_dir_all(Path::new("/a")).expect("an unused name");
         let paths = ["/a", "/b"].map(PathBuf::from);
         Arc::new(DirectoryStates::new(Arc::new(disk), paths.into_iter()))
     }
@@ -201,13 +201,13 @@ mod tests {
     #[test]
     fn broken_disks_fail_their_directory_once_and_full_ones_never() {
         let states = states();
-        let receiver = states.take_event_receiver().expect("taken for the first time");
+        let receiver = states.take_event_receiver().expect("not taken yet");
         states.report(0, &error("/a/t-0/0.log", 28));
         states.report(0, &error("/a/t-0/0.log", 2));
-        assert!(!states.is_offline(0), "the directory is there");
+        assert!(!states.is_offline(0), "the directory still exists");
         states.report(1, &error("/a/t-0/0.log", 5));
         states.report(0, &error("/a/t-0/0.log", 5));
-        assert!(states.is_offline(0) && !states.is_offline(1), "the path counts");
+        assert!(states.is_offline(0) && !states.is_offline(1), "the error's path determines which directory goes offline");
         states.report(1, &error("/b/t-0/0.log", 2));
         assert!(states.is_offline(0) && states.is_offline(1), "there is no /b");
         assert_eq!(states.offline_count(), 2);

@@ -1,4 +1,4 @@
-//! Starts moves of logs between directories (KIP-113, AlterReplicaLogDirs).
+//! Starts moving logs between directories (KIP-113, AlterReplicaLogDirs).
 //!
 //! A move begins with an empty future log in the destination directory, which the `copier` threads
 //! fill. A future log left by the previous process is resumed.

@@ -26,10 +26,10 @@ const STEP_BYTES: usize = 1 << 20;
 const LAST_STEP_BYTES: usize = 256 << 10;
 /// How often a waiting thread checks whether it should stop.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// No rate is set.
+/// Indicates that no rate limit is set.
 const NO_LIMIT: i64 = i64::MAX;
 
-/// The copying threads.
+/// The copier threads.
 #[derive(Debug)]
 pub struct Copiers {
     shared: Arc<Shared>,

@@ -1,4 +1,4 @@
-//! Resolves duplicate logs of a partition before any of them is opened.
+//! Resolves duplicate logs for a partition before any of them is opened.
 //!
 //! Duplicates result from a crash between the last two renames of a move, or from a directory that
 //! returns after the node ran without it and created an empty replacement log. The log that has
@@ -14,7 +14,7 @@ use ottla_wire::TopicPartition;
 use crate::partition::KnownReplica;
 use crate::replica_manager::{LoadError, OpenDirectory};
 
-/// The directory index and contents of one duplicate log.
+/// The directory index and contents of a duplicate log.
 type DuplicateLog = (usize, LogContents);
 
 /// Removes duplicates so that `listings`, which is indexed by directory, has one log per partition.

@@ -1,4 +1,4 @@
-//! Tests of moving logs between directories on an in-memory disk.
+//! Tests for moving logs between directories on an in-memory disk.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -56,7 +56,7 @@ fn in_directory(image: &MetadataImage, directory: Uuid) -> MetadataImage {
     image
 }
 
-/// Runs the copying threads until no move is left.
+/// Runs the copier threads until all moves have finished.
 fn copy(fixture: &Fixture) {
     let copiers = Copiers::new(Arc::clone(&fixture.broker.partitions), fixture.clock.clone());
     copiers.start(Some(1)).expect("a thread");
@@ -86,7 +86,7 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert_eq!(fixture.subdirectories("/b"), ["t-0"]);
     let left = fixture.subdirectories("/a");
     assert!(left.len() == 1 && left[0].ends_with("-delete"), "{left:?}");
-    let assignments = fixture.partitions().next_assignments().expect("it lies elsewhere");
+    let assignments = fixture.partitions().next_assignments().expect("the log is in a different directory");
     assert_eq!(assignments[0].id, fixture.partitions().directory_ids()[1]);
     // Appends continue at the same offset.
     let appended = partition.append(batch(&["more"]), append(1)).expect("appended");
@@ -123,7 +123,7 @@ async fn copies_are_truncated_with_their_log() {
     assert_eq!(request_move(&fixture, "/b"), Ok(()));
     partition.copy_chunk(1 << 20, START_MS).expect("copied");
     // Truncate the log as a follower of a new leader would.
-    partition.with_log(|log| log.truncate_to(1, START_MS)).expect("open").expect("cut");
+    partition.with_log(|log| log.truncate_to(1, START_MS)).expect("open").expect("truncated");
     fixture.move_leadership(partition.topic_id(), BROKER);
     for value in ["other", "records", "altogether"] {
         partition.append(batch(&[value]), append(1)).expect("appended");
@@ -212,7 +212,7 @@ async fn impossible_moves_get_kafkas_error_codes() {
     };
     fixture.partitions().states.report(1, &error);
     assert_eq!(request_move(&fixture, "/b"), Err(ErrorCode::KafkaStorageError));
-    assert_eq!(request_move(&fixture, "/a"), Ok(()), "where it is");
+    assert_eq!(request_move(&fixture, "/a"), Ok(()), "the log is already in that directory");
 }
 
 /// A crash between the two renames that end a move leaves the log in both directories.
@@ -235,7 +235,7 @@ async fn log_with_records_replaces_an_empty_one() {
     for known in [1, 0] {
         let before = fixture();
         before.partitions().shutdown(BrokerEpoch(1), START_MS);
-        before.disk.create_dir_all(Path::new("/b/t-0")).expect("a free name");
+        before.disk.create_dir_all(Path::new("/b/t-0")).expect("an unused name");
         let known = before.partitions().directory_ids()[known];
         let after = restarted(before, known);
         assert_eq!(after.partition("t", 0).directory(), 0);
@@ -250,10 +250,10 @@ async fn preallocated_log_is_considered_empty() {
     let mut before = fixture();
     before.apply([config("t", "preallocate", Some("true"))]);
     before.partitions().shutdown(BrokerEpoch(1), START_MS);
-    before.disk.create_dir_all(Path::new("/b/t-0")).expect("a free name");
+    before.disk.create_dir_all(Path::new("/b/t-0")).expect("an unused name");
     let path = Path::new("/b/t-0/00000000000000000000.log");
-    let segment = before.disk.open(path, OpenMode::CreateNew).expect("a free name");
-    segment.allocate(1 << 20).expect("room");
+    let segment = before.disk.open(path, OpenMode::CreateNew).expect("an unused name");
+    segment.allocate(1 << 20).expect("enough disk space");
     drop(segment);
     let known = before.partitions().directory_ids()[1];
     let after = restarted(before, known);
@@ -270,7 +270,7 @@ async fn corrupt_future_logs_are_recreated() {
     let directory = before.subdirectories("/b").pop().expect("a copy");
     let path = Path::new("/b").join(directory).join("00000000000000000000.log");
     let segment = before.disk.open(&path, OpenMode::Write).expect("a segment");
-    // The checksum of a batch does not cover its offset.
+    // A batch's checksum does not cover its offset.
     let offset = (1_i64 << 40).to_be_bytes();
     segment.write_at(&[IoSlice::new(&offset)], 0).expect("written");
     drop(segment);
@@ -292,7 +292,7 @@ async fn corrupt_future_logs_are_recreated() {
 
 /// Copies the only segment of `t-0` into another directory.
 fn copy_to(fixture: &Fixture, directory: &str) {
-    fixture.disk.create_dir_all(Path::new(directory)).expect("a free name");
+    fixture.disk.create_dir_all(Path::new(directory)).expect("an unused name");
     let segment = "00000000000000000000.log";
     let from = Path::new("/a/t-0").join(segment);
     let records = ottla_world::disk::read_file(&fixture.disk, &from, 10_000).expect("a segment");

@@ -30,7 +30,7 @@ fn directories(fixture: &Fixture, topic: &str, count: i32) -> Vec<usize> {
 #[tokio::test]
 async fn new_logs_go_to_the_directory_with_the_fewest_and_are_reported() {
     let mut fixture = fixture(&["/a", "/b", "/c"]);
-    let events = fixture.partitions().directory_events().expect("taken for the first time");
+    let events = fixture.partitions().directory_events().expect("not taken yet");
     let id = fixture.create("t", 5, &[]);
     assert_eq!(directories(&fixture, "t", 5), [0, 1, 2, 0, 1]);
     assert_eq!(events.try_iter().collect::<Vec<_>>(), [DirectoryEvent::Assignments], "sent once");
@@ -43,7 +43,7 @@ async fn new_logs_go_to_the_directory_with_the_fewest_and_are_reported() {
     assert_eq!(reported, [(ids[0], id, 2), (ids[1], id, 2), (ids[2], id, 1)]);
     fixture.partitions().assignments_accepted(&assignments);
     assert!(fixture.partitions().next_assignments().is_none());
-    // The slot of a deleted log is free again.
+    // Deleting a log frees its slot.
     fixture.delete(id);
     fixture.create("u", 1, &[]);
     assert_eq!(directories(&fixture, "u", 1), [0]);
@@ -90,7 +90,7 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
     fixture.create("t", 4, &[]);
     let waiting = fixture.partition("t", 1);
     let partitions = fixture.partitions();
-    let events = partitions.directory_events().expect("taken for the first time");
+    let events = partitions.directory_events().expect("not taken yet");
     waiting.report(&broken());
     waiting.report(&broken());
     assert!(events.try_iter().any(|events| events == DirectoryEvent::Failed(1)));
@@ -103,16 +103,16 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
     assert_eq!(waiting.log_offsets().err(), Some(ErrorCode::KafkaStorageError));
     assert_eq!((partitions.offline_count(), partitions.offline_directory_count()), (2, 1));
     assert_eq!(partitions.online_directory_ids(), [partitions.directory_ids()[0]]);
-    // New topics go to the other directories, and no checkpoint is tried on the broken disk.
+    // New topics go to the other directories, and no checkpoint is attempted on the failed disk.
     fixture.create("u", 2, &[]);
     assert_eq!(directories(&fixture, "u", 2), [0, 0]);
     fixture.partitions().checkpoint_high_watermarks();
     fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
     let marked = |path: &str| {
         let marker = std::path::Path::new(path).join(".kafka_cleanshutdown");
-        ottla_world::Disk::exists(&fixture.disk, &marker).expect("a disk in memory")
+        ottla_world::Disk::exists(&fixture.disk, &marker).expect("an in-memory disk")
     };
-    assert!(marked("/a") && !marked("/b"), "its logs were not closed in order");
+    assert!(marked("/a") && !marked("/b"), "the logs in /b were not closed cleanly");
 }
 
 #[tokio::test]
@@ -164,7 +164,7 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
     let mut before = fixture(&["/a", "/b"]);
     let topic_id = before.create_replicated("t", 2, &[], &[BROKER, 2], &[BROKER]);
     assert_eq!(directories(&before, "t", 2), [0, 1]);
-    before.partition("t", 1).append(batch(&["kept"]), append(1)).expect("it leads");
+    before.partition("t", 1).append(batch(&["kept"]), append(1)).expect("the replica should be the leader");
     let lost = PartitionChangeRecord {
         topic_id,
         partition_id: 1,
@@ -195,6 +195,6 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
         fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
         (lost_directories, end)
     };
-    assert_eq!(reported(&["/a"]), (vec![], 0), "it stays lost");
+    assert_eq!(reported(&["/a"]), (vec![], 0), "the replica should stay marked as lost");
     assert_eq!(reported(&["/a", "/b"]), (vec![Uuid::from_halves(0xd1, 1)], 1));
 }

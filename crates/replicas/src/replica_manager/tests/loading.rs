@@ -1,4 +1,4 @@
-//! Tests of partitions whose logs are still loading.
+//! Tests for partitions whose logs are still loading.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use ottla_world::memory::{ManualClock, MemoryDisk};
 
 use crate::fixture::{Directories, Fixture, START_MS, append, batch};
 
-/// The disk of a killed broker: two topics with two records each, everything checkpointed.
+/// The disk left behind by a killed broker: two topics with two records each, fully checkpointed.
 fn killed_broker_disk() -> (MemoryDisk, Arc<ManualClock>, MetadataImage, [Uuid; 2]) {
     let mut fixture = Fixture::new();
     let ids = ["a", "b"].map(|topic| fixture.create(topic, 1, &[]));
@@ -70,7 +70,7 @@ async fn partitions_have_no_leader_until_their_log_is_open() {
     let mut fixture = Fixture::loading_on(disk, clock, image);
     assert_eq!(error_code(&fixture, "a"), Some(ErrorCode::NotLeaderOrFollower));
     assert_eq!(error_code(&fixture, "missing"), Some(ErrorCode::UnknownTopicOrPartition));
-    assert_eq!(fixture.partitions().offline_count(), 0, "it is not broken");
+    assert_eq!(fixture.partitions().offline_count(), 0, "a loading log should not count as offline");
     let remaining = |fixture: &Fixture| {
         fixture.partitions().loading_progress().map(|each| each.remaining_logs).collect::<Vec<_>>()
     };
@@ -82,7 +82,7 @@ async fn partitions_have_no_leader_until_their_log_is_open() {
     for topic in ["a", "b"] {
         let offsets = fixture.partition(topic, 0).log_offsets().expect("online");
         assert_eq!((offsets.log_start, offsets.high_watermark, offsets.log_end), (1, 2, 2));
-        fixture.partition(topic, 0).append(batch(&["z"]), append(1)).expect("it leads");
+        fixture.partition(topic, 0).append(batch(&["z"]), append(1)).expect("the replica should be the leader");
     }
     assert_eq!(remaining(&fixture), [0]);
 }

@@ -75,7 +75,7 @@ async fn emptied_directory_does_not_affect_replicas_that_are_assigned_elsewhere(
 #[tokio::test]
 async fn log_of_an_earlier_topic_does_not_stand_in_for_a_lost_one() {
     let (fixture, _) = running();
-    fixture.disk.create_dir_all(Path::new("/a/t-1")).expect("a free name");
+    fixture.disk.create_dir_all(Path::new("/a/t-1")).expect("an unused name");
     let text = format!("version: 0\ntopic_id: {}", Uuid::from_halves(9, 9));
     replace_file(&fixture.disk, Path::new("/a/t-1/partition.metadata"), text.as_bytes())
         .expect("written");

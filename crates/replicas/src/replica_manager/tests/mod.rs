@@ -1,4 +1,4 @@
-//! Tests of the replica manager on an in-memory disk.
+//! Tests for the replica manager on an in-memory disk.
 //!
 //! # Layout
 //! - `reconcile`: applying metadata updates

@@ -73,7 +73,7 @@ async fn reassigned_replicas_are_deleted() {
 async fn topic_recreated_during_downtime_gets_a_new_log() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    fixture.partition("a", 0).append(batch(&["old"]), append(1)).expect("leads");
+    fixture.partition("a", 0).append(batch(&["old"]), append(1)).expect("the replica should be the leader");
     fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     let Fixture { disk, clock, broker, .. } = fixture;
     drop(broker);
@@ -83,7 +83,7 @@ async fn topic_recreated_during_downtime_gets_a_new_log() {
     others.create("a", 1, &[]);
     let fixture = Fixture::on(disk, clock, &["/data"], others.image.as_ref().clone());
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("open").log_end, 0);
-    // The old log is set aside: only an operator knows that nobody needs it.
+    // The old log is set aside, because only an operator can tell whether it is still needed.
     assert_eq!(fixture.subdirectories("/data").len(), 3, "{:?}", fixture.subdirectories("/data"));
 }
 
@@ -127,7 +127,7 @@ async fn records_and_offsets_survive_a_clean_restart() {
     fixture.partition("a", 0).append(batch(&["x", "y"]), append(-1)).expect("appended");
     fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     assert!(fixture.disk.exists(Path::new("/data/.kafka_cleanshutdown")).expect("a disk"));
-    // While the broker is down a topic is deleted.
+    // A topic is deleted while the broker is down.
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     let mut image = image.as_ref().clone();
@@ -189,25 +189,25 @@ async fn full_disks_stop_appends_until_there_is_space() {
     fixture.create("a", 1, &small);
     let partition = fixture.partition("a", 0);
     for value in ["x", "y", "z"] {
-        partition.append(batch(&[value]), append(1)).expect("a disk with room");
+        partition.append(batch(&[value]), append(1)).expect("enough disk space");
     }
     fill(&fixture);
     for _ in 0..2 {
         let failure = partition.append(batch(&["w"]), append(1)).expect_err("a full disk");
         assert_eq!(failure.code, ErrorCode::KafkaStorageError);
     }
-    assert_eq!(partition.log_offsets().map(|offsets| offsets.log_end), Ok(3), "reads go on");
+    assert_eq!(partition.log_offsets().map(|offsets| offsets.log_end), Ok(3), "reads should still work");
     assert_eq!(fixture.partitions().offline_count(), 0);
     fixture.partitions().resume_full_logs(START_MS);
     partition.append(batch(&["w"]), append(1)).expect_err("nothing was deleted");
 
     // Keep the last segment, because a full disk may have no space to create a new one.
-    let deletion = partition.delete_records(2).expect("it needs no room");
+    let deletion = partition.delete_records(2).expect("deleting records needs no free space");
     assert_eq!(deletion.low_watermark, 2);
     fixture.disk.set_faults(Faults::default());
-    partition.append(batch(&["w"]), append(1)).expect_err("until the next try");
+    partition.append(batch(&["w"]), append(1)).expect_err("appends should fail until the next attempt to resume");
     fixture.partitions().resume_full_logs(START_MS);
-    let appended = partition.append(batch(&["w"]), append(1)).expect("it has room");
+    let appended = partition.append(batch(&["w"]), append(1)).expect("space should be available again");
     assert_eq!(appended.base_offset, 3);
 }
 
@@ -232,7 +232,7 @@ async fn logs_are_created_once_the_disk_has_space() {
     fixture.disk.set_faults(Faults::default());
     let created = fixture.partitions().create_missing(START_MS);
     assert_eq!(created, [TopicPartition::new("b", 0)]);
-    fixture.partition("b", 0).append(batch(&["x"]), append(1)).expect("it serves");
+    fixture.partition("b", 0).append(batch(&["x"]), append(1)).expect("the partition should be available");
     assert_eq!(fixture.partitions().create_missing(START_MS), []);
     assert_eq!(fixture.partitions().offline_count(), 0);
 }

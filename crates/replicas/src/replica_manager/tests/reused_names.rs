@@ -1,4 +1,4 @@
-//! Tests of logs that reuse a name, either because a topic was recreated or because a replica was
+//! Tests for logs that reuse a name, either because a topic was recreated or because a replica was
 //! reassigned away and back.
 
 use std::path::Path;
@@ -22,7 +22,7 @@ const CHECKPOINTS: [&str; 4] = [
     "cleaner-offset-checkpoint",
 ];
 
-/// A broker whose topic `t` has offset 3 in every checkpoint of `/a`.
+/// A broker whose topic `t` has offset 3 in every checkpoint file in `/a`.
 fn with_old_topic(directories: &[&str]) -> (Fixture, Uuid) {
     let clock = Arc::new(ManualClock::new(START_MS));
     let mut fixture = Fixture::on(MemoryDisk::new(1), clock, directories, MetadataImage::empty());
@@ -126,7 +126,8 @@ async fn offline_replica_reassigned_away_and_back_is_created_again() {
     assert_new_record_survives_a_kill(fixture);
 }
 
-/// After a clean shutdown the damaged log cannot be opened. After a crash it opens without a topic id.
+/// After a clean shutdown, the damaged log cannot be opened. After a crash, it opens without a
+/// topic ID.
 #[tokio::test]
 async fn log_with_a_corrupt_topic_id_is_not_adopted_by_a_later_topic() {
     for is_clean in [true, false] {
@@ -169,7 +170,7 @@ async fn move_removes_old_offsets_from_its_destination() {
     fixture.create("t", 1, &[]);
     assert_eq!(fixture.partition("t", 0).directory(), 1);
     let name = TopicPartition::new("t", 0);
-    fixture.partitions().move_to(&name, "/a", &fixture.image, START_MS).expect("a move");
+    fixture.partitions().move_to(&name, "/a", &fixture.image, START_MS).expect("the move should start");
     assert!(stale_checkpoints(&fixture).is_empty());
 }
 
@@ -180,7 +181,7 @@ async fn copy_of_a_topic_that_was_recreated_while_the_broker_was_down_is_removed
     fixture
         .partitions()
         .move_to(&partition.name(), "/b", &fixture.image, START_MS)
-        .expect("a move");
+        .expect("the move should start");
     while partition.copy_chunk(1 << 20, START_MS).expect("copied") != CopyOutcome::CaughtUp {}
     let mut image = recreated_image();
     let change = PartitionChangeRecord {

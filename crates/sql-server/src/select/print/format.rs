@@ -13,10 +13,10 @@ use ottla_sql::json::Json;
 use ottla_sql::schemas::Schemas;
 use ottla_sql::types::{Column, SqlType};
 
-/// Window bounds that are plausible in a key of unknown format: the years 2000 to 2100.
+/// Plausible window bounds for a key of unknown format: the years 2000 to 2100.
 const PLAUSIBLE_TIMES_MS: std::ops::Range<i64> = 946_684_800_000..4_102_444_800_000;
 
-/// A key or a value of a record.
+/// A record key or value.
 #[derive(Clone, Copy)]
 pub(super) struct Data<'a> {
     pub bytes: &'a [u8],
@@ -91,7 +91,7 @@ impl Format {
     pub fn render(self, data: Data<'_>) -> Option<String> {
         let Some(window) = self.window else { return self.encoding.render(data) };
         let (rest, start) = split_time(data.bytes)?;
-        // Only the key of a session contains the end of its window.
+        // Only session window keys include the window end.
         let (bytes, end) = match window {
             WindowKind::Session => split_time(rest).map(|(key, end)| (key, end.to_string()))?,
             _ => (rest, "-".to_owned()),

@@ -1,4 +1,5 @@
-//! The source partitions of a push query. This module knows offsets and lag, but not what happens to the records.
+//! A push query's source partitions. This module tracks offsets and lag, but knows nothing about
+//! how records are processed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,15 +18,15 @@ use crate::server::Server;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_RECORDS_MAX: usize = 2000;
-/// Default of `buffered.records.per.partition`.
+/// Default for `buffered.records.per.partition`.
 const BUFFERED_RECORDS: i64 = 1000;
 
-/// A consumer of all source partitions of a query.
+/// A consumer for all of a query's source partitions.
 pub(super) struct Inputs {
     consumer: Consumer,
     partitions: BTreeMap<TopicPartition, Input>,
     counts: PartitionCounts,
-    /// True if the query ends with the records that existed at its start.
+    /// True if the query ends after reading the records that existed when it started.
     is_bounded: bool,
     /// True while the priority tables are loading and all other partitions are paused.
     is_loading: bool,
@@ -39,9 +40,9 @@ pub(super) struct Inputs {
 }
 
 struct Input {
-    /// End offset at the start of the query, until the consumer has reached it.
+    /// The end offset when the query started. Cleared once the consumer reaches it.
     backlog_end: Option<i64>,
-    /// True if the other topics are not read until the backlog of this partition has been read.
+    /// True if this partition's backlog must be read before the other topics.
     is_read_first: bool,
     /// When the tasks last ran out of records for the partition.
     empty_since: Option<Instant>,
@@ -100,7 +101,7 @@ impl Inputs {
         Ok(inputs)
     }
 
-    /// Adds the partitions of a topic, and returns their start offsets.
+    /// Adds a topic's partitions and returns their start offsets.
     async fn add_topic(
         &mut self,
         topic: &InputTopic,
@@ -141,7 +142,7 @@ impl Inputs {
         self.counts.clone()
     }
 
-    /// Starts to read partitions that were added to the topics, from their first record. Returns true if there are any.
+    /// Starts reading newly added partitions from the beginning. Returns true if there are any.
     pub async fn read_added_partitions(&mut self) -> Result<bool, Error> {
         if self.is_bounded {
             return Ok(false);
@@ -170,7 +171,8 @@ impl Inputs {
         &mut self,
         buffered: impl Fn(&TopicPartition) -> usize,
     ) -> Result<(), Error> {
-        // The records of the previous poll have been processed, because no partition was awaited at the end of the backlog.
+        // The records from the previous poll have been processed, because no task was waiting on a
+        // partition at the end of the backlog.
         self.is_loading = self
             .partitions
             .values()
@@ -216,7 +218,8 @@ impl Inputs {
         Ok(records)
     }
 
-    /// Partitions whose next record must be fetched before records of other partitions may overtake it (KIP-695).
+    /// Partitions whose next record must be fetched before records from other partitions can be
+    /// processed (KIP-695).
     pub fn awaited(&self) -> BTreeSet<TopicPartition> {
         let Some(idle) = self.idle.filter(|_| !self.is_bounded) else { return BTreeSet::new() };
         let is_awaited = |partition: &TopicPartition, input: &Input| {

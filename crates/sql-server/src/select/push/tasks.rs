@@ -1,12 +1,13 @@
-//! The tasks of a push query. This module does no IO.
+//! A push query's tasks. This module performs no I/O.
 //!
 //! As in a persistent query, there is one task for each sub-topology and partition, with its own stream time and stores. A
 //! task takes the record with the smallest timestamp, and waits while one of its partitions has unread records but none
 //! buffered.
 //!
-//! A record for a repartition topic is passed to its task in memory and processed before the next source record, so these
-//! queues hold no more than the results of one source record. For the receiving task to see its inputs in timestamp order,
-//! the tasks of such a query run in lockstep: the next source record is the oldest of all their partitions.
+//! A record bound for a repartition topic is passed to its task in memory and processed before the
+//! next source record, so these queues never hold more than a single source record's results. To
+//! give the receiving task its inputs in timestamp order, such a query's tasks run in lockstep: the
+//! next source record is the oldest across all their partitions.
 //!
 //! A persistent query cannot join topics whose partition counts differ. A push query can: each sub-topology then has one
 //! task, which merges all partitions by timestamp.
@@ -40,7 +41,7 @@ pub(super) struct Tasks {
 struct LocalTask {
     id: TaskId,
     task: Task,
-    /// Partitions of source topics that the task reads.
+    /// The source partitions that the task reads.
     sources: Vec<TopicPartition>,
     /// True if the task writes to a repartition topic.
     feeds_others: bool,
@@ -102,7 +103,7 @@ impl Tasks {
                     self.readers.insert(source.clone(), index);
                     local.sources.push(source);
                 } else {
-                    // The plan lists the tasks of a sub-topology in partition order.
+                    // The plan lists a sub-topology's tasks in partition order.
                     let queue = RepartitionQueue { reader: index, next_offset: 0 };
                     self.repartitions.entry(Arc::clone(topic)).or_default().push(queue);
                 }
@@ -115,7 +116,7 @@ impl Tasks {
         Ok(())
     }
 
-    /// Starts one task for each sub-topology, which reads all partitions of its topics.
+    /// Starts one task per sub-topology. Each task reads all partitions of its topics.
     fn start_merged(&mut self, counts: &PartitionCounts, now: i64) -> Result<()> {
         let single = counts.keys().map(|topic| (Arc::clone(topic), 1)).collect();
         let plan = TaskPlan::new(&self.subtopologies, &single)?;
@@ -165,12 +166,12 @@ impl Tasks {
         Ok(LocalTask { id, task, sources: Vec::new(), feeds_others })
     }
 
-    /// Number of records of a source partition that have not been processed yet.
+    /// Number of unprocessed records for a source partition.
     pub fn buffered(&self, partition: &TopicPartition) -> usize {
         self.readers.get(partition).map_or(0, |index| self.tasks[*index].buffered(partition))
     }
 
-    /// Adds records of source partitions to the queues of their tasks.
+    /// Adds source records to their tasks' queues.
     pub fn add_records(&mut self, records: Vec<ConsumerRecord>) -> Result<()> {
         for record in records {
             let index = self.readers[&record.topic_partition()];
@@ -191,8 +192,8 @@ impl Tasks {
         Ok(())
     }
 
-    /// Processes the buffered records that cannot be preceded by a record of an `awaited` partition, then flushes the
-    /// caches. Returns true if it stopped early because the output `is_full`.
+    /// Processes the buffered records that no record from an `awaited` partition could precede,
+    /// then flushes the caches. Returns true if it stopped early because the output `is_full`.
     pub fn process(
         &mut self,
         now: i64,
@@ -220,7 +221,7 @@ impl Tasks {
         Ok(has_stopped_early)
     }
 
-    /// Processes the records of some tasks in timestamp order, until one of the tasks has to wait.
+    /// Processes the given tasks' records in timestamp order, until one of the tasks has to wait.
     fn process_in_lockstep(
         &mut self,
         indexes: Range<usize>,
@@ -237,15 +238,16 @@ impl Tasks {
             let Some((_, index)) = oldest else { break };
             let produced = self.tasks[index].process_one()?;
             let receivers = self.repartition(produced)?;
-            // A receiver may have taken an equally old record of its own sources first.
+            // A receiving task may have first taken a record with the same timestamp from its own
+            // sources.
             must_wait =
                 receivers.iter().chain([&index]).any(|index| self.tasks[*index].must_wait(awaited));
         }
         Ok(())
     }
 
-    /// Processes the records for repartition topics and everything that they lead to, and returns the indexes of the tasks
-    /// that received any. Changelog records are dropped.
+    /// Processes the records bound for repartition topics, along with any records they produce in
+    /// turn. Returns the indexes of the tasks that received records. Changelog records are dropped.
     fn repartition(&mut self, produced: Vec<ProducerRecord>) -> Result<Vec<usize>> {
         let mut receivers = Vec::new();
         let mut pending = VecDeque::from(produced);
@@ -288,17 +290,18 @@ impl LocalTask {
         let has_processed = self.task.process()?;
         assert!(has_processed, "a task with buffered records must make progress");
         if self.feeds_others {
-            // A change that stayed in a cache would reach the other task after newer records.
+            // A change left in a cache would reach the other task after newer records.
             self.task.commit()?;
         }
         Ok(self.task.take_produced())
     }
 }
 
-/// The partition that the producer of a persistent query would choose.
+/// The partition that a persistent query's producer would choose.
 fn partition_of(record: &ProducerRecord, count: i32) -> i32 {
     match (record.partition, record.partition_by.as_ref().or(record.key.as_ref())) {
-        // A response of a foreign-key join names a source partition, of which a merging task reads several.
+        // A foreign-key join response names a source partition, but a merging task reads several
+        // source partitions.
         (Some(partition), _) => partition.rem_euclid(count),
         (None, Some(key)) => partition_for_key(key, count),
         (None, None) => 0,

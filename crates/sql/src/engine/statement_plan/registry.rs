@@ -9,7 +9,7 @@ use ottla_registry::state::content::Guid;
 use super::PlannedSchemas;
 use crate::schemas::{RegisteredSchema, Schemas};
 
-/// A registry wrapper that records the schemas that planning looks up, and any outage.
+/// A registry wrapper that records the schemas looked up during planning, and any outage.
 pub(in crate::engine) struct RecordingRegistry {
     inner: Arc<dyn Schemas>,
     lookups: Mutex<RecordedLookups>,
@@ -18,7 +18,7 @@ pub(in crate::engine) struct RecordingRegistry {
 #[derive(Default)]
 struct RecordedLookups {
     schemas: PlannedSchemas,
-    /// Ids of the schemas that were registered, by subject.
+    /// IDs of the registered schemas, by subject.
     registered: BTreeMap<String, u32>,
     outage: Option<String>,
 }
@@ -104,8 +104,8 @@ impl Schemas for RecordingRegistry {
     }
 }
 
-/// A registry wrapper that serves schemas from a stored plan. It queries the real registry only for
-/// a record's schema that is not in the plan.
+/// A registry wrapper that serves schemas from a stored plan. It queries the real registry only
+/// when a record's schema is not in the plan.
 pub(in crate::engine) struct PlannedRegistry {
     pub planned: PlannedSchemas,
     pub inner: Arc<dyn Schemas>,

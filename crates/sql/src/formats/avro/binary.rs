@@ -176,7 +176,8 @@ fn default_value(default: &SchemaJson) -> Datum {
     }
 }
 
-/// Reads a value. The resolution says which of its parts become structs with a field for their branch.
+/// Reads a value. The resolution determines which of its parts become structs with a field per
+/// branch.
 pub(super) fn decode(
     schema: &AvroSchema,
     resolution: Option<&Resolution>,

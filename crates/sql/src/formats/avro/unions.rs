@@ -1,10 +1,11 @@
 //! Avro unions whose columns are structs with a field for each branch, named after the branch's type.
 //!
-//! A column can also have the type of the branches themselves, such as `STRING`, or be a struct with the fields of the records
-//! among them. The column's type decides which form is read.
+//! A column can also have the same type as the branches themselves, such as `STRING`, or be a
+//! struct with the fields of the record branches. The column's type determines which form is read.
 //!
-//! The writer's schema can be older than the columns, so a type that is not a union is treated as a union with one branch. As in
-//! Avro's schema resolution, a branch goes to the field with its name, or else to the first field that it can be promoted to.
+//! The writer schema can be older than the columns, so a non-union type is treated as a
+//! single-branch union. As in Avro's schema resolution, a branch maps to the field with the same
+//! name, or else to the first field that it can be promoted to.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -16,19 +17,20 @@ use crate::types::SqlType;
 
 type Field = (String, SqlType);
 
-/// How the values of a type are read into a column. A type has no resolution if no struct of branches is involved.
+/// How a type's values are read into a column. A type has no resolution unless it involves a branch
+/// struct (a struct with a field per branch).
 #[derive(Default)]
 pub struct Resolution {
-    /// The field that holds the value, if the column is a struct of branches.
+    /// The field that holds the value, if the column is a branch struct.
     pub field: Option<String>,
     /// The type to decode instead of the writer's, for a promotion between `string` and `bytes`.
     pub decode_as: Option<Primitive>,
-    /// The resolutions of a record's fields, a union's branches, or the items of an array or a map.
+    /// The resolutions for a record's fields, a union's branches, or the items in an array or map.
     parts: Vec<Option<Arc<Resolution>>>,
 }
 
 impl Resolution {
-    /// Returns the resolution of the field or the branch with this index. Items have the index 0.
+    /// Returns the resolution for the field or branch at this index. Array and map items use index 0.
     pub fn part(&self, index: usize) -> Option<&Self> {
         self.parts.get(index)?.as_deref()
     }
@@ -38,17 +40,18 @@ impl Resolution {
     }
 }
 
-/// Resolves a writer's schema against the columns of a key or a value.
+/// Resolves a writer schema against the key or value columns.
 pub fn resolve(schema: &AvroSchema, columns: &[Field], is_unwrapped: bool) -> Option<Arc<Resolution>> {
     let mut resolver = Resolver { schema, resolved: HashMap::new(), fitting: HashMap::new() };
     match columns {
         [(_, column)] if is_unwrapped => resolver.resolve(schema.root(), column),
-        // A single column takes every value that is not a record, whatever the column's name is.
+        // A single column accepts any non-record value, regardless of the column's name.
         _ => resolver.resolve_struct(schema.root(), columns, columns.len() > 1),
     }
 }
 
-/// Caches results by the type and the column's address, because nested unions reach the same pair along many paths.
+/// Caches results by type and column address, because nested unions reach the same pair along many
+/// paths.
 struct Resolver<'a> {
     schema: &'a AvroSchema,
     resolved: HashMap<(TypeId, *const SqlType), Option<Arc<Resolution>>>,
@@ -104,7 +107,7 @@ impl Resolver<'_> {
                 (None, Kind::Record(_, record)) => {
                     Resolution::from_parts(self.record_parts(record, fields))
                 }
-                // A branch that the struct omits leaves all of its fields null.
+                // If the struct has no field for this branch, all of its fields stay null.
                 (None, _) if has_branches => {
                     let field = Some(kind.simple_name().to_owned());
                     Some(Arc::new(Resolution { field, ..Resolution::default() }))
@@ -118,7 +121,7 @@ impl Resolver<'_> {
         }
     }
 
-    /// Resolves the types directly inside a type that is itself read into the column.
+    /// Resolves the immediate child types of a type that is itself read into the column.
     fn parts(&mut self, id: TypeId, column: &SqlType) -> Vec<Option<Arc<Resolution>>> {
         let schema = self.schema;
         match (schema.kind(id), column) {
@@ -152,10 +155,11 @@ impl Resolver<'_> {
         parts.collect()
     }
 
-    /// Returns true if a struct has the fields of the records among the branches.
+    /// Returns true if a struct holds the fields of the union's record branches.
     ///
-    /// A name can stand for both a record's field and a branch. The struct is then one of branches only if the branches fill
-    /// every field that the records' own fields would fill, and at least one more.
+    /// A name can refer to both a record field and a branch. In that case, the struct counts as a
+    /// branch struct only if the branches fill every field that the records' own fields would fill,
+    /// and at least one more.
     fn has_record_fields(&mut self, branches: &[TypeId], fields: &[Field]) -> bool {
         let schema = self.schema;
         let mut by_record = HashSet::new();
@@ -180,7 +184,7 @@ impl Resolver<'_> {
         !(by_record.is_empty() || branches_fill_more)
     }
 
-    /// Returns true if a column can hold at least a part of a type's values.
+    /// Returns true if a column can at least partially hold a type's values.
     fn fits(&mut self, id: TypeId, column: &SqlType) -> bool {
         let key = (id, std::ptr::from_ref(column));
         if let Some(fits) = self.fitting.get(&key) {
@@ -210,7 +214,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Returns the field that holds a branch in a struct of branches.
+/// Returns the field that holds a given branch in a branch struct.
 fn branch_field<'f>(schema: &AvroSchema, id: TypeId, fields: &'f [Field]) -> Option<&'f Field> {
     let kind = schema.kind(id);
     let named = field(fields, kind.simple_name()).filter(|(_, column)| match (kind, column) {
@@ -223,7 +227,7 @@ fn branch_field<'f>(schema: &AvroSchema, id: TypeId, fields: &'f [Field]) -> Opt
     named.or_else(|| fields.iter().find(|(name, column)| is_promotion(kind, name, column)))
 }
 
-/// Returns true if Avro promotes a type to the branch that a field stands for.
+/// Returns true if Avro can promote a type to the branch that a field represents.
 fn is_promotion(kind: &Kind, name: &str, column: &SqlType) -> bool {
     let Kind::Primitive(primitive) = kind else { return false };
     let is_named = |branch: &str| name.eq_ignore_ascii_case(branch);
@@ -238,7 +242,8 @@ fn is_promotion(kind: &Kind, name: &str, column: &SqlType) -> bool {
     }
 }
 
-/// Returns the type to decode if a `string` goes to the field for `bytes`, or the reverse. A cast would use Base64 instead.
+/// Returns the type to decode when a `string` maps to the `bytes` field, or vice versa. A cast
+/// would use Base64 instead.
 fn text_promotion(kind: &Kind, name: &str) -> Option<Primitive> {
     match kind {
         Kind::Primitive(Primitive::String) if name.eq_ignore_ascii_case("bytes") => {
@@ -251,7 +256,7 @@ fn text_promotion(kind: &Kind, name: &str) -> Option<Primitive> {
     }
 }
 
-/// Returns true if a column holds this kind of value, without regard to nested types.
+/// Returns true if a column holds this kind of value, ignoring nested types.
 fn has_shape(kind: &Kind, column: &SqlType) -> bool {
     match (kind, column) {
         (Kind::Primitive(Primitive::Null), _) => false,
@@ -283,7 +288,8 @@ fn is_recursive(schema: &AvroSchema, record: TypeId) -> bool {
     false
 }
 
-/// Returns the index of the branch and the value, if a value is a struct of the branches of a union with several types.
+/// If a value is the branch struct for a multi-type union, returns the selected branch's index and
+/// value.
 pub fn selected_branch<'a>(
     schema: &AvroSchema,
     branches: &[TypeId],
@@ -299,7 +305,8 @@ pub fn selected_branch<'a>(
         return None;
     }
     let chosen = fields.iter().find(|(_, value)| !value.is_null());
-    // The names may also be those of the records' own fields. The struct then has branches only if it holds a branch's record.
+    // The names may also match the records' own fields. In that case, it is a branch struct only if
+    // it holds a branch's record.
     let is_record_field = |name: &str| branches.iter().any(|id| has_field(schema, *id, name));
     let holds_record = match chosen {
         Some((name, Datum::Struct(members))) => {
@@ -326,7 +333,7 @@ fn is_null(kind: &Kind) -> bool {
     matches!(kind, Kind::Primitive(Primitive::Null))
 }
 
-/// Returns the number of branches other than null.
+/// Returns the number of non-null branches.
 fn type_count(schema: &AvroSchema, branches: &[TypeId]) -> usize {
     branches.iter().filter(|branch| !is_null(schema.kind(**branch))).count()
 }

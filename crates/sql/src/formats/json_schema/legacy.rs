@@ -1,5 +1,5 @@
-//! The inference of plan version 1, which recognizes only the schemas that SQL itself writes and leaves other members out.
-//! It must not change, because the columns of existing sources depend on it.
+//! Type inference for plan version 1, which recognizes only the schemas that SQL itself writes and
+//! omits other members. It must not change, because the columns of existing sources depend on it.
 
 use crate::error::{Error, Result};
 use crate::json::Json;

@@ -1,4 +1,4 @@
-//! The JSON values whose form depends on their schema: decimals in Base64, and unions.
+//! JSON values whose representation depends on their schema: Base64-encoded decimals and unions.
 
 use ottla_registry::decoding::{Budget, TooLarge};
 use ottla_registry::model::{Kind, Meaning, Model, Type, TypeId, merge_branch, select_branches};
@@ -7,7 +7,8 @@ use crate::formats::infer::{are_union_fields, union_field_index};
 use crate::formats::json_text::Scales;
 use crate::json::Json;
 
-/// Returns the scale of a decimal that is written as its unscaled value in Base64, as Connect's converter does by default.
+/// Returns the scale of a decimal written as its Base64-encoded unscaled value, which is the
+/// default in Connect's converter.
 pub fn base64_scale(declared: &Type) -> Option<i32> {
     match (&declared.kind, declared.meaning()?) {
         (Kind::Bytes, Meaning::Decimal { scale, .. }) => scale,
@@ -55,7 +56,7 @@ pub fn find_decimals(
     Ok(())
 }
 
-/// Replaces each struct of branches with the value of its branch, wherever the schema has a union.
+/// Wherever the schema has a union, replaces the branch struct with the selected branch's value.
 pub fn unwrap_unions(model: &Model, id: TypeId, json: &mut Json) {
     let (id, _) = model.unwrap_nullable(id);
     match (model.kind(id), &mut *json) {

@@ -1,7 +1,8 @@
-//! The columns of a `oneof`.
+//! Maps a `oneof` to columns.
 //!
-//! ksqlDB has one struct for it, named after the `oneof` and its index, such as `kind_0`. A source may also have a column for
-//! each member. The codec reads and writes both forms.
+//! ksqlDB represents it as a single struct, named after the `oneof` and its index, such as
+//! `kind_0`. A source may also have a column for each member. The codec reads and writes both
+//! forms.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -9,7 +10,8 @@ use protox::prost_reflect::{FieldDescriptor, MessageDescriptor, OneofDescriptor}
 
 use crate::types::SqlType;
 
-/// Returns the `oneof`s of a message with the names of their structs, without those that stand for `optional` fields.
+/// Returns a message's `oneof`s and their struct names, excluding the synthetic ones for `optional`
+/// fields.
 pub(super) fn oneofs(
     message: &MessageDescriptor,
 ) -> impl Iterator<Item = (String, OneofDescriptor)> {
@@ -17,18 +19,19 @@ pub(super) fn oneofs(
     declared.map(|(index, oneof)| (format!("{}_{index}", oneof.name()), oneof))
 }
 
-/// The struct columns and struct fields of a source that may stand for a `oneof`. A `oneof` is decoded as a struct only if its
-/// name is among them.
+/// A source's struct columns and struct fields that may represent a `oneof`. A `oneof` is decoded
+/// as a struct only if its name is among them.
 #[derive(Default)]
 pub(super) struct StructNames {
-    /// The names that end with an index, in upper case.
+    /// The names that end with an index, in uppercase.
     names: BTreeSet<String>,
-    /// The `oneof`s of the subject's current schema that have a struct, by the full name of their message.
+    /// The `oneof`s in the subject's current schema that have a struct, keyed by full message name.
     current: HashMap<String, Vec<(String, OneofDescriptor)>>,
 }
 
 impl StructNames {
-    /// Collects the structs of the columns. `current` is a message of the subject's current schema.
+    /// Collects the structs in the columns. `current` is a message from the subject's current
+    /// schema.
     pub fn new(columns: &[(String, SqlType)], current: Option<&MessageDescriptor>) -> Self {
         let mut structs = Self::default();
         for (name, kind) in columns {
@@ -63,7 +66,8 @@ impl StructNames {
                 }
             }
         }
-        // The writer may have had a member outside of the `oneof`, or another name for the `oneof`.
+        // The writer schema may have had a member outside the `oneof`, or a different name for the
+        // `oneof`.
         for (name, oneof) in self.current.get(message.full_name()).into_iter().flatten() {
             if !found.iter().any(|(other, _)| other.eq_ignore_ascii_case(name)) {
                 let fields = oneof.fields().filter_map(|field| message.get_field(field.number()));

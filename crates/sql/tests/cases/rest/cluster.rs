@@ -129,7 +129,7 @@ impl Cluster {
         sql
     }
 
-    /// Sends a request with JSON; returns the status and the body.
+    /// Sends a JSON request and returns the response status and body.
     pub fn post(&self, server: &Server, path: &str, accept: &str, body: String) -> (u16, String) {
         self.send(&server.sql.addresses[0].to_string(), Method::POST, path, accept, body)
     }

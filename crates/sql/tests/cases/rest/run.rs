@@ -42,7 +42,7 @@ struct Run<'c> {
     cluster: &'c Cluster,
     server: &'c Server,
     case: &'c Case,
-    /// New names of the topics.
+    /// The topics' new names.
     topics: BTreeMap<String, String>,
     statements: Vec<String>,
 }
@@ -389,7 +389,7 @@ impl<'c> Run<'c> {
         Ok(())
     }
 
-    /// Waits until a query has committed the offsets of its inputs.
+    /// Waits until a query has committed its input offsets.
     fn wait_for(&self, query: &str, written: &BTreeMap<TopicPartition, i64>) -> Result<(), String> {
         let group = format!("_confluent-ksql-{}query_{query}", self.server.service);
         let source_topics = self.server.sql.source_topics(query);

@@ -115,19 +115,19 @@ impl Group {
             let active =
                 assigned.info.tasks(&assigned.partitions).expect("as many tasks as partitions");
             for (task, partitions) in &active {
-                assert_eq!(*partitions, self.tasks.tasks[task].partitions, "{task} reads them all");
+                assert_eq!(*partitions, self.tasks.tasks[task].partitions, "{task} should get all of its partitions");
             }
             for key in &assigned.partitions {
                 assert!(read.insert(key, &member.id).is_none(), "{key:?} is assigned twice");
                 let owner = self.members.iter().find(|owner| owner.owned.contains(key));
                 let is_free = owner.is_none_or(|owner| owner.id == member.id);
-                assert!(is_free, "{key:?} is not revoked yet");
+                assert!(is_free, "{key:?} has not been revoked yet");
             }
             for task in active.keys().chain(assigned.info.standby_tasks.keys()) {
                 let is_new = copies.insert((member.subscription.process_id, *task));
                 // A task may change threads. The new thread waits until the old thread has revoked
                 // it.
-                assert!(is_new || assignment.needs_rebalance, "{task} runs twice in a process");
+                assert!(is_new || assignment.needs_rebalance, "{task} runs twice in the same process");
             }
         }
     }
@@ -140,7 +140,7 @@ impl Group {
                 return assignment;
             }
         }
-        panic!("the group does not come to rest");
+        panic!("the group did not converge");
     }
 
     /// Checks the invariants of a converged group.
@@ -150,7 +150,7 @@ impl Group {
         for (id, task) in &self.tasks.tasks {
             let infos = || assignment.members.values().map(|member| &member.info);
             let active = infos().filter(|info| info.active_tasks.contains(id)).count();
-            assert_eq!(active, 1, "{id} runs once");
+            assert_eq!(active, 1, "{id} should be active exactly once");
             let standby = infos().filter(|info| info.standby_tasks.contains_key(id)).count();
             assert_eq!(standby, if task.is_stateful() { standbys } else { 0 }, "replicas of {id}");
         }
@@ -200,7 +200,7 @@ fn every_task_runs_once_and_the_group_converges() {
             }
             let rest = group.converge();
             group.check_converged(&rest);
-            assert_eq!(group.rebalance(), rest, "nothing moves without a reason");
+            assert_eq!(group.rebalance(), rest, "a converged assignment should not change");
         }
     }
 }
@@ -230,7 +230,7 @@ fn members_without_known_lags_keep_their_tasks() {
         task.end_offset_sum = None;
     }
     let assignment = group.rebalance();
-    assert!(assignment.needs_rebalance, "it tries again later");
+    assert!(assignment.needs_rebalance, "a follow-up rebalance should be scheduled");
     for (id, member) in &assignment.members {
         let stateful = |member: &MemberAssignment| -> BTreeSet<TaskId> {
             let tasks = member.info.active_tasks.iter().copied();
@@ -259,10 +259,10 @@ fn newer_members_make_the_group_agree_on_a_version() {
     let info = &assignment.members["new"].info;
     assert_eq!((info.version, info.common_version), (LATEST_VERSION, LATEST_VERSION));
     let next = |used| subscription_version(used, info).expect("a valid response");
-    assert_eq!(next(LATEST_VERSION + 1), LATEST_VERSION, "the newer member goes back");
+    assert_eq!(next(LATEST_VERSION + 1), LATEST_VERSION, "the newer member should downgrade");
     assert_eq!(next(LATEST_VERSION), LATEST_VERSION);
     assert!(
         subscription_version(LATEST_VERSION - 1, info).is_err(),
-        "an answer to another subscription"
+        "a response to a different subscription should be rejected"
     );
 }

@@ -106,7 +106,7 @@ fn tasks_are_assigned_as_kafka_assigns_them() {
     assert!(different.is_empty(), "{different}");
 }
 
-/// Assigns the tasks of a recorded case and returns the result in the recording's format.
+/// Assigns the tasks in a recorded case and returns the result in the recording's format.
 fn replay(input: &str) -> String {
     let mut lines = input.lines();
     let first = lines.next().expect("settings");
@@ -157,7 +157,7 @@ fn grouped(entry: &str) -> (TaskId, GroupedTask) {
 /// Parses the members in a line of the form `client UUID TAGS MEMBER:OFFSETS …`.
 fn members(line: &str) -> Vec<Member> {
     let words: Vec<&str> = line.split(' ').collect();
-    let [_, id, tags, threads @ ..] = &words[..] else { panic!("a client: {line}") };
+    let [_, id, tags, threads @ ..] = &words[..] else { panic!("expected a client line: {line}") };
     let pair = |entry: &str| {
         let (key, value) = entry.split_once('=').expect("key=value");
         (key.to_owned(), value.to_owned())

@@ -87,7 +87,7 @@ impl Cluster<'_> {
         self.check_times(index).await;
     }
 
-    /// Returns the next offset, unless the read has failed or found nothing.
+    /// Returns the next offset, unless the read failed or found nothing.
     async fn check_fetch(&mut self, index: usize, offset: i64) -> Option<i64> {
         let isolation =
             self.rng.pick(&[Isolation::HighWatermark, Isolation::TransactionCommitted]);
@@ -100,7 +100,7 @@ impl Cluster<'_> {
             Err(Error::Store(StoreError::Failed { .. })) => return None,
             Err(_) if offset > before.log_end => return None,
             read => read.unwrap_or_else(|error| {
-                panic!("broker {index} at {offset} of {before:?}: {error}")
+                panic!("broker {index} failed to read offset {offset} in {before:?}: {error}")
             }),
         };
         let bound =
@@ -109,7 +109,7 @@ impl Cluster<'_> {
         let mut next = None;
         for found in BatchViews::new(&records) {
             let found = found.unwrap();
-            let batch = expected.next().expect("no more than was committed");
+            let batch = expected.next().expect("read more batches than were committed");
             assert_eq!(found.header(), &batch.header, "broker {index} at {offset}");
             assert!(found.bytes() == batch.bytes && batch.header.base_offset < bound);
             self.coverage.remote_batches += u64::from(offset < local_start);
@@ -129,7 +129,7 @@ impl Cluster<'_> {
         }
         // A checkpoint from before a truncation may put the high watermark within a batch.
         let is_due = expected.next().is_some_and(|batch| batch.header.next_offset() <= bound);
-        assert!(next.is_some() || !is_due, "broker {index} has nothing at {offset} of {before:?}");
+        assert!(next.is_some() || !is_due, "broker {index} returned no records at offset {offset} in {before:?}");
         next
     }
 
@@ -243,7 +243,7 @@ impl Cluster<'_> {
             (0..3).all(|index| cluster.node(index).log(|log| log.high_watermark() == end))
         };
         for round in 0.. {
-            assert!(round < 30, "followers do not catch up");
+            assert!(round < 30, "the followers did not catch up");
             for index in 0..3 {
                 self.fetch(index).await;
                 self.node(index).disk.stop_after(u64::MAX / 2);
@@ -269,13 +269,13 @@ impl Cluster<'_> {
     async fn check_all_readable(&mut self, index: usize, end: i64) {
         let mut offset = self.node(index).log(|log| log.log_start_offset());
         while offset < end {
-            offset = self.check_fetch(index, offset).await.expect("the store is healed");
+            offset = self.check_fetch(index, offset).await.expect("reads should succeed once object storage has recovered");
         }
         let leader = self.node(self.leader);
         let size = leader.log(|log| log.size()) as i64;
         assert!(
             size <= leader.tiering.local_retention_bytes + 2 * SEGMENT_BYTES_MAX,
-            "the leader keeps {size} bytes"
+            "the leader still retains {size} bytes"
         );
         let segments = leader.feed.catalog.segments(&partition());
         assert!(

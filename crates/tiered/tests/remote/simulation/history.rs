@@ -40,7 +40,7 @@ impl History {
         &batches[..batches.partition_point(|batch| batch.header.next_offset() <= end)]
     }
 
-    /// Begins an epoch with the log of its leader.
+    /// Starts an epoch with its leader's log.
     pub fn elect(&mut self, epoch: LeaderEpoch, log: &Log) {
         let kept = self.for_log(log).to_vec();
         for batch in self.by_epoch.values().flatten() {
@@ -69,5 +69,5 @@ pub fn last_of(batches: &[Rc<Batch>], producer_id: i64) -> Option<&Rc<Batch>> {
 pub fn is_aborted(batches: &[Rc<Batch>], batch: &Batch) -> bool {
     let later = batches.iter().filter(|other| other.header.base_offset > batch.header.base_offset);
     let mut own = later.filter(|other| other.header.producer_id == batch.header.producer_id);
-    own.find(|other| other.header.is_control()).expect("a stable batch has its marker").is_abort
+    own.find(|other| other.header.is_control()).expect("a stable batch should have a transaction marker").is_abort
 }

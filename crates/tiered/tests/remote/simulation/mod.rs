@@ -60,6 +60,6 @@ fn no_record_is_lost_duplicated_or_reordered_and_no_object_is_left() {
         [remote_batches, remote_aborted, follower_bootstraps, unclean_elections, expiries, crashes];
     assert!(
         seeds(SEEDS).count() < SEEDS as usize || counts.iter().all(|count| *count > 20),
-        "too tame: {counts:?}"
+        "too few cases covered: {counts:?}"
     );
 }

@@ -164,7 +164,7 @@ impl Command {
                     .subcommands
                     .iter()
                     .find(|command| command.name == name)
-                    .expect("the name was found among them");
+                    .expect("the name came from the subcommand list");
                 return command.read(&[parents, &[self]].concat(), &arguments[1..], parsed);
             }
             Ok(None) => {
@@ -206,7 +206,7 @@ impl Command {
         }
     }
 
-    /// Parses a short flag that is directly followed by its value, such as `-cFILE`.
+    /// Parses a short flag with an attached value, such as `-cFILE`.
     fn parse_attached_value(&self, argument: &str) -> Option<(&Argument, Option<String>)> {
         let flag = argument.get(..2).filter(|flag| *flag != "--")?;
         let mut arguments = self.arguments.iter();
@@ -228,7 +228,7 @@ impl Command {
         let has = |argument: &Argument| specified.iter().any(|item| item.flags == argument.flags);
         let missing = |known: &&Argument| known.is_required && !has(known);
         // If several arguments are missing, argparse4j reports the last one. The Apache tools
-        // declare the arguments of additional help sections before all others.
+        // declare the arguments in additional help sections before all others.
         let in_section = |has_section| {
             self.arguments
                 .iter()
@@ -344,13 +344,13 @@ mod tests {
 
     #[test]
     fn help_succeeds_except_in_apache_mode() {
-        let code = |mode| parse(mode, "list --help").expect_err("ends the tool").code;
+        let code = |mode| parse(mode, "list --help").expect_err("the tool should exit").code;
         assert_eq!((code(Mode::Apache), code(Mode::Ottla)), (1, 0));
     }
 
     #[test]
     fn completion_lists_subcommands_and_flags_and_never_runs() {
-        let listed = |line: &str| parse(Mode::Complete, line).expect_err("ends the tool").out;
+        let listed = |line: &str| parse(Mode::Complete, line).expect_err("the tool should exit").out;
         assert_eq!(
             listed("--help"),
             "list\n-h\n--help\n--bootstrap-server\n--bootstrap-controller\n"

@@ -27,12 +27,12 @@ impl Arguments {
         self.values.contains_key(name)
     }
 
-    /// Returns the value of a flag, if given.
+    /// Returns a flag's value, if given.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.values(name).last().map(String::as_str)
     }
 
-    /// Returns all values of a flag.
+    /// Returns all values for a flag.
     pub fn values(&self, name: &str) -> &[String] {
         self.values.get(name).map(Vec::as_slice).unwrap_or_default()
     }

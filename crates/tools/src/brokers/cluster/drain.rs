@@ -1,4 +1,4 @@
-//! `ottla cluster drain`: moves all replicas off a broker. Apache's tool has no such command.
+//! `ottla cluster drain`: moves all replicas off a broker. The Apache tool has no such command.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The number of consecutive polls that may fail, for example during a controller election.
 const FAILED_POLLS_MAX: u32 = 3;
 
-/// The parameters of a drain.
+/// Drain parameters.
 struct DrainCommand<'a> {
     admin: &'a Admin,
     id: i32,

@@ -1,4 +1,4 @@
-//! The default feature levels of each release, and the dependencies between features.
+//! The default feature levels for each release, and the dependencies between features.
 
 use ottla_metadata::MetadataVersion;
 use ottla_metadata::version::{
@@ -25,7 +25,7 @@ const ELR_MIN_METADATA_VERSION: MetadataVersion = MetadataVersion(23);
 /// A newer Kafka version that `version-mapping` lists even though it is unstable.
 const UNSTABLE: &str = "4.5-IV0";
 
-/// Returns the default level of a feature in a release.
+/// Returns a feature's default level in a release.
 fn default_level(since: &[i16], version: MetadataVersion) -> i16 {
     since.iter().filter(|since| version.0 >= **since).count() as i16
 }
@@ -117,7 +117,7 @@ pub fn print_dependencies(requested: &[String]) -> Result<(), EarlyExit> {
     Ok(())
 }
 
-/// The initial feature levels of a new cluster.
+/// The initial feature levels for a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureLevels {
     pub metadata_version: MetadataVersion,

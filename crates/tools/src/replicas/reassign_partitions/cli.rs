@@ -1,4 +1,4 @@
-//! The options of `kafka-reassign-partitions.sh` and their valid combinations.
+//! The `kafka-reassign-partitions.sh` options and their valid combinations.
 
 use ottla_tool_options::options::{Options, Parser, EarlyExit};
 
@@ -27,7 +27,7 @@ const ALL: [&str; 20] = [
     "disallow-replication-factor-change",
 ];
 
-/// Returns the required and the optional options of an action.
+/// Returns the options that an action requires and those it allows.
 fn action_options(action: &str) -> (&'static [&'static str], &'static [&'static str]) {
     match action {
         "verify" => (&["reassignment-json-file"], &["preserve-throttles"]),

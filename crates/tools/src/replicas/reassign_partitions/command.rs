@@ -40,7 +40,8 @@ fn run_action(options: &Options<'_>, action: &str) -> Result<(), ReassignCommand
     connect::set_bootstrap_servers(&mut properties, servers.0, servers.1);
     let client_id = "reassign-partitions-tool".to_owned();
     properties.entry("client.id".to_owned()).or_insert(client_id);
-    // A malformed number is found while the action runs, and reported as its failure, as in Kafka.
+    // As in Kafka, a malformed number is detected while the action runs and reported as an action
+    // failure.
     let number = |name| {
         let read = options.number::<i64>(name);
         read.map_err(|exit| ReassignCommandError::failed(exit.err.trim_end()))

@@ -21,7 +21,7 @@ use super::{throttle, command::Throttles};
 /// `Time.sleep(100)` (`ReassignPartitionsCommand.executeMoves`).
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Options of `--execute`.
+/// Options for `--execute`.
 pub(super) struct ExecuteOptions {
     /// Whether to proceed while other reassignments are in progress.
     pub(super) is_additional: bool,

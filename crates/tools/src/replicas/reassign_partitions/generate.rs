@@ -46,7 +46,7 @@ pub(super) async fn generate(
     Ok(())
 }
 
-/// Returns the current replica assignment of the topics.
+/// Returns the topics' current replica assignment.
 async fn current_assignments(admin: &Admin, topics: &[String]) -> Result<Assignments, ReassignCommandError> {
     let mut current = Assignments::new();
     for (name, description) in describe(admin, topics).await? {

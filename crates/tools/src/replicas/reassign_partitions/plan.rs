@@ -135,7 +135,7 @@ pub(super) fn topics(source: &str) -> Result<Vec<String>, ReassignCommandError> 
     entries.iter().map(name).collect::<Result<_, _>>().map_err(ReassignCommandError::Failed)
 }
 
-/// Returns the field `list` after checking that the file has version 1, the only version.
+/// Returns the `list` field after checking that the file is version 1, the only version.
 fn versioned<'a>(file: &'a Value, list: &str) -> Result<Option<&'a Value>, String> {
     let file = object(file)?;
     let version = file.get("version").map_or(Ok(1), integer)?;

@@ -172,7 +172,7 @@ struct LogLocation {
     path: String,
 }
 
-/// Returns the logs of these partitions on each broker, skipping brokers that are down.
+/// Returns the logs for these partitions on each broker, skipping brokers that are down.
 async fn log_locations(
     admin: &Admin,
     brokers: &BTreeSet<i32>,
@@ -195,7 +195,7 @@ async fn log_locations(
     Ok(found)
 }
 
-/// Returns the current log directory of each replica.
+/// Returns each replica's current log directory.
 pub(super) async fn current_log_dirs(
     admin: &Admin,
     current: &Assignments,

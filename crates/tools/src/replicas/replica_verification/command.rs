@@ -101,9 +101,9 @@ fn parser() -> Parser {
     parser
 }
 
-/// The verification progress of one partition.
+/// Verification progress for a partition.
 struct Progress {
-    /// The offset that is verified next.
+    /// The next offset to verify.
     offset: i64,
     replica_count: usize,
 }
@@ -113,9 +113,9 @@ struct Verification {
     ids: BTreeMap<String, Uuid>,
     partitions: BTreeMap<TopicPartition, Progress>,
     by_broker: BTreeMap<i32, Vec<TopicPartition>>,
-    /// Failures that were printed already.
+    /// Failures already printed.
     reported_errors: HashSet<(i32, TopicPartition, ErrorCode)>,
-    /// Brokers that were reported as unreachable already.
+    /// Brokers already reported as unreachable.
     unreachable_brokers: HashSet<i32>,
 }
 

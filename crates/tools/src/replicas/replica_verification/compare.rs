@@ -1,4 +1,4 @@
-//! Compares the replicas of one partition. Performs no I/O.
+//! Compares a partition's replicas. Performs no I/O.
 
 use bytes::Bytes;
 use ottla_wire::records::{BatchError, Batches};
@@ -79,9 +79,9 @@ mod tests {
             let options = BatchOptions { base_offset: *base_offset, ..BatchOptions::default() };
             let mut batch = BatchBuilder::new(options);
             for value in *values {
-                batch.append(1000, None, Some(value.as_bytes()), &[]).expect("small");
+                batch.append(1000, None, Some(value.as_bytes()), &[]).expect("the value fits");
             }
-            records.extend_from_slice(&batch.build().expect("small"));
+            records.extend_from_slice(&batch.build().expect("the value fits"));
         }
         Replica { broker, high_watermark, records: records.into() }
     }

@@ -12,14 +12,14 @@ use ottla_wire::{Message, Uuid};
 
 use super::compare::Replica;
 
-/// The replica ID of debugging tools, whose fetches are also served by followers.
+/// The replica ID for debugging tools, whose fetches are also served by followers.
 const DEBUGGING_REPLICA_ID: i32 = -2;
 /// The first Fetch version that carries the replica ID in `ReplicaState`.
 const REPLICA_STATE_MIN_VERSION: i16 = 15;
 /// The first Fetch version that uses topic IDs.
 const TOPIC_IDS_MIN_VERSION: i16 = 13;
 
-/// Limits of a request.
+/// Per-request limits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FetchLimits {
     pub(super) partition_bytes_max: i32,

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 
-/// The dead-letter records of one group.
+/// A group's dead-letter records.
 pub(super) struct DeadLetterRecords {
-    /// Keyed by original partition and offset, which removes records that a broker wrote twice.
+    /// Keyed by original partition and offset, which deduplicates records that a broker wrote
+    /// twice.
     pub by_partition: BTreeMap<TopicPartition, BTreeMap<i64, ConsumerRecord>>,
 }
 
 impl DeadLetterRecords {
-    /// Selects the records of `group`, since other groups may share the dead-letter topic.
+    /// Selects the records for `group`, since other groups may share the dead-letter topic.
     pub fn for_group(group: &str, records: Vec<ConsumerRecord>) -> Self {
         let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
         for record in records {

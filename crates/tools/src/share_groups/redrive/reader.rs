@@ -16,7 +16,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// Reads one partition at a time.
 pub(super) struct PartitionReader {
     consumer: Consumer,
-    /// The partition and the offsets of the last poll, and its records.
+    /// The partition, offset range and records from the last poll.
     polled: Option<(TopicPartition, Range<i64>)>,
     records: Vec<ConsumerRecord>,
 }

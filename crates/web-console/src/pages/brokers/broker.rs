@@ -1,4 +1,4 @@
-//! The page for one broker: disks, replicas, configuration and log levels.
+//! The broker detail page: disks, replicas, configuration and log levels.
 
 use std::cmp::Reverse;
 
@@ -23,7 +23,7 @@ use crate::request_context::{PageResult, RequestContext};
 pub(super) const CORDON: &str = "cordon";
 pub(super) const UNCORDON: &str = "uncordon";
 
-/// Parameter that names the tab.
+/// Query parameter that selects the tab.
 const TAB: &str = "show";
 /// Each tab's label, its [`TAB`] value, and the cluster permission that it requires.
 const TABS: [(&str, &str, Option<AclOperation>); 4] = [

@@ -1,7 +1,7 @@
 //! Previews and starts a broker drain or a reassignment of a topic's partitions.
 //!
-//! Starting recomputes the plan. If the placement has changed so that the plan differs from the
-//! preview, the request is rejected.
+//! The plan is recomputed when it is started. If the placement has changed so that the plan differs
+//! from the preview, the request is rejected.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

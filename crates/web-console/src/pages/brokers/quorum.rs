@@ -1,4 +1,4 @@
-//! The replicas of the metadata log, and their lag behind the active controller.
+//! The metadata log replicas and their lag behind the active controller.
 
 use maud::{Markup, html};
 use ottla_client::Uuid;

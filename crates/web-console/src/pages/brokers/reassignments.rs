@@ -24,7 +24,8 @@ use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CANCEL: &str = "cancel";
 pub(super) const UNTHROTTLE: &str = "unthrottle";
-/// Form field with the partition whose move to cancel. If it is absent, all moves are canceled.
+/// Form field that identifies which partition's move to cancel. If it is absent, all moves are
+/// canceled.
 const PARTITION: &str = "partition";
 
 /// Maximum number of partitions for which a notice shows the equivalent command.

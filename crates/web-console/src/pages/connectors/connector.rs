@@ -16,7 +16,7 @@ use crate::parts::table::table;
 use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
-/// Maximum number of failures shown with stack traces, and of tasks listed.
+/// Limits on the number of failures shown with stack traces and the number of tasks listed.
 const FAILURES_MAX: usize = 10;
 const TASKS_MAX: usize = 500;
 

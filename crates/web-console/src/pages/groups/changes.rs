@@ -17,7 +17,7 @@ const RESET: &str = "reset";
 const DELETE_OFFSETS: &str = "delete-offsets";
 const DELETE: &str = "delete";
 
-/// Values and labels of the radio buttons.
+/// Radio button values and labels.
 const RESET_TARGETS: [(&str, &str); 4] =
     [("oldest", "Oldest"), ("newest", "Newest"), ("time", "Time"), ("offset", "Offset")];
 

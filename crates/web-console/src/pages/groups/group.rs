@@ -1,4 +1,4 @@
-//! The page for one group: lag per partition, members, and offset expiration.
+//! The group detail page: lag per partition, members, and offset expiration.
 
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize, duration, rate};

@@ -1,4 +1,4 @@
-//! A group's recent rebalances and their causes. No I/O.
+//! A group's recent rebalances and their causes. Performs no I/O.
 
 use maud::{Markup, html};
 use ottla_client::wire::group_explanation::{Cause, Rebalance};

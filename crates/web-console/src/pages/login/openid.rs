@@ -26,7 +26,7 @@ pub(super) const BEGIN: [&str; 2] = ["login", "openid"];
 pub(crate) const CALLBACK: [&str; 2] = ["login", "callback"];
 pub(super) const FINISH: [&str; 2] = ["login", "finish"];
 
-/// Maximum length of a URL that is stored for an unauthenticated visitor.
+/// Maximum length of a URL stored for an unauthenticated visitor.
 const URL_BYTES_MAX: usize = 4096;
 
 /// A login that is waiting for the user to return from the provider.

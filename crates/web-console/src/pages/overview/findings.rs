@@ -9,7 +9,7 @@ use crate::parts::address::PageUrl;
 use crate::parts::values::{link, time};
 use crate::request_context::RequestContext;
 
-/// Number of findings per rule that are shown in full. The rest are listed by name only.
+/// Number of findings shown in full per rule. The rest are listed by name only.
 const DETAILED_MAX: usize = 3;
 const NAMES_MAX: usize = 20;
 

@@ -1,4 +1,4 @@
-//! Traffic of the cluster, its nodes, and the fastest-growing topics.
+//! Traffic for the cluster, its nodes, and the fastest-growing topics.
 
 use maud::{Markup, html};
 use ottla_cluster_view::format::{bytes, count, rate};
@@ -15,7 +15,7 @@ use crate::request_context::RequestContext;
 const CHART_MINUTES: usize = 120;
 const GROWING_TOPICS_MAX: usize = 5;
 
-/// Renders the rates of the last two hours alongside yesterday's, or nothing if no broker reports
+/// Renders the rates for the last two hours alongside yesterday's, or nothing if no broker reports
 /// rates.
 pub(super) fn charts(facts: &Facts) -> Markup {
     let reports: Vec<_> = facts.nodes.values().filter_map(|node| node.report.as_ref()).collect();

@@ -18,12 +18,12 @@ use crate::request_context::RequestContext;
 pub(super) const RUN: &str = "run";
 const STATEMENT: &str = "statement";
 
-/// Seconds for which a push query may run; the first is the default.
+/// Push query time limits, in seconds. The first is the default.
 const PUSH_SECONDS: [u64; 3] = [5, 15, 60];
 /// Number of characters shown in a cell. The rest is collapsed.
 const CELL_CHARACTERS_MAX: usize = 2000;
 
-/// Returns the URL of the editor, prefilled with `statement`.
+/// Returns a URL that opens the editor prefilled with `statement`.
 pub(super) fn with_statement(context: &RequestContext, statement: &str) -> PageUrl {
     context.urls().page(&["queries"]).with(STATEMENT, statement)
 }
@@ -67,7 +67,7 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
     })
 }
 
-/// Renders one statement's result. `tables` counts the page's tables, so that each gets a unique
+/// Renders a statement's result. `tables` counts the page's tables, so that each gets a unique
 /// label.
 fn result(context: &RequestContext, outcome: &StatementResult, tables: &mut usize) -> Markup {
     let first = *tables + 1;

@@ -33,7 +33,7 @@ pub(super) fn form(context: &RequestContext, summary: &str, schema: &Schema) -> 
         button name=(CHECK) { "Check" }
         button.primary { "Register" }
     };
-    // The page of a topic without schemas links here with a suggested subject name.
+    // If a topic has no schemas, its page links here with a suggested subject name.
     match context.parameter(NEW_SUBJECT) {
         Some(_) => html! { div.full { (context.form(&context.current_url(), REGISTER, fields)) } },
         None => context.collapsed_form(summary, REGISTER, fields),

@@ -22,7 +22,8 @@ use crate::request_context::{PageResult, RequestContext};
 pub(super) const LEVEL: &str = "level";
 pub(super) const DELETE: &str = "delete";
 
-/// Maximum lines shown of a diff, and of a schema unless the URL has [`ALL_LINES`].
+/// Maximum number of lines shown for a diff. Also applies to a schema, unless the URL has
+/// [`ALL_LINES`].
 const LINES_MAX: usize = 1000;
 const ALL_LINES: &str = "all";
 /// Maximum number of versions offered, newest first.

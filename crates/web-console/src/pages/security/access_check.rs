@@ -71,7 +71,7 @@ fn parse_check(context: &RequestContext, topic: Option<&str>) -> Result<Option<A
     }))
 }
 
-/// Renders the decision. `set` lists the authorizer settings that are set on the broker, if known.
+/// Renders the decision. `set` lists the authorizer settings configured on the broker, if known.
 fn render_decision(check: &AccessCheck, decision: &Decision, set: Option<&[String]>) -> Markup {
     let may_be_set = |key: &str| set.is_none_or(|set| set.iter().any(|known| known == key));
     let is_uncertain = decision.has_no_acls && may_be_set(ALLOW_WITHOUT_ACL);

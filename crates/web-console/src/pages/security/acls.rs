@@ -14,8 +14,8 @@ use crate::request_context::{PageResult, RequestContext};
 
 const ADD: &str = "add-acl";
 const REMOVE: &str = "remove-acl";
-/// Prefix for the hidden fields of the removal form, so that a failed removal does not prefill
-/// another form.
+/// Prefix for the removal form's hidden fields, so that a failed removal does not prefill another
+/// form.
 const REMOVAL_PREFIX: &str = "old.";
 
 /// Fetches the ACLs that match `filter`. Returns `None` if the brokers have no authorizer.
@@ -80,7 +80,7 @@ pub(super) fn describe_acl(acl: &Acl) -> String {
     format!("{permission} {} to {operation} on {}{host}", acl.principal, resource(acl))
 }
 
-/// Normalizes an entered principal. A name without a type gets the `User:` prefix.
+/// Normalizes a user-entered principal. A name without a type gets the `User:` prefix.
 pub(super) fn principal(submitted: &str) -> String {
     let kind = submitted.split_once(':').map(|(kind, _)| kind);
     if kind.is_some_and(|kind| kind.chars().all(char::is_alphabetic)) {
@@ -103,7 +103,7 @@ pub(super) fn operations(topic: Option<&str>) -> Vec<(&'static str, String)> {
     single.map(|operation| (operation.name(), operation_name(*operation))).collect()
 }
 
-/// Returns the item of `all` that a form field selects.
+/// Returns the item in `all` selected by a form field.
 pub(super) fn selected_option<T: Copy + ToString>(
     context: &RequestContext,
     field: &str,

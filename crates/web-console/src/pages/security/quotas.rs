@@ -32,7 +32,7 @@ const KEYS: [&str; 5] = [
 /// The name of the default entity, which covers entities that have no quota of their own.
 const DEFAULT: &str = "<default>";
 
-/// One limit of an entity.
+/// A single limit on an entity.
 type Quota = (QuotaEntity, String, f64);
 
 pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
@@ -138,7 +138,7 @@ async fn alter(context: &RequestContext, entity: QuotaEntity, key: &str, value: 
     context.redirect_with_notice(&context.current_url(), result, Some(context.command("configs", &arguments)))
 }
 
-/// Fetches all quotas, sorted by entity. An entity's components are in the order of [`TYPES`].
+/// Fetches all quotas, sorted by entity. An entity's components are in [`TYPES`] order.
 async fn read(context: &RequestContext) -> Result<Vec<Quota>, PageError> {
     let mut quotas = Vec::new();
     for mut found in context.admin().describe_client_quotas(&QuotaFilter::default()).await? {

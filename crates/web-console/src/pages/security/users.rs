@@ -15,7 +15,7 @@ use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const SET: &str = "set-user";
 pub(super) const DELETE: &str = "delete-user";
-/// Parameter that names the user whose deletion is previewed.
+/// Parameter that selects the user for the deletion preview.
 pub(super) const DELETED: &str = "delete";
 
 pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> Result<Markup, PageError> {

@@ -1,4 +1,4 @@
-//! `/topics/NAME/config`: the topic's configuration, and its deletion.
+//! `/topics/NAME/config`: configuring and deleting the topic.
 
 use maud::html;
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, TopicRef};

@@ -22,7 +22,7 @@ use crate::parts::services::{state, topic_links};
 use crate::parts::values::{exact_time, link, time};
 use crate::request_context::{PageResult, RequestContext};
 
-/// Maximum number of writers or readers listed, and of producers listed.
+/// Limits on the number of writers or readers listed and the number of producers listed.
 const NEIGHBORS_MAX: usize = 100;
 const PRODUCERS_MAX: usize = 5;
 

@@ -1,4 +1,4 @@
-//! `/topics/NAME/groups`: the groups that read the topic, with their lag in it.
+//! `/topics/NAME/groups`: the groups that read the topic, and their lag on it.
 
 use super::Topic;
 use crate::pages::groups::list;

@@ -1,4 +1,5 @@
-//! `/topics/NAME/partitions`: replicas, offsets and rates of each partition, and the producers that write to them.
+//! `/topics/NAME/partitions`: replicas, offsets and rates for each partition, and the producers
+//! that write to it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;

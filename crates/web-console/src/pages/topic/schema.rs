@@ -1,4 +1,4 @@
-//! `/topics/NAME/schema`: the subjects of a topic, each with its latest version.
+//! `/topics/NAME/schema`: a topic's subjects, each with its latest version.
 
 use futures_util::future::{try_join, try_join_all};
 use maud::{Markup, html};

@@ -18,7 +18,7 @@ pub(in crate::records) enum Encoder {
 }
 
 impl Encoder {
-    /// Starts a stream after the bytes that `out` already holds.
+    /// Starts a stream after the existing contents of `out`.
     pub fn new(compression: Compression, mut out: Vec<u8>) -> Result<Self, CompressionError> {
         let level = compression.level();
         Ok(match compression.kind() {

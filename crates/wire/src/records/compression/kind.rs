@@ -76,7 +76,7 @@ impl fmt::Display for CompressionType {
     }
 }
 
-/// The levels of a codec.
+/// A codec's compression levels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Levels {
     /// The levels that may be configured, besides the default.

@@ -22,7 +22,7 @@ const CONTENT_CHECKSUM: u8 = 0x04;
 const DICTIONARY: u8 = 0x01;
 const UNCOMPRESSED: u32 = 1 << 31;
 
-/// Kafka's default level, which it writes with the fast compressor.
+/// Kafka's default level, for which it uses the fast compressor.
 pub(super) const FAST_LEVEL: i32 = 9;
 /// The frame header: magic, version 1 with independent blocks, 64 KiB, header checksum.
 pub(super) const FRAME_HEADER: [u8; 7] =
@@ -41,7 +41,7 @@ pub(super) fn compress(
     Ok(())
 }
 
-/// Appends `input` to a frame whose header is written.
+/// Appends `input` to a frame whose header has already been written.
 pub(super) fn compress_blocks(
     input: &[u8],
     level: i32,

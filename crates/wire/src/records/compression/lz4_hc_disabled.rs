@@ -1,4 +1,4 @@
-//! Replaces `lz4_hc` in a build without the Cargo feature `lz4-hc`.
+//! Replaces `lz4_hc` in builds without the `lz4-hc` Cargo feature.
 use super::CompressionError;
 use super::error::LZ4_HC_DISABLED;
 

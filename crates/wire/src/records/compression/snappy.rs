@@ -22,7 +22,7 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), Compressio
     compress_blocks(input, out)
 }
 
-/// Appends `input` to a stream whose header is written.
+/// Appends `input` to a stream whose header has already been written.
 pub(super) fn compress_blocks(input: &[u8], out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let mut encoder = snap::raw::Encoder::new();
     for block in input.chunks(BLOCK_BYTES) {
@@ -37,7 +37,8 @@ pub(super) fn compress_blocks(input: &[u8], out: &mut Vec<u8>) -> Result<(), Com
     Ok(())
 }
 
-/// Returns true if a block claims more than `bytes_max` decompressed bytes. Corrupt input is left to the decoder to report.
+/// Returns true if a block declares more than `bytes_max` decompressed bytes. Corrupt input is left
+/// for the decoder to report.
 pub(in crate::records) fn has_block_above(mut input: &[u8], bytes_max: usize) -> bool {
     let is_above = |block: &[u8]| {
         snap::raw::decompress_len(block).is_ok_and(|claimed| {
@@ -76,7 +77,7 @@ impl<I: Buf> Decoder<I> {
         Decoder { rest: input, is_framed, block: Vec::new(), position: 0 }
     }
 
-    /// Decompresses the next block; false at the end.
+    /// Decompresses the next block. Returns false at the end of the input.
     fn next_block(&mut self) -> io::Result<bool> {
         // Streams may be concatenated, each with its own header.
         while self.is_framed && self.rest.chunk().starts_with(&MAGIC) {
@@ -130,10 +131,10 @@ mod tests {
 
     #[test]
     fn claimed_size_of_a_block_is_checked_in_both_forms() {
-        let bare = snap::raw::Encoder::new().compress_vec(&[0; 1000]).expect("it compresses");
+        let bare = snap::raw::Encoder::new().compress_vec(&[0; 1000]).expect("compression should succeed");
         let mut framed = Vec::new();
-        compress(&[0; 10], &mut framed).expect("it compresses");
-        compress(&[0; 1000], &mut framed).expect("it compresses");
+        compress(&[0; 10], &mut framed).expect("compression should succeed");
+        compress(&[0; 1000], &mut framed).expect("compression should succeed");
         for input in [bare, framed] {
             assert!(has_block_above(&input, 999));
             assert!(!has_block_above(&input, 1000));

@@ -2,7 +2,7 @@ use super::*;
 
 fn compressed(kind: CompressionType, input: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
-    compress(Compression::new(kind), input, &mut out).expect("memory takes every byte");
+    compress(Compression::new(kind), input, &mut out).expect("writing to memory cannot fail");
     out
 }
 
@@ -47,7 +47,7 @@ fn every_level_round_trips() {
         for level in [-131_072, -7, -1, 1, 2, 3, 6, 9, 12, 17, 22] {
             let Some(compression) = Compression::with_level(kind, level) else { continue };
             let mut out = b"in front".to_vec();
-            compress(compression, &text, &mut out).expect("memory takes every byte");
+            compress(compression, &text, &mut out).expect("writing to memory cannot fail");
             let (front, stream) = out.split_at(8);
             assert_eq!(front, b"in front");
             assert_eq!(
@@ -101,7 +101,7 @@ fn truncated_streams_are_rejected() {
 #[test]
 fn bare_snappy_is_read() {
     let text = text();
-    let bare = snap::raw::Encoder::new().compress_vec(&text).expect("text compresses");
+    let bare = snap::raw::Encoder::new().compress_vec(&text).expect("compression should succeed");
     assert_eq!(decompress(CompressionType::Snappy, &bare, text.len()), Ok(text));
 }
 
@@ -111,7 +111,7 @@ fn snappy_blocks_that_claim_too_much_are_rejected() {
     let bare = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let framed = [&compressed(CompressionType::Snappy, b"")[..], &[0, 0, 0, 6], &bare].concat();
     for stream in [&bare[..], &framed] {
-        let error = decompress(CompressionType::Snappy, stream, 100).expect_err("a lie");
+        let error = decompress(CompressionType::Snappy, stream, 100).expect_err("a bogus declared size should be rejected");
         assert!(error.to_string().contains("claims"), "{error}");
     }
 }
@@ -119,7 +119,7 @@ fn snappy_blocks_that_claim_too_much_are_rejected() {
 #[test]
 fn the_densest_snappy_block_is_read() {
     let zeros = vec![0; 1 << 20];
-    let bare = snap::raw::Encoder::new().compress_vec(&zeros).expect("zeros compress");
+    let bare = snap::raw::Encoder::new().compress_vec(&zeros).expect("compression should succeed");
     assert_eq!(decompress(CompressionType::Snappy, &bare, zeros.len()), Ok(zeros));
 }
 
@@ -137,7 +137,7 @@ fn lz4_frames_that_kafka_cannot_read_are_rejected() {
     }
     let mut bad = good;
     bad[0] = 0;
-    let error = decompress(CompressionType::Lz4, &bad, 100).expect_err("no magic");
+    let error = decompress(CompressionType::Lz4, &bad, 100).expect_err("input without the magic number should be rejected");
     assert!(error.to_string().contains("magic"), "{error}");
 }
 
@@ -152,7 +152,7 @@ fn lz4_frames_of_other_writers_are_read() {
         .content_checksum(true)
         .content_size(Some(text.len() as u64));
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
-    encoder.write_all(&text).expect("memory takes every byte");
-    let stream = encoder.finish().expect("memory takes every byte");
+    encoder.write_all(&text).expect("writing to memory cannot fail");
+    let stream = encoder.finish().expect("writing to memory cannot fail");
     assert_eq!(decompress(CompressionType::Lz4, &stream, text.len()), Ok(text));
 }

@@ -16,10 +16,10 @@ use super::{CompressionError, corrupt};
 /// Base-2 logarithm of the largest window that a frame may request. 128 MiB is the library's
 /// default limit and the window size of level 22.
 const WINDOW_LOG_MAX: u32 = 27;
-/// A context that has grown beyond this is not kept.
+/// Contexts that grow beyond this size are not cached.
 const CACHED_CONTEXT_BYTES_MAX: usize = 4 << 20;
 
-/// Writes one frame from input that arrives in pieces.
+/// Writes a single frame from incremental input.
 pub(super) type Encoder = zstd::stream::write::Encoder<'static, Vec<u8>>;
 
 thread_local! {
@@ -71,7 +71,7 @@ impl<I> Decoder<I> {
 
 impl<I: Buf> Read for Decoder<I> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let context = self.context.as_mut().expect("the context stays until the drop");
+        let context = self.context.as_mut().expect("the context is only taken on drop");
         while !buffer.is_empty() && (self.is_in_frame || self.rest.has_remaining()) {
             let was_at_end = !self.rest.has_remaining();
             let mut input = InBuffer::around(self.rest.chunk());

@@ -1,4 +1,5 @@
-//! Replaces `zstd` in a build without the Cargo feature `zstd`. The constructors fail, so the types have no values.
+//! Replaces `zstd` in builds without the `zstd` Cargo feature. The constructors always fail, so the
+//! types are uninhabited.
 use std::convert::Infallible;
 use std::io::{self, Read, Write};
 use std::marker::PhantomData;

@@ -26,7 +26,7 @@ pub fn batch(count: i64, options: BatchOptions) -> Bytes {
             .append(TIME + index, Some(key.as_bytes()), Some(value.as_bytes()), &[])
             .expect("small records in order");
     }
-    builder.build().expect("every codec is there").freeze()
+    builder.build().expect("every codec is available").freeze()
 }
 
 /// Returns an uncompressed batch.

@@ -18,7 +18,7 @@ use crate::differ::case::{Case, Step};
 const SETTINGS: &str =
     "metric.reporters=ReadingReporter\nottla.http.listener=127.0.0.1:0\ntelemetry.max.bytes=1000\n";
 
-/// `MetricsData` with a gauge `a` of the value 0.
+/// `MetricsData` with a gauge `a` whose value is 0.
 const GAUGE: &[u8] = b"\x0a\x14\x12\x12\x12\x10\x0a\x01a\x2a\x0b\x0a\x09\x21\0\0\0\0\0\0\0\0";
 
 /// The client instance used to detect that a subscription change has reached the broker.
@@ -147,7 +147,7 @@ fn payloads() -> Case {
     for codec in CompressionType::ALL {
         let compressed = payloads.iter().map(|(name, payload)| {
             let mut bytes = Vec::new();
-            compress(Compression::new(codec), payload, &mut bytes).expect("it compresses");
+            compress(Compression::new(codec), payload, &mut bytes).expect("compression should succeed");
             (*name, bytes)
         });
         for (name, bytes) in compressed.chain([("empty", Vec::new()), ("plain", GAUGE.to_vec())]) {

@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs, and log directories that are cordoned.
+//! AlterReplicaLogDirs and cordoned log directories.
 
 use super::terms::text;
 use crate::differ::case::Case;

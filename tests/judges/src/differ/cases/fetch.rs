@@ -1,4 +1,4 @@
-//! Fetch: by name and by id, with and without sessions.
+//! Fetch: by name and by ID, with and without sessions.
 
 use super::batches::{compressed, plain, timed};
 use crate::differ::case::{Case, Step, unknown_id};

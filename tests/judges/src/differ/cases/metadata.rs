@@ -24,7 +24,7 @@ fn metadata() -> Case {
     let mut case = Case::new("metadata");
     case.topic("meta-a", 3, &[]);
     case.topic("meta-b", 1, &[("min.insync.replicas", "1")]);
-    // Before version 4 every request allows creation, so these name topics that exist.
+    // Before version 4, every request allows auto-creation, so these requests use existing topics.
     case.versions("two topics", |_, version| MetadataRequest {
         allow_auto_topic_creation: version < 4,
         ..request(Some(vec![by_name("meta-b"), by_name("meta-a")]))

@@ -57,13 +57,14 @@ fn usual() -> Vec<Case> {
     subjects.into_iter().flatten().collect()
 }
 
-/// Returns the first cases of [`all`]. The remaining cases need further servers with special settings.
+/// Returns the first cases in [`all`]. The remaining cases need additional servers with special
+/// settings.
 pub fn short() -> Vec<Case> {
     let subjects = [groups::before_all(), vec![transactions::before_groups()], usual()];
     subjects.into_iter().flatten().collect()
 }
 
-/// Returns all cases except those of [`when_named`], in the order in which they run.
+/// Returns all cases except those in [`when_named`], in execution order.
 pub fn all() -> Vec<Case> {
     let subjects = [
         short(),

@@ -344,7 +344,7 @@ fn compacted() -> Case {
             builder.append(TIME, Some(b"k"), Some(b"v"), &[]).expect("a small record");
             builder.append(TIME, None, Some(b"v"), &[]).expect("a small record");
             builder.append(TIME, None, None, &[]).expect("a small record");
-            builder.build().expect("every codec is there").freeze()
+            builder.build().expect("every codec is available").freeze()
         });
     }
     case

@@ -1,4 +1,4 @@
-//! Request-building helpers that many cases share.
+//! Request-building helpers shared by many cases.
 
 use crate::differ::case::Case;
 use ottla_wire::messages::FindCoordinatorRequest;
@@ -13,7 +13,7 @@ pub fn some(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// Kinds of coordinators.
+/// Coordinator types.
 #[derive(Clone, Copy, Debug)]
 pub enum CoordinatorType {
     Group = 0,

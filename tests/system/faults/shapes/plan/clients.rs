@@ -1,4 +1,4 @@
-//! Plans the operations of clients, and the faults that are most likely to reveal a bug right after them.
+//! Plans client operations, each followed by the faults most likely to reveal a bug.
 
 use super::{Planner, WIDE_TOPIC};
 use crate::faults::shapes::operation::{
@@ -119,7 +119,7 @@ impl Planner<'_> {
             let operation = ClientOperation::MoveToDirectory { topic, broker, directory };
             self.operations.push(Operation::Client(operation));
         }
-        // Interrupt the move that began last.
+        // Interrupt the most recent move.
         match self.random.below(4) {
             0 => self.take_down(brokers[0]),
             1 if self.detached_disk.is_none() => self.detach_disk(brokers[0]),

@@ -1,4 +1,4 @@
-//! Plans the failures of nodes and disks, and their repair.
+//! Plans node and disk failures, and their repair.
 
 use super::Planner;
 use crate::faults::shapes::operation::{ClientOperation, Operation, TopicName};
@@ -48,7 +48,7 @@ impl Planner<'_> {
         self.produce(topic);
     }
 
-    /// Stops or kills a node, unless it is down already.
+    /// Stops or kills a node, unless it is already down.
     pub(super) fn take_down(&mut self, id: i32) {
         if self.down.contains(&id) {
             return;
@@ -66,7 +66,8 @@ impl Planner<'_> {
         match self.random.below(6) {
             0 => self.stop(running),
             1 => {
-                // Without a quorum each broker waits for its controlled shutdown to time out, so the rest stop together.
+                // Without a quorum, each broker waits for its controlled shutdown to time out, so
+                // stop the rest together.
                 for id in running {
                     if self.is_available() {
                         self.stop(vec![id]);

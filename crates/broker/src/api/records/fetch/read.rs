@@ -13,7 +13,7 @@ use super::params::FetchParams;
 use crate::api::records::read_replica::ReplicaSelector;
 use crate::broker::Broker;
 
-/// One partition to read.
+/// A partition to read.
 pub(super) struct PartitionRead {
     pub requested: PartitionToRead,
     pub topic: Arc<str>,

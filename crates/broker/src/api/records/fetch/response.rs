@@ -132,7 +132,7 @@ pub(super) fn assemble(
         }
         if let Some(slice) = part.slice {
             record_bytes_out(part.partition.as_deref(), params, slice.len());
-            let index = u32::try_from(slices.len()).expect("a response has less than 2^32 parts");
+            let index = u32::try_from(slices.len()).expect("a response has fewer than 2^32 parts");
             let len = u32::try_from(slice.len()).expect("bytes_max is an i32");
             part.data.records = Some(Records::Slot { index, len });
             slices.push(slice);

@@ -1,4 +1,4 @@
-//! Tests of dead-letter queues, key ordering and retry backoff against a broker with an in-memory
+//! Tests for dead-letter queues, key ordering and retry backoff against a broker with an in-memory
 //! disk.
 
 use std::time::Duration;
@@ -116,7 +116,7 @@ impl Queue {
 async fn wait_until(mut condition: impl FnMut() -> bool) {
     let started_at = std::time::Instant::now();
     while !condition() {
-        assert!(started_at.elapsed() < Duration::from_secs(30), "it never held");
+        assert!(started_at.elapsed() < Duration::from_secs(30), "timed out waiting for the condition");
         tokio::task::yield_now().await;
     }
 }

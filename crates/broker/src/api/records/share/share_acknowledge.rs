@@ -17,7 +17,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 use crate::shares::FINAL_EPOCH;
 
-/// Applies a member's acknowledgments of the records that it has acquired.
+/// Applies a member's acknowledgments for its acquired records.
 pub(crate) async fn share_acknowledge(
     broker: &Broker,
     context: &RequestContext,

@@ -151,7 +151,7 @@ fn assemble(
             Ok(None) => {}
             Ok(Some(found)) => {
                 let index =
-                    u32::try_from(slices.len()).expect("a response has less than 2^32 parts");
+                    u32::try_from(slices.len()).expect("a response has fewer than 2^32 parts");
                 let len = u32::try_from(found.slice.len()).expect("max_bytes is an i32");
                 data.records = Some(Records::Slot { index, len });
                 slices.push(found.slice);

@@ -1,4 +1,4 @@
-//! Tests of share groups against a broker that has an in-memory disk and hosts the share
+//! Tests for share groups against a broker that has an in-memory disk and hosts the share
 //! coordinator.
 
 use std::sync::Arc;
@@ -149,7 +149,7 @@ async fn records_go_to_one_member_until_it_releases_them() {
         broker.disconnected(1);
     });
     assert_eq!(acquired(&rest), [(1, 1, 3), (2, 2, 2)]);
-    assert!(started_at.elapsed() < Duration::from_secs(5), "a release wakes those that wait");
+    assert!(started_at.elapsed() < Duration::from_secs(5), "releasing records wakes waiting fetches");
     let gone = share_fetch(broker, &first, request("m", 2, topic, &[])).await;
     assert_eq!(gone.response.error_code, ErrorCode::ShareSessionNotFound.code());
 }

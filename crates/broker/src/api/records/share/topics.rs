@@ -11,7 +11,7 @@ use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
-/// The topics of a request, each looked up once.
+/// The topics in a request, each looked up once.
 pub(super) struct TopicCache<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,

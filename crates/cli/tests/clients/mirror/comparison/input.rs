@@ -1,4 +1,4 @@
-//! Seeded changes to a source cluster, and the state of the target that must follow from them.
+//! Seeded changes to a source cluster, and the target state they must produce.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -45,7 +45,7 @@ pub struct Input<'a> {
     /// True with `IdentityReplicationPolicy`.
     keeps_names: bool,
     phase: usize,
-    /// The number of partitions of each topic, and the name of its copy if it has one.
+    /// Each topic's partition count, and the name of its copy if it has one.
     topics: BTreeMap<&'static str, (i32, Option<String>)>,
     pub expected: State,
 }
@@ -93,7 +93,8 @@ impl<'a> Input<'a> {
         self.write_transactions().await;
     }
 
-    /// Writes one record to each partition, and commits the end offsets for a group of this phase and two others.
+    /// Writes one record to each partition, and commits the end offsets for this phase's group and
+    /// two others.
     pub async fn append_and_commit(&mut self) {
         let producer =
             Producer::new(ProducerConfig::new(&self.node.address)).expect("the config is valid");
@@ -117,7 +118,7 @@ impl<'a> Input<'a> {
                 self.expected.positions.insert((group.clone(), copy.clone()), position);
             }
         }
-        // Groups of the console consumer are excluded by default.
+        // Console consumer groups are excluded by default.
         for group in groups.iter().map(String::as_str).chain(["console-consumer-1"]) {
             let altered = self
                 .node
@@ -129,7 +130,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Returns each partition of the source, with its copy if it has one.
+    /// Returns each source partition, with its copy if it has one.
     fn partitions(&self) -> Vec<(TopicPartition, Option<TopicPartition>)> {
         let mut all = Vec::new();
         for (topic, (partitions, copy)) in &self.topics {
@@ -194,7 +195,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Writes transactions over all partitions, and aborts every third.
+    /// Writes transactions that span all partitions, and aborts every third one.
     async fn write_transactions(&mut self) {
         let config = ProducerConfig {
             transactional_id: Some("input".to_owned()),

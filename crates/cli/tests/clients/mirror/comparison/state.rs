@@ -40,7 +40,7 @@ impl From<ConsumerRecord> for Record {
     }
 }
 
-/// The position of a group in a partition.
+/// A group's position in a partition.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Position {
     /// The number of records before the offset. Offsets themselves depend on the number of transaction markers.

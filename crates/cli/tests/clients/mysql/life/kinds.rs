@@ -1,4 +1,4 @@
-//! The column types of MariaDB and MySQL.
+//! MariaDB and MySQL column types.
 
 use crate::life::{ColumnType, kind};
 

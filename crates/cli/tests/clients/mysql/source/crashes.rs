@@ -111,7 +111,7 @@ async fn run_scenario(mut database: Database) {
     events.until(&worker, |events| rows(events) == table).await;
     let copied =
         events.all.iter().filter(|event| at(event, "value.payload.op").as_str() == Some("r"));
-    assert_eq!(copied.count(), 2, "no start has copied the table again");
+    assert_eq!(copied.count(), 2, "no restart has copied the table again");
     worker.stop();
 }
 

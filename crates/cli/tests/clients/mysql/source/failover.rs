@@ -14,7 +14,7 @@ fn stop(worker: &Worker) {
     worker.wait_for_states("srv", "STOPPED");
 }
 
-/// Resumes after `gtids`, inside a transaction of the former primary.
+/// Resumes after `gtids`, in the middle of a transaction from the former primary.
 fn resume_inside(worker: &Worker, gtids: &str, more_members: &str) {
     let offset = format!(
         r#"{{"offsets":[{{"partition":{{"server":"srv"}},"offset":{{"ts_sec":1,"file":"mysql-bin.000001","pos":99999,
@@ -51,14 +51,14 @@ async fn offset_inside_a_transaction_skips_no_other_rows_on_mariadb() {
     let worker = Worker::start(&node, directory.path(), &[], &[]);
     let mut events = resume_on_another_server(&database, &node, &worker).await;
 
-    // The new primary has the transaction, at another position.
+    // The new primary has the transaction, but at a different position.
     stop(&worker);
     let gtids = database.sql("SELECT @@gtid_binlog_pos");
     let gtid = database.sql("INSERT INTO t VALUES (5), (6); SELECT @@last_gtid");
     resume_inside(&worker, &gtids, &format!(r#","gtid":"{gtid}""#));
     assert_eq!(events.ids_until(&worker, 6).await, [1, 2, 3, 4, 5, 6]);
 
-    // The new primary has another transaction in its place.
+    // The new primary has a different transaction in its place.
     stop(&worker);
     let lost = gtid.replace("-223344-", "-1-");
     resume_inside(&worker, &gtids, &format!(r#","gtid":"{lost}""#));
@@ -94,7 +94,7 @@ async fn reconnecting_during_a_semi_synchronous_commit_waits_for_the_commit() {
     let mut insert = database.start_sql("INSERT INTO t VALUES (2)");
     events.ids_until(&worker, 2).await;
 
-    // Each connection attempt of the connector reads the server's variables once.
+    // The connector reads the server's variables once per connection attempt.
     let attempts = || {
         let status = database.sql("SHOW GLOBAL STATUS LIKE 'Com_show_variables'");
         status.rsplit('\t').next().and_then(|count| count.parse::<u32>().ok()).expect("a number")
@@ -103,7 +103,7 @@ async fn reconnecting_during_a_semi_synchronous_commit_waits_for_the_commit() {
     database.sql(&format!("KILL {}", dump()));
     wait(|| (attempts() >= before + 2).then_some(()));
     database.sql("SET GLOBAL rpl_semi_sync_source_enabled = 0");
-    assert!(insert.wait().expect("the client ends").success());
+    assert!(insert.wait().expect("the client exits").success());
     database.sql("INSERT INTO t VALUES (3)");
     assert_eq!(events.ids_until(&worker, 3).await, [1, 2, 3]);
 }

@@ -16,14 +16,14 @@ const VOLATILE: [&str; 5] = ["ts_ms", "ts_us", "ts_ns", "source.pos", "source.th
 
 /// Intentional differences, as a path suffix and Debezium's value.
 const DIFFERENT: [(&str, &str); 15] = [
-    // The default of the field, which converters write in place of null.
+    // The field's default, which converters write in place of null.
     ("source.snapshot", "null"),
     // A snapshot formats these values the same way as the binary log.
     ("after.stamp3", r#""2024-02-29T10:34:56.1Z""#),
     ("after.stamp3", r#""2024-01-01T00:00:00Z""#),
     ("after.stamp6", r#""2024-02-29T10:34:56.00012Z""#),
     ("after.document", r#""{\"a\": {\"é\": -70000}, \"b\": [1, 2.5, \"x\\n\", null, true]}""#),
-    // `REAL` has eight bytes.
+    // `REAL` is eight bytes wide.
     ("fields.2.type", r#""float""#),
     // An escaped quote in a default value is unescaped.
     ("default", r#""it''s""#),
@@ -106,7 +106,7 @@ fn by_topic(events: &[Json]) -> Vec<&Json> {
     events
 }
 
-/// Returns an offset inside a transaction with the position that this version of MariaDB has given the transaction.
+/// Rewrites a mid-transaction offset to use the transaction's position on this version of MariaDB.
 fn on_this_server(offset: &Json, database: &Database) -> Json {
     if offset.get("row").is_none() {
         return offset.clone();

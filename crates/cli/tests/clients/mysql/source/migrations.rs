@@ -40,15 +40,16 @@ async fn cut_over_during_snapshots(database: Database) {
         (has_ended || database.session("state LIKE '%metadata lock'").is_some()).then_some(())
     });
     database.sql(&format!("KILL {gate_id}"));
-    gate.wait().expect("the client ends");
-    assert!(cutover.wait().expect("the client ends").success());
+    gate.wait().expect("the client exits");
+    assert!(cutover.wait().expect("the client exits").success());
     assert_eq!(
         Events::new(&node, "srv.inventory.orders").ids_until(&worker, 5).await,
         [1, 2, 3, 4, 5]
     );
     Events::new(&node, "srv.inventory.first").ids_until(&worker, 1).await;
 
-    // An incremental snapshot is held up before its second chunk, and continues in the table that has taken the name.
+    // An incremental snapshot is blocked before its second chunk, and resumes on the table that has
+    // since taken over the name.
     database.sql(
         "CREATE TABLE signals (id VARCHAR(64) PRIMARY KEY, type VARCHAR(32), data VARCHAR(2048));
          GRANT INSERT ON inventory.signals TO debezium;
@@ -74,7 +75,7 @@ async fn cut_over_during_snapshots(database: Database) {
     );
     wait(|| database.session("state = 'User lock'"));
     database.sql(&format!("RENAME TABLE orders TO older, next TO orders; KILL {gate_id}"));
-    gate.wait().expect("the client ends");
+    gate.wait().expect("the client exits");
     let mut events = Events::new(&node, "chunks.inventory.orders");
     assert_eq!(events.ids_until(&worker, 5).await, [1, 2, 3, 4, 5]);
     events.expect(&worker, &[r#"orders r {"added":7,"id":3}"#]).await;

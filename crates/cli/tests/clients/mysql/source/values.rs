@@ -13,16 +13,17 @@ fn from_hex(digits: &str) -> Vec<u8> {
     (0..digits.len()).step_by(2).map(byte).collect()
 }
 
-/// Waits for events, each given by its table and operation and by its row in JSON.
+/// Waits for events, each specified by its table, operation and JSON row.
 async fn expect_rows(events: &mut Events, worker: &Worker, rows: &[(&str, &str)]) {
     for (prefix, row) in rows {
-        // Summaries have emoji as escape sequences.
+        // Summaries represent emoji as escape sequences.
         let row = Json::parse(row.as_bytes()).expect("valid JSON");
         events.expect(worker, &[&format!("{prefix} {row}")]).await;
     }
 }
 
-/// Compares the decoder with the server's `CONVERT` for the characters of each character set that is not Unicode.
+/// Compares the decoder with the server's `CONVERT` for the characters in each non-Unicode
+/// character set.
 fn compare_character_sets(database: &Database) {
     let bytes: Vec<String> = (0..=255).map(|byte| format!("({byte})")).collect();
     database.sql(&format!(
@@ -48,7 +49,7 @@ fn compare_character_sets(database: &Database) {
         let charset = Charset::from_name(name).expect("supported");
         let mut all_codes = Vec::new();
         let mut all_characters = String::new();
-        // The server converts a code that it has no character for to a question mark, or to nothing.
+        // The server converts an unmapped code to a question mark, or drops it.
         for (code, character) in converted.lines().filter_map(|line| line.split_once('\t')) {
             if !["3F", "NULL", ""].contains(&character) {
                 let character = String::from_utf8(from_hex(character)).expect("UTF-8");
@@ -98,7 +99,7 @@ async fn text_and_labels_are_unchanged_on_mysql() {
     let worker = Worker::start(&node, directory.path(), &[], &[]);
     follow_text(&database, &node, &worker).await;
 
-    // With this privilege, a label is known even if no row has it any more.
+    // With this privilege, a label is known even if no row uses it anymore.
     database.sql(
         "GRANT CREATE TEMPORARY TABLES ON inventory.* TO debezium;
          CREATE TABLE gone (id INT PRIMARY KEY, vote ENUM('👍', '👎')); INSERT INTO gone VALUES (1, NULL)",
@@ -145,7 +146,7 @@ async fn partial_json_updates_give_the_documents_that_a_snapshot_reads() {
             .map(|event| at(event, &format!("value.payload.{image}")).clone())
             .collect()
     };
-    // The before image of the next update has the whole document.
+    // The next update's before image contains the whole document.
     let after = rows(&changes, "after");
     assert_eq!(after[..5], rows(&changes, "before")[1..]);
     assert_eq!(after[5..], rows(&snapshot, "after"));

@@ -1,4 +1,4 @@
-//! The column types of PostgreSQL.
+//! PostgreSQL column types.
 
 use crate::life::{ColumnType, kind};
 

@@ -1,8 +1,10 @@
-//! Raises leader epochs that are below those in object storage, as they are after a restore from a backup of the disks.
+//! Raises leader epochs that are lower than those in object storage, as happens after restoring
+//! from a disk backup.
 //!
-//! A leader cannot write to object storage while a manifest there has a later leader. Normally the metadata then has that
-//! leader too. Metadata from a backup never will, so diskless partitions would stay fenced, and other partitions would get
-//! no snapshots. A restored cluster always elects a controller, so each active controller compares the epochs once.
+//! A leader cannot write to object storage while a manifest there names a later leader. Normally
+//! that leader appears in the metadata too. It never will in metadata restored from a backup, so
+//! diskless partitions would stay fenced, and other partitions would get no snapshots. A restored
+//! cluster always elects a controller, so each active controller compares the epochs once.
 //!
 //! The epochs are raised only while no metadata image in object storage is ahead of this controller's metadata. A copy of
 //! a cluster that was started by mistake therefore does not take the partitions away from the original.
@@ -25,7 +27,7 @@ use tokio::time::sleep;
 use crate::quorum::{QuorumHandle, QuorumState};
 use crate::remote_storage::images::{RESTORE_GAP, StoredImage};
 
-/// Pause before the first attempt. It doubles after each failure to read object storage.
+/// Delay before the first attempt. It doubles after each failure to read object storage.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
@@ -87,7 +89,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Returns once no partition's leader epoch is below that in object storage.
+    /// Returns once no partition's leader epoch is lower than the one in object storage.
     async fn reconcile(&self) {
         let job = self.jobs.job(&LEADER_EPOCHS);
         let mut backoff = ExponentialBackoff::new(INITIAL_BACKOFF, BACKOFF_MAX);
@@ -106,7 +108,7 @@ impl LeaderEpochs {
         self.retain_missing(&mut missing);
         self.raise_with_retries(&stored, &job).await;
 
-        // A partition that was added after the backup starts in leader epoch 0 when it is added again.
+        // A partition added after the backup restarts at leader epoch 0 when it is re-added.
         if let Some(first) = missing.first() {
             let image = self.quorum.image();
             tracing::warn!(
@@ -126,7 +128,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// Keeps the partitions that the metadata lacks although it has their topic.
+    /// Keeps only the partitions that are missing from the metadata even though their topic exists.
     fn retain_missing(&self, stored: &mut Vec<StoredLeader>) {
         let image = self.quorum.image();
         stored.retain(|leader| {
@@ -149,7 +151,8 @@ impl LeaderEpochs {
     }
 
     async fn raise(&self, stored: &[StoredLeader]) -> Result<(), RaiseError> {
-        // This image is read after the manifests, so it has every leader of this cluster that wrote one.
+        // This image is read after the manifests, so it includes every leader in this cluster that
+        // wrote one of them.
         let image = self.quorum.image();
         let changes: Vec<TopicData> =
             stored.iter().filter_map(|leader| change_for(leader, &image)).collect();

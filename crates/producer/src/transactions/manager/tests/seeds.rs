@@ -15,7 +15,7 @@ const RECOVERY_STEPS_MAX: u32 = 100;
 struct Coordinator {
     version: i16,
     identity: ProducerIdentity,
-    /// Partitions of the open transaction.
+    /// The partitions in the open transaction.
     partitions: BTreeSet<TopicPartition>,
     has_offsets: bool,
     /// The identity and result of the last EndTxn, for handling retries.
@@ -110,7 +110,7 @@ impl Run {
         }
         let has_batches = !self.batches.is_empty();
         let Some(outgoing) = self.manager.next_request(has_batches) else { return };
-        assert!(self.manager.next_request(has_batches).is_none(), "one at a time");
+        assert!(self.manager.next_request(has_batches).is_none(), "only one request may be in flight");
         assert!(!has_batches || !matches!(outgoing.request, Request::End { .. }));
         let lost = || Error::Disconnected { address: "c:1".to_owned(), detail: String::new() };
         let result = if !self.chance(self.losses) {

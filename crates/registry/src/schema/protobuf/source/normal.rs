@@ -315,7 +315,7 @@ impl Normalizer<'_> {
         before
     }
 
-    /// Returns the field `name` of the message type of `container`.
+    /// Returns the field `name` in `container`'s message type.
     fn member(&self, container: &Field, name: &str) -> Option<&Field> {
         let (_, target) = self.names.resolve(&self.scope, &container.kind)?;
         let message = target.kind.message()?;

@@ -1,5 +1,5 @@
-//! The record list page. It includes the rows that are found quickly, and server-sent events
-//! deliver the rest.
+//! The record list page. It includes any rows found quickly, and server-sent events deliver the
+//! rest.
 
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ fn choices(context: &RequestContext, topic: &Topic) -> Markup {
     }
 }
 
-/// Returns the options of a partition selector, starting with an empty option labeled `none`.
+/// Returns the options for a partition selector, starting with an empty option labeled `none`.
 pub(super) fn partitions(topic: &Topic, none: &str) -> Vec<(String, String)> {
     let numbers = topic.metadata.partitions.iter().map(|known| known.partition.to_string());
     [(String::new(), none.to_owned())]

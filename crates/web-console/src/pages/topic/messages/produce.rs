@@ -21,8 +21,8 @@ use crate::request_context::{PageResult, RequestContext};
 pub(super) const PRODUCE: &str = "produce";
 pub(super) const REPEAT: &str = "repeat";
 
-/// Maximum records per submission, and maximum total bytes of the key and headers that are repeated
-/// on each record.
+/// Maximum records per submission, and maximum total size of the key and headers repeated on each
+/// record.
 const RECORDS_MAX: usize = 100_000;
 const BYTES_MAX: usize = 32 << 20;
 /// How long to wait for the brokers to acknowledge the records.
@@ -159,7 +159,7 @@ pub(super) async fn repeat(context: &RequestContext, topic: &Topic) -> PageResul
     if target.is_empty() {
         return Err(PageError::invalid_input("Into topic: the name is missing."));
     }
-    // The producer would wait for a topic that does not exist.
+    // Otherwise the producer would block waiting for a nonexistent topic.
     Topic::find(context, target).await?;
     let (record, _) = record::find(context, topic).await?;
     let kept: Vec<usize> =

@@ -9,9 +9,9 @@ use crate::parts::address::PageUrl;
 use crate::error::PageError;
 use crate::request_context::RequestContext;
 
-/// Parameters that say which records are shown, and how.
+/// Parameters that control which records are shown, and how.
 const PARAMETERS: [&str; 5] = ["filter", "from", "partition", "format", "uncommitted"];
-/// Parameter with the cursor at which a page begins.
+/// Parameter that holds a page's starting cursor.
 pub(super) const CURSOR: &str = "cursor";
 
 /// A parsed search request.

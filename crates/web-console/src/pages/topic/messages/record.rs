@@ -21,7 +21,7 @@ use crate::request_context::{PageResult, RequestContext};
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     let (consumed, is_committed) = find(context, topic).await?;
     let mut selector = selector(context, topic, Filter::default())?;
-    let record = selector.select(&consumed).await.expect("the empty filter lets all pass");
+    let record = selector.select(&consumed).await.expect("an empty filter matches every record");
     let path_section = context.with_deadline(flow::record_path(context, topic, &consumed));
     let parts = join(
         part(context, topic, Field::Value, &record.value),

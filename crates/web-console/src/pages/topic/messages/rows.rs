@@ -16,7 +16,7 @@ pub(super) const ROWS_MAX: usize = 100;
 /// Keys and values in a row are truncated to this size.
 const CELL_BYTES_MAX: usize = 2000;
 
-/// Ids of the elements that events change.
+/// IDs of the elements that events update.
 pub(super) const ROWS: &str = "records";
 pub(super) const PROGRESS: &str = "progress";
 pub(super) const NEXT_PAGE: &str = "onward";

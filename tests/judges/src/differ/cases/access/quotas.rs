@@ -6,7 +6,7 @@ use ottla_wire::messages::alter_client_quotas_request::{EntityData, EntryData, O
 use ottla_wire::messages::describe_client_quotas_request::ComponentData;
 use ottla_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
-/// The types and names of an entity. A name of `None` is the default entity.
+/// An entity's types and names. A name of `None` means the default entity.
 type Entity = &'static [(&'static str, Option<&'static str>)];
 /// A quota key and its value. `None` removes the quota.
 type Quota = (&'static str, Option<f64>);

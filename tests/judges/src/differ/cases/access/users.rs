@@ -9,13 +9,13 @@ use ottla_wire::messages::alter_user_scram_credentials_request::{
 use ottla_wire::messages::describe_user_scram_credentials_request::UserName;
 use ottla_wire::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 
-/// The numeric codes of the mechanisms.
+/// Numeric mechanism codes.
 const SHA_256: i8 = 1;
 const SHA_512: i8 = 2;
 
-/// A user with a mechanism.
+/// A user and a mechanism.
 type Deletion = (&'static str, i8);
-/// A user with a mechanism and iterations.
+/// A user, a mechanism and an iteration count.
 type Upsertion = (&'static str, i8, i32);
 
 const CHANGES: &[(&str, &[Deletion], &[Upsertion])] = &[

@@ -1,4 +1,4 @@
-//! DescribeAcls, CreateAcls and DeleteAcls, without an authorizer and with one.
+//! DescribeAcls, CreateAcls and DeleteAcls, with and without an authorizer.
 
 use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};

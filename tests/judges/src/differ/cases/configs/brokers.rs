@@ -9,8 +9,7 @@ pub fn cases() -> Vec<Case> {
     vec![incremental_broker(), many(), sizes(), bounds()]
 }
 
-/// The maximum number of changes per request, and one more, combined with a resource that is
-/// rejected.
+/// Requests at and one over the limit on changes per request, combined with a rejected resource.
 fn many() -> Case {
     use ottla_wire::messages::incremental_alter_configs_request::AlterableConfig;
     let mut case = Case::new("alter many of the broker's configs");
@@ -145,7 +144,7 @@ fn sizes() -> Case {
     case
 }
 
-/// Boundary values of the other dynamic settings.
+/// Boundary values for the other dynamic settings.
 fn bounds() -> Case {
     let mut case = Case::new("alter the broker's bounds");
     let keys: &[(&'static str, &[&'static str])] = &[

@@ -1,4 +1,4 @@
-//! Configurations of groups, subscriptions to client metrics, and loggers.
+//! Configurations for groups, client metrics subscriptions and loggers.
 
 use super::terms::*;
 use crate::differ::case::Case;
@@ -76,7 +76,7 @@ fn incremental_others() -> Case {
     case
 }
 
-/// The client match patterns of a subscription: names and Java regular expressions.
+/// A subscription's client match patterns: names and Java regular expressions.
 fn patterns() -> Case {
     let mut case = Case::new("patterns of client metrics");
     for pattern in [

@@ -263,7 +263,7 @@ fn commit(group: &str, topics: &[(&str, &[(i32, i64)])]) -> OffsetCommitRequest 
     }
 }
 
-/// A group cannot delete the offsets of topics that it subscribes to.
+/// A group cannot delete offsets for topics that it subscribes to.
 fn subscribed() -> Case {
     let mut case = Case::new("offsets of a subscription");
     case.topic("sub-a", 3, &[]);

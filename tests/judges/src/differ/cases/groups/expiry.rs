@@ -61,7 +61,7 @@ fn fetch(group: &str) -> OffsetFetchRequest {
     }
 }
 
-/// Path of the committed offset of partition 0. Partition 1 has no offset that expires.
+/// Path to partition 0's committed offset. Partition 1 has no expiring offset.
 const EXPIRING_OFFSET: &str = "groups[0].topics[0].partitions[0].committedOffset";
 
 fn group_expiry(settings: &'static str) -> Case {

@@ -30,7 +30,7 @@ pub fn cases() -> Vec<Case> {
     vec![heartbeats(), classic_requests(), commits(), fetches(), transactional_commits()]
 }
 
-/// The member ID to send, and the amount by which its epoch is off.
+/// The member ID to send, and how far off its epoch is.
 const STRANGERS: [(&str, i32); 12] = [
     ("f", 0),
     ("f", -1),

@@ -1,4 +1,4 @@
-//! Requests that are as large as a client can make them.
+//! The largest requests a client can send.
 
 use super::membership::{join, sync};
 use crate::differ::case::{Case, Step};

@@ -66,7 +66,7 @@ pub fn cases() -> Vec<Case> {
     POLICIES.into_iter().flat_map(policy_cases).collect()
 }
 
-/// Builds the steps of a group's members, whose IDs and epochs are remembered by name.
+/// Builds the steps for a group's members, whose IDs and epochs are remembered by name.
 ///
 /// Kafka picks the first member in hash table order as the leader. For `b`, `d`, `i` and `n`, that
 /// is also the first in alphabetical order.
@@ -85,7 +85,7 @@ fn subscription(topic: &str, owned: &[i32]) -> Bytes {
         owned_partitions: vec![owned],
         ..Default::default()
     };
-    encode_numbered(3, 3, &subscription).expect("a subscription has bytes in its newest version")
+    encode_numbered(3, 3, &subscription).expect("a subscription should encode in its latest version")
 }
 
 fn assignment(partitions: &[i32], user_data: Option<&'static [u8]>) -> Bytes {
@@ -97,7 +97,7 @@ fn assignment(partitions: &[i32], user_data: Option<&'static [u8]>) -> Bytes {
         assigned_partitions: vec![topic],
         user_data: user_data.map(Bytes::from_static),
     };
-    encode_numbered(3, 3, &assignment).expect("an assignment has bytes in its newest version")
+    encode_numbered(3, 3, &assignment).expect("an assignment should encode in its latest version")
 }
 
 fn join(group: &str, member_id: String, metadata: Bytes) -> JoinGroupRequest {
@@ -130,7 +130,7 @@ fn epoch(variables: &Variables, member: &str) -> i32 {
 }
 
 impl Group<'_> {
-    /// Joins a consumer protocol member whose ID is its name.
+    /// Joins as a consumer protocol member whose ID is its name.
     fn consumer(&mut self, member: &'static str, topic: &'static str) -> &mut Step {
         let group = self.id;
         self.case
@@ -167,7 +167,7 @@ impl Group<'_> {
         self.case.request(1, &format!("{member} leaves"), move |_| heartbeat(group, member, -1));
     }
 
-    /// Joins a new classic member, with a self-chosen ID or without one.
+    /// Joins as a new classic member, with or without a self-chosen ID.
     fn classic(&mut self, member: &'static str, id: &'static str) -> &mut Step {
         let group = self.id;
         self.case
@@ -289,7 +289,7 @@ impl Group<'_> {
     }
 }
 
-/// A consumer joins a live classic group, and leaves it again.
+/// A consumer joins a live classic group and then leaves.
 fn upgrade(settings: &'static str) -> Case {
     let mut case = Case::with_settings(settings, "a consumer in a classic group");
     let mut group = Group { case: &mut case, id: "up" };

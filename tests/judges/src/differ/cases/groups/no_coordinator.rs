@@ -1,4 +1,4 @@
-//! Errors for groups and transactional IDs that do not require a coordinator.
+//! Group and transactional ID errors that can be returned without a coordinator.
 //!
 //! These cases must run first, before the coordinators' internal topics exist.
 

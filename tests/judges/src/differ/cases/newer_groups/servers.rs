@@ -1,4 +1,4 @@
-//! The server settings and the execution order of these cases.
+//! Server settings and execution order for these cases.
 
 use super::{share_members, share_offsets, streams_members, streams_topologies, types};
 use crate::differ::case::{Case, unknown_id};

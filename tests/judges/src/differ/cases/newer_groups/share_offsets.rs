@@ -58,7 +58,7 @@ pub fn cases() -> Vec<Case> {
     vec![case]
 }
 
-/// Asks for every partition of a group.
+/// Requests all of a group's partitions.
 pub fn all_offsets(group: &str) -> DescribeShareGroupOffsetsRequest {
     offsets_of(group, None)
 }
@@ -72,7 +72,7 @@ fn offsets_of(
     DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() }
 }
 
-/// Asks for all partitions, for none, and for some by name.
+/// Requests all partitions, no partitions, and specific partitions by name.
 pub fn describe(case: &mut Case, name: &str, group: &'static str) {
     let topic = |name: &str, partitions: &[i32]| DescribeShareGroupOffsetsRequestTopic {
         topic_name: text(name),

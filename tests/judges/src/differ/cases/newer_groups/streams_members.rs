@@ -1,4 +1,4 @@
-//! Members of streams groups: their epochs, tasks, commits and endpoints.
+//! Streams group members: their epochs, tasks, commits and endpoints.
 
 use super::streams_requests::{
     Heartbeat, send_heartbeat, described, epoch_of, next_heartbeat, internal, join, joins, later, owning, reading,
@@ -24,7 +24,7 @@ fn first(group: &str, member: &str) -> Heartbeat {
     join(group, member, vec![reading("0", &[TOPIC])])
 }
 
-/// Commits with an epoch that is lower than the member's epoch by `behind`.
+/// Commits with the member's epoch minus `behind`.
 fn commits(case: &mut Case, member: Heartbeat, behind: i32) {
     let name = format!("{} commits {behind} epochs behind", member.member_id);
     case.request(9, &name, move |variables| OffsetCommitRequest {

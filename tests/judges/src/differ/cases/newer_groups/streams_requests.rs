@@ -23,7 +23,7 @@ pub fn internal(name: &str, partitions: i32) -> TopicInfo {
     TopicInfo { name: text(name), partitions, ..Default::default() }
 }
 
-/// Returns the first heartbeat of a member that runs in its own process.
+/// Returns the first heartbeat for a member that runs in its own process.
 pub fn join(group: &str, member: &str, subtopologies: Vec<Subtopology>) -> Heartbeat {
     Heartbeat {
         rebalance_timeout_ms: 600_000,
@@ -38,7 +38,7 @@ pub fn later(group: &str, member: &str, member_epoch: i32) -> Heartbeat {
     Heartbeat { group_id: text(group), member_id: text(member), member_epoch, ..Default::default() }
 }
 
-/// Returns tasks of subtopology `0`.
+/// Returns tasks for subtopology `0`.
 pub fn tasks(partitions: &[i32]) -> Vec<TaskIds> {
     let tasks = TaskIds {
         subtopology_id: text("0"),
@@ -48,7 +48,7 @@ pub fn tasks(partitions: &[i32]) -> Vec<TaskIds> {
     if partitions.is_empty() { Vec::new() } else { vec![tasks] }
 }
 
-/// Returns the heartbeat of a member that owns exactly these tasks.
+/// Returns a heartbeat for a member that owns exactly these tasks.
 pub fn owning(heartbeat: Heartbeat, active: &[i32]) -> Heartbeat {
     Heartbeat {
         active_tasks: Some(tasks(active)),

@@ -85,7 +85,7 @@ fn consumer_join(group: &str) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// Returns a commit from a client that is not a member.
+/// Returns a commit from a non-member client.
 fn commit(group: &str) -> OffsetCommitRequest {
     OffsetCommitRequest {
         group_id: text(group),

@@ -256,7 +256,7 @@ fn bumping_ends() -> Case {
     case
 }
 
-/// A second producer takes over a transactional id.
+/// A second producer takes over a transactional ID.
 fn fencing() -> Case {
     let mut case = Case::new("fenced producers");
     case.topic("txn-fence", 1, &[]);

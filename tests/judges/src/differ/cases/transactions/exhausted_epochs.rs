@@ -15,11 +15,11 @@ use ottla_wire::messages::{
     TransactionRecordValue, UpdateFeaturesRequest,
 };
 
-/// One partition holds every transactional id.
+/// A single partition holds every transactional ID.
 pub const SETTINGS: &str = "transaction.state.log.num.partitions=1\n";
 
 const TOPIC: &str = "worn";
-/// Client id that may write to internal topics.
+/// The client ID that is allowed to write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
 const STATES: [(&str, i8); 2] = [("Ongoing", 1), ("CompleteCommit", 4)];
 /// The last two epochs that a client can be given.
@@ -32,7 +32,7 @@ enum Act {
     Taken,
     /// The producer reinitializes with an epoch that is this much lower than its latest.
     GoesOn(i16),
-    /// A transaction ends in this version of EndTxn.
+    /// A transaction is ended with this EndTxn version.
     Ends(i16, bool),
     /// The next transaction is written and ended under transaction version 1 or 2.
     Writes(i16, bool),
@@ -55,7 +55,7 @@ const ACTS: [Act; 12] = [
     Act::Writes(END_V2, false),
 ];
 
-/// Returns the cases for each level of `transaction.version`.
+/// Returns the cases for each `transaction.version` level.
 pub fn cases() -> Vec<Case> {
     [2_i16, 1, 0].into_iter().flat_map(cases_for_level).collect()
 }
@@ -135,9 +135,9 @@ fn written(case: &mut Case, worn: &ExhaustedProducer, producer_id: i64, level: i
         ..Default::default()
     };
     let key = TransactionLogKey { transactional_id: text(worn.id) };
-    let key = TransactionRecordKey::from(key).encode().expect("an id has bytes");
+    let key = TransactionRecordKey::from(key).encode().expect("the key should encode");
     let value = TransactionRecordValue::from(value).encode(i16::from(level > 0));
-    let batch = single(&key, &value.expect("a state has bytes"));
+    let batch = single(&key, &value.expect("the state should encode"));
     case.request_as(ADMIN_CLIENT, PRODUCE_V1, &format!("{} is written", worn.id), move |_| {
         produce_request(None, "__transaction_state", 0, batch.clone())
     });

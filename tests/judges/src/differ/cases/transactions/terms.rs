@@ -67,7 +67,7 @@ pub fn topics(locations: PartitionsByTopic<'_>) -> Vec<AddPartitionsToTxnTopic> 
         .collect()
 }
 
-/// Returns an AddPartitionsToTxn request for one transaction, in the layout of `version`.
+/// Returns an AddPartitionsToTxn request for a single transaction, in the layout used by `version`.
 pub fn add_request(
     version: i16,
     transactional_id: &str,
@@ -110,7 +110,7 @@ pub fn own(variables: &Variables, name: &str) -> (i64, i16) {
     (producer_id(variables, name), epoch(variables, name))
 }
 
-/// Adds partitions to the transaction that is open, or opens one.
+/// Adds partitions to the open transaction, starting one if necessary.
 pub fn add(case: &mut Case, transactional_id: &'static str, partitions: PartitionsByTopic<'static>) {
     case.request(3, &format!("{transactional_id} adds {partitions:?}"), move |variables| {
         add_request(3, transactional_id, own(variables, transactional_id), partitions)
@@ -169,7 +169,7 @@ pub fn end_and_bump(case: &mut Case, transactional_id: &'static str, committed: 
     ended(case, transactional_id, committed);
 }
 
-/// Waits until every marker of a transaction is written.
+/// Waits until all of a transaction's markers have been written.
 pub fn ended<'a>(case: &'a mut Case, transactional_id: &str, committed: bool) -> &'a mut Step {
     let state = if committed { "CompleteCommit" } else { "CompleteAbort" };
     describe(case, transactional_id).until("transactionStates[0].transactionState", state)
@@ -207,7 +207,7 @@ pub fn produce_request(
     }
 }
 
-/// The topic, partition and next sequence number of a write.
+/// The topic, partition and next sequence number for a write.
 #[derive(Clone, Copy, Debug)]
 pub struct WritePosition {
     pub topic: &'static str,
@@ -215,7 +215,7 @@ pub struct WritePosition {
     pub sequence: i32,
 }
 
-/// Writes two records of the open transaction.
+/// Writes two records in the open transaction.
 pub fn write<'a>(
     case: &'a mut Case,
     version: i16,

@@ -105,7 +105,7 @@ fn late(settings: &'static str) -> Case {
 
 const LATE: &str = "late";
 
-/// Sends the requests of a producer that does not yet know that its transaction timed out.
+/// Sends requests as a producer that does not yet know its transaction has timed out.
 fn too_late(case: &mut Case, id: &'static str, version: i16) {
     let sequence = if version == PRODUCE_V1 { 0 } else { 2 };
     for version in [3, 9, PRODUCE_V1, PRODUCE_V2] {
