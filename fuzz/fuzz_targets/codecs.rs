@@ -14,6 +14,6 @@ fuzz_target!(|data: &[u8]| {
         assert!(out.len() <= BYTES_MAX);
     }
     let mut out = Vec::new();
-    compress(Compression::of(kind), input, &mut out).expect("writing to memory cannot fail");
+    compress(Compression::new(kind), input, &mut out).expect("writing to memory cannot fail");
     assert_eq!(decompress(kind, &out, input.len()).as_deref(), Ok(input));
 });

@@ -42,7 +42,9 @@ fn replicas_move_no_faster_than_their_throttle() {
     let cluster = Cluster::start(3, Voters::Configured, "");
     cluster.client(1).create_replicated("moved", 1, 2, &[]);
     let before = until("the topic is known", || cluster.partition("moved", 0)).replica_nodes;
-    let new = (1..=3).find(|id| !before.contains(id)).expect("only two of the three brokers have a replica");
+    let new = (1..=3)
+        .find(|id| !before.contains(id))
+        .expect("only two of the three brokers have a replica");
     let mut client = cluster.client(cluster.leader("moved", 0));
     let value = vec![7; 100_000];
     for _ in 0..30 {

@@ -24,11 +24,17 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 #[test]
 fn every_subcommand_has_help_on_standard_output() {
     let subcommands = text(&run(OTTLA, "__complete").stdout);
-    let subcommands: Vec<&str> =
-        subcommands.lines().filter(|subcommand| !subcommand.starts_with('-') && *subcommand != "help").collect();
+    let subcommands: Vec<&str> = subcommands
+        .lines()
+        .filter(|subcommand| !subcommand.starts_with('-') && *subcommand != "help")
+        .collect();
     assert!(subcommands.contains(&"topics") && subcommands.contains(&"start"), "{subcommands:?}");
     for subcommand in subcommands {
-        for line in [format!("{subcommand} --help"), format!("{subcommand} -h"), format!("help {subcommand}")] {
+        for line in [
+            format!("{subcommand} --help"),
+            format!("{subcommand} -h"),
+            format!("help {subcommand}"),
+        ] {
             let helped = run(OTTLA, &line);
             assert!(helped.status.success(), "{line}: {helped:?}");
             assert!(!helped.stdout.is_empty() && helped.stderr.is_empty(), "{line}: {helped:?}");
@@ -39,7 +45,10 @@ fn every_subcommand_has_help_on_standard_output() {
 #[test]
 fn every_subcommand_completes_its_options() {
     let subcommands = text(&run(OTTLA, "__complete").stdout);
-    for subcommand in subcommands.lines().filter(|subcommand| !subcommand.starts_with('-') && *subcommand != "help") {
+    for subcommand in subcommands
+        .lines()
+        .filter(|subcommand| !subcommand.starts_with('-') && *subcommand != "help")
+    {
         let names = text(&run(OTTLA, &format!("__complete {subcommand}")).stdout);
         assert!(!names.is_empty() && !names.contains(' '), "{subcommand}: {names}");
     }
@@ -94,7 +103,10 @@ fn nodes_in_the_background_report_their_start_and_are_named_when_stopped() {
         text(&stopped.stdout).contains(&format!("stopping node {id}, process ")),
         "{stopped:?}"
     );
-    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command should wait for the shutdown");
+    assert!(
+        setup.data.join(".kafka_cleanshutdown").exists(),
+        "the command should wait for the shutdown"
+    );
     assert!(!run(OTTLA, &format!("stop --node-id {id}")).status.success());
 
     // A busy machine may take longer than the command waits.

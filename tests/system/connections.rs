@@ -83,11 +83,19 @@ fn over_max_connections_new_ones_wait_for_room() {
     let mut waiting = Client::connect(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
-    assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "a connection over the limit should get no response");
-    assert!(clients.iter_mut().all(Client::is_responsive), "connections within the limit should be served");
+    assert!(
+        waiting.receive::<ApiVersionsRequest>(0).is_err(),
+        "a connection over the limit should get no response"
+    );
+    assert!(
+        clients.iter_mut().all(Client::is_responsive),
+        "connections within the limit should be served"
+    );
     clients.pop();
     waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
-    waiting.receive::<ApiVersionsRequest>(0).expect("expected a response once a connection slot is free");
+    waiting
+        .receive::<ApiVersionsRequest>(0)
+        .expect("expected a response once a connection slot is free");
     node.stop();
 }
 

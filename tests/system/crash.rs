@@ -119,9 +119,15 @@ fn an_idempotent_producer_loses_and_doubles_nothing() {
         producer.close(Duration::from_secs(30)).await.expect("close succeeds");
         node.expect("the process is running")
     });
-    assert!(Client::connect(node.address).read_all("exactly") == values, "the records differ from those sent");
+    assert!(
+        Client::connect(node.address).read_all("exactly") == values,
+        "the records differ from those sent"
+    );
     node.kill();
     let node = setup.start();
-    assert!(Client::connect(node.address).read_all("exactly") == values, "the records differ after the restart");
+    assert!(
+        Client::connect(node.address).read_all("exactly") == values,
+        "the records differ after the restart"
+    );
     node.stop();
 }

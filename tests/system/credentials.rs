@@ -78,12 +78,10 @@ fn tokens_that_one_node_makes_are_known_on_all() {
     until("its renewer sees it", || {
         bob.run("delegation-tokens", &["--describe"]).ok().filter(|seen| seen.contains(&id))
     });
-    let error =
-        delegated[0].run("delegation-tokens", &arguments).expect_err("a token cannot create tokens");
-    assert!(
-        error.contains("DelegationTokenDisabled") || error.contains("not allowed"),
-        "{error}"
-    );
+    let error = delegated[0]
+        .run("delegation-tokens", &arguments)
+        .expect_err("a token cannot create tokens");
+    assert!(error.contains("DelegationTokenDisabled") || error.contains("not allowed"), "{error}");
     change(&bob, &hmac, ["--renew", "--renew-time-period", "3600000"])
         .expect("a renewer can renew the token");
     change(&alice, "eA==", ["--renew", "--renew-time-period", "-1"]).expect_err("no such token");
@@ -93,7 +91,8 @@ fn tokens_that_one_node_makes_are_known_on_all() {
         until_true("the token has expired everywhere", || !can_authenticate(client));
     }
     until_true("expired tokens are removed", || {
-        let left = alice.run("delegation-tokens", &["--describe"]).expect("the describe request succeeds");
+        let left =
+            alice.run("delegation-tokens", &["--describe"]).expect("the describe request succeeds");
         !left.contains(&id)
     });
 }

@@ -67,7 +67,10 @@ impl DamagedLog {
         let node = self.setup.start();
         let mut client = Client::connect(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
-        assert!(client.read_all("spoiled") == self.values[..count], "expected exactly the first {count} records");
+        assert!(
+            client.read_all("spoiled") == self.values[..count],
+            "expected exactly the first {count} records"
+        );
         let next = client.produce("spoiled", &[b"next"]).expect("the server responds");
         assert_eq!(next, Ok(count as i64));
         assert!(!node.output().contains("panicked"), "{}", node.output());
@@ -87,7 +90,10 @@ impl DamagedLog {
         let mut client = Client::connect(node.address);
         assert_eq!(client.read_all("whole"), ["untouched"]);
         let found = client.read_all("spoiled");
-        assert!(found[..count] == self.values[..count], "expected exactly the first {count} records");
+        assert!(
+            found[..count] == self.values[..count],
+            "expected exactly the first {count} records"
+        );
         assert_eq!(found[count..], ["next"]);
         assert!(!node.output().contains("panicked"), "{}", node.output());
         node
@@ -138,7 +144,9 @@ fn only_a_torn_last_batch_is_truncated() {
         let node = damaged.restarts_with(left);
         node.wait_for_output("truncating incomplete or corrupt data at the end of a segment");
         if has_wal {
-            node.wait_for_output("records restored from the write-ahead log partition=spoiled-0 batches=1 ");
+            node.wait_for_output(
+                "records restored from the write-ahead log partition=spoiled-0 batches=1 ",
+            );
         }
         node.kill();
         // Also tear the batch that replaced the torn one.
@@ -269,7 +277,10 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     let mut bytes = Vec::new();
     fs::File::open(&log).expect("a file").read_to_end(&mut bytes).expect("the read succeeds");
     let name = b"spoiled";
-    let at = bytes.windows(name.len()).position(|window| window == name).expect("the name should be present");
+    let at = bytes
+        .windows(name.len())
+        .position(|window| window == name)
+        .expect("the name should be present");
     overwrite(&log, at as u64, b"SPOILED");
     let records: u64 =
         damaged.files(".log").iter().map(|path| fs::metadata(path).expect("a file").len()).sum();

@@ -137,13 +137,15 @@ fn file(directory: &Path, offset: usize, suffix: &str) -> PathBuf {
 /// Expands a single-batch log to `segments` segments, each holding that batch at a different
 /// offset. Their indexes are identical, so they are links to the same two files.
 fn multiply_segments(directory: &Path, segments: usize) {
-    let [first, index, times] = ["log", "index", "timeindex"].map(|suffix| file(directory, 0, suffix));
+    let [first, index, times] =
+        ["log", "index", "timeindex"].map(|suffix| file(directory, 0, suffix));
     let mut batch = fs::read(first).expect("a segment");
     for offset in 1..segments {
         batch[..8].copy_from_slice(&(offset as i64).to_be_bytes());
         fs::write(file(directory, offset, "log"), &batch).expect("the write is accepted");
         fs::hard_link(&index, file(directory, offset, "index")).expect("the path should be unused");
-        fs::hard_link(&times, file(directory, offset, "timeindex")).expect("the path should be unused");
+        fs::hard_link(&times, file(directory, offset, "timeindex"))
+            .expect("the path should be unused");
     }
     // Add producer snapshots at the start of the active segment, as after a roll, and at the end,
     // as after a clean shutdown. Otherwise the node would read the whole log to rebuild producer

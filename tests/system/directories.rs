@@ -16,8 +16,8 @@ use ottla_wire::messages::{
 };
 
 use crate::harness::client::Client;
-use crate::harness::suspended_thread::SuspendedThread;
 use crate::harness::node::Setup;
+use crate::harness::suspended_thread::SuspendedThread;
 use crate::harness::wait::until;
 
 /// Kafka's error code for a partition whose disk has failed.
@@ -107,7 +107,11 @@ fn a_failed_directory_goes_offline_and_comes_back_with_its_records() {
             .expect("the write succeeds");
     }
     let placements = described(&mut client);
-    assert_eq!(placements["b"], (0, vec!["on-b-0".to_owned()]), "the directory with the fewest partitions should be chosen");
+    assert_eq!(
+        placements["b"],
+        (0, vec!["on-b-0".to_owned()]),
+        "the directory with the fewest partitions should be chosen"
+    );
 
     disks.pull(1);
     until("the controller has taken the leader away", || {

@@ -74,7 +74,10 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
     let is_off = |setup: &Setup, node: &Node, reason: &str| {
         for (title, port) in [("SQL", 8088), ("its schema registry", 8081)] {
             node.wait_for_output(&format!("the node runs without {title}"));
-            assert!(TcpStream::connect(service_address(setup, port)).is_err(), "{title} should not be listening");
+            assert!(
+                TcpStream::connect(service_address(setup, port)).is_err(),
+                "{title} should not be listening"
+            );
         }
         node.wait_for_output(reason);
         assert!(node.output().contains("; hint: set") && !node.output().contains("\\n"));
@@ -134,7 +137,8 @@ fn unauthenticated_use_of_server_credentials_is_logged() {
     setup.change("listeners", format!("SASL_PLAINTEXT://{closed},PLAINTEXT://{open}"));
     setup.change("ottla.sql.listener", service_address(&setup, 8088));
     let node = setup.start();
-    sql(&setup, "SHOW TOPICS;").expect("SQL should use the unauthenticated listener, like any client");
+    sql(&setup, "SHOW TOPICS;")
+        .expect("SQL should use the unauthenticated listener, like any client");
     assert!(!node.output().contains("callers of SQL"), "{}", node.output());
     node.stop();
     write_service_config(&mut setup, "sql", &login("sql", ""));
@@ -178,7 +182,8 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
     admin.run("acls", &[&describe[..], &["--topic", "salaries"]].concat()).expect("added");
 
     let url = format!("http://{}/info", service_address(&setup, 8088));
-    let stranger = std::process::Command::new("curl").args(["-s", &url]).output().expect("curl runs");
+    let stranger =
+        std::process::Command::new("curl").args(["-s", &url]).output().expect("curl runs");
     assert!(String::from_utf8_lossy(&stranger.stdout).contains("40100"), "{stranger:?}");
     sql(&setup, "CREATE STREAM orders (a INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');")
         .expect("access to the topic is allowed");
@@ -210,8 +215,10 @@ fn certificates_are_logins_of_the_servers_and_of_their_callers() {
     // No certificate includes the test's address.
     setup.change("ssl.endpoint.identification.algorithm", "");
     for (part, port, prefix) in [("sql", 8088, ""), ("registry", 8081, "kafkastore.")] {
-        setup
-            .change(&format!("ottla.{part}.listener"), format!("https://{}", service_address(&setup, port)));
+        setup.change(
+            &format!("ottla.{part}.listener"),
+            format!("https://{}", service_address(&setup, port)),
+        );
         let login = "security.protocol=SSL\n".to_owned() + &store("key", "client");
         let lines = login.lines().map(|line| format!("{prefix}{line}\n"));
         write_service_config(&mut setup, part, &lines.collect::<String>());

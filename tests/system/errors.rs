@@ -128,7 +128,8 @@ fn assert_plain(line: &str, output: &Output, reason: &str) -> Option<String> {
 fn unknown_options_of_every_subcommand_are_one_line_and_a_hint() {
     let subcommands = text(&run(OTTLA, "__complete").stdout);
     // The ZooKeeper stubs accept any arguments.
-    let has_options = |subcommand: &&str| !subcommand.starts_with(['-', 'z']) && *subcommand != "help";
+    let has_options =
+        |subcommand: &&str| !subcommand.starts_with(['-', 'z']) && *subcommand != "help";
     for subcommand in subcommands.lines().filter(has_options) {
         let line = format!("{subcommand} --nonsense");
         assert!(assert_plain(&line, &run(OTTLA, &line), "").is_some(), "{line} has no hint");

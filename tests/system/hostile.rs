@@ -45,7 +45,10 @@ impl Victim {
     /// Checks that the well-behaved client can still produce.
     #[track_caller]
     fn assert_still_serving(&mut self) {
-        let response = self.neighbour.produce("kept", &[b"value"]).expect("the well-behaved client should be served");
+        let response = self
+            .neighbour
+            .produce("kept", &[b"value"])
+            .expect("the well-behaved client should be served");
         assert_eq!(response, Ok(self.written));
         self.written += 1;
     }
@@ -370,7 +373,11 @@ fn repeated_entries_use_bounded_memory() {
         let _ = client.receive_frame();
         victim.assert_still_serving();
         let grown = victim.node.memory_peak().saturating_sub(before);
-        assert!(grown < 250 * MEGABYTE, "{api}: memory grew by {grown} bytes for a {}-byte request", body.len());
+        assert!(
+            grown < 250 * MEGABYTE,
+            "{api}: memory grew by {grown} bytes for a {}-byte request",
+            body.len()
+        );
     }
     victim.verify_and_stop();
 }
@@ -451,7 +458,10 @@ fn clients_cannot_flood_or_forge_log_lines() {
     let output = victim.node.output();
     assert!(output.lines().count() < 2_500, "{} lines", output.lines().count());
     assert!(output.len() < 15 << 20, "{} bytes", output.len());
-    assert!(!output.lines().any(|line| line.starts_with("2026-01-01")), "the log contains a forged line");
+    assert!(
+        !output.lines().any(|line| line.starts_with("2026-01-01")),
+        "the log contains a forged line"
+    );
 
     victim.verify_and_stop();
 }

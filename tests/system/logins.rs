@@ -121,10 +121,15 @@ fn clients_that_do_not_log_in_leave_room_for_others() {
     let mut waiting = Client::connect(node.address);
     waiting.send(&ApiVersionsRequest::default(), 0).expect("the send succeeds");
     waiting.stream.set_read_timeout(Some(Duration::from_millis(300))).expect("a timeout");
-    assert!(waiting.receive::<ApiVersionsRequest>(0).is_err(), "a connection over the limit should get no response");
+    assert!(
+        waiting.receive::<ApiVersionsRequest>(0).is_err(),
+        "a connection over the limit should get no response"
+    );
     drop(idle);
     waiting.stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
-    waiting.receive::<ApiVersionsRequest>(0).expect("expected a response once a connection slot is free");
+    waiting
+        .receive::<ApiVersionsRequest>(0)
+        .expect("expected a response once a connection slot is free");
     node.stop();
 }
 

@@ -50,7 +50,6 @@
 #![cfg(target_os = "linux")]
 
 mod background_jobs;
-mod beside;
 mod blocked_output;
 #[path = "../../crates/cli/tests/clients/bucket.rs"]
 mod bucket;
@@ -69,6 +68,7 @@ mod descriptors;
 mod directories;
 mod diskless;
 mod elections;
+mod embedded_services;
 mod errors;
 mod faults;
 mod full_disk;

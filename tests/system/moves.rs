@@ -287,7 +287,11 @@ fn a_failing_destination_leaves_the_log_where_it_is() {
     assert_has_records(&mut client, "moved", 30);
     assert_eq!(move_to(&mut client, "moved", &there), KAFKA_STORAGE_ERROR);
     let here = disks.paths[from].clone();
-    assert_eq!(move_to(&mut client, "moved", &here), 0, "a move to the current directory should succeed");
+    assert_eq!(
+        move_to(&mut client, "moved", &here),
+        0,
+        "a move to the current directory should succeed"
+    );
     node.stop();
     // The partial copy still exists when the disk returns, and the move resumes.
     fs::remove_file(&there).expect("the removal succeeds");

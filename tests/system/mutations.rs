@@ -68,7 +68,9 @@ fn spoiled_requests_of_every_api() {
             }
         }
         if sent % 500 < FRAMES_PER_CONNECTION {
-            let response = neighbour.produce("kept", &[b"value"]).expect("the well-behaved client should be served");
+            let response = neighbour
+                .produce("kept", &[b"value"])
+                .expect("the well-behaved client should be served");
             assert_eq!(response, Ok(written), "after {sent} frames");
             written += 1;
         }

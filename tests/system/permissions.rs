@@ -198,7 +198,11 @@ fn controllers_authorize_forwarded_requests() {
     }
     // At most one of the brokers is on the same node as the active controller.
     for (topic, (id, address)) in topics.iter().zip((1..).zip(cluster.addresses())) {
-        assert_eq!(add_partition(&mut connect_from(suspect, address), topic), DENIED, "via broker {id}");
+        assert_eq!(
+            add_partition(&mut connect_from(suspect, address), topic),
+            DENIED,
+            "via broker {id}"
+        );
     }
     // A restarted node loads the ACLs.
     let address = cluster.addresses()[2];

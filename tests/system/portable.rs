@@ -58,7 +58,10 @@ fn records_survive_a_kill_and_the_stop_command_finds_the_node() {
     assert!(stopped.status.success(), "{stopped:?}");
     let expected = format!("stopping node {id}, process {},", node.id());
     assert!(String::from_utf8_lossy(&stopped.stdout).contains(&expected), "{stopped:?}");
-    assert!(setup.data.join(".kafka_cleanshutdown").exists(), "the command should wait for the shutdown");
+    assert!(
+        setup.data.join(".kafka_cleanshutdown").exists(),
+        "the command should wait for the shutdown"
+    );
     assert!(node.wait().status.success());
 }
 

@@ -172,7 +172,11 @@ impl Registries {
         until_true("the topic is compacted", || {
             number += 1;
             let last = format!("other-{number}");
-            self.parts[0].request_ok("PUT", &format!("/config/{last}"), r#"{"compatibility":"NONE"}"#);
+            self.parts[0].request_ok(
+                "PUT",
+                &format!("/config/{last}"),
+                r#"{"compatibility":"NONE"}"#,
+            );
             let keys = self.keys_to(&format!("\"{last}\""));
             let is_global = |key: &&String| key.contains("CONFIG") && key.contains("null");
             keys.iter().filter(is_global).count() == 1
@@ -293,7 +297,10 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     let started_at = Instant::now();
     for part in &registries.parts {
         assert_eq!(part.request_ok("GET", "/schemas/ids/1/schema", ""), "\"int\"");
-        assert_eq!(part.request("GET", "/schemas/ids/99999", "").map(|response| response.0), Some(404));
+        assert_eq!(
+            part.request("GET", "/schemas/ids/99999", "").map(|response| response.0),
+            Some(404)
+        );
     }
     // A client's pending write is waiting for the brokers, which must not delay the shutdown.
     registries.parts[0].process.stop();
@@ -309,8 +316,11 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     for id in ids.values() {
         assert!(assigned_ids.insert(i64::from(*id)), "{id} was assigned twice");
     }
-    let version =
-        registries.parts[1].request_ok("POST", "/subjects/kept-a/versions", r#"{"schema":"\"float\""}"#);
+    let version = registries.parts[1].request_ok(
+        "POST",
+        "/subjects/kept-a/versions",
+        r#"{"schema":"\"float\""}"#,
+    );
     assert!(
         version.contains("\"version\":4"),
         "the unreadable version keeps its number: {version}"

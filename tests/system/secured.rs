@@ -184,7 +184,9 @@ fn certificates_of_clients_name_their_principals() {
     for (port, topic) in [(9093, "strict"), (9094, "open")] {
         Tools::at(&setup, port, alice.as_str()).create_topic(topic).expect(topic);
     }
-    let output = Tools::at(&setup, 9093, stranger.as_str()).create_topic("x").expect_err("a client certificate is required");
+    let output = Tools::at(&setup, 9093, stranger.as_str())
+        .create_topic("x")
+        .expect_err("a client certificate is required");
     assert!(output.contains("certificate_required"), "{output}");
     Tools::at(&setup, 9094, stranger).create_topic("x").expect_err("not authorized");
     node.wait_for_output("Principal = User:ANONYMOUS is Denied operation = CREATE");
@@ -220,7 +222,8 @@ fn new_certificates_are_served_while_the_node_runs() {
         let entity = ["--entity-type", "brokers", "--entity-name", "1", "--alter", "--add-config"];
         Tools::at(&setup, 9092, "").run("configs", &[&entity[..], &[&change]].concat())
     };
-    let output = alter(&format!("{CERTIFICATES}/version-1.pem")).expect_err("a different subject should be rejected");
+    let output = alter(&format!("{CERTIFICATES}/version-1.pem"))
+        .expect_err("a different subject should be rejected");
     assert!(output.contains("DistinguishedName does not match"), "{output}");
     alter(&format!("{CERTIFICATES}/absent.pem")).expect_err("no such file");
     client.run("topics", &["--list"]).expect("should succeed as before");

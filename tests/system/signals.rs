@@ -10,8 +10,10 @@ const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 
 /// Returns true if this process ignores SIGHUP, which its children inherit.
 fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").expect("the process status is readable");
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).expect("a SigIgn line");
+    let status =
+        std::fs::read_to_string("/proc/self/status").expect("the process status is readable");
+    let ignored =
+        status.lines().find_map(|line| line.strip_prefix("SigIgn:")).expect("a SigIgn line");
     let ignored = u64::from_str_radix(ignored.trim(), 16).expect("a mask");
     ignored & 1 != 0
 }

@@ -71,7 +71,10 @@ fn stalled_requests_do_not_keep_others_out_of_memory() {
         .collect();
     let small = client.produce("served", &[b"value"]).expect("the server responds");
     assert_eq!(small, Ok(0));
-    assert!(!node.output().contains("waiting for memory"), "small requests should never wait for memory");
+    assert!(
+        !node.output().contains("waiting for memory"),
+        "small requests should never wait for memory"
+    );
     let value = vec![b'x'; 900_000];
     assert_eq!(client.produce("served", &[&value]).expect("the server responds"), Ok(1));
     node.wait_for_output("while other requests were waiting for memory");

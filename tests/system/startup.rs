@@ -43,7 +43,10 @@ fn a_directory_that_cannot_be_written_to() {
     let setup = Setup::new();
     fs::write(&setup.data, "not a directory").expect("the directory is writable");
     assert_startup_error(&setup.fail(), &["cannot open log directory"]);
-    assert_eq!(fs::read_to_string(&setup.data).expect("the file should still exist"), "not a directory");
+    assert_eq!(
+        fs::read_to_string(&setup.data).expect("the file should still exist"),
+        "not a directory"
+    );
 
     // A directory in place of a file that must be written.
     let setup = Setup::new();
@@ -79,7 +82,10 @@ fn a_directory_of_another_cluster_or_node() {
     assert_startup_error(&setup.fail(), &["cannot open log directory", "belongs to cluster"]);
 
     let setup = setup.set("log.dirs", other.display()).set("node.id", 9);
-    assert_startup_error(&setup.fail(), &["cannot open log directory", "belongs to node 1", "this is node 9"]);
+    assert_startup_error(
+        &setup.fail(),
+        &["cannot open log directory", "belongs to node 1", "this is node 9"],
+    );
 
     fs::write(other.join("meta.properties"), "version=1\nnode.id=x\n")
         .expect("the directory is writable");
@@ -108,9 +114,15 @@ fn all_invalid_values_are_reported() {
     let setup = Setup::new().set("listeners", "localhost:9092");
     assert_startup_error(&setup.fail(), &["listeners", "PLAINTEXT://localhost:9092"]);
     let setup = Setup::new().set("process.roles", "broker");
-    assert_startup_error(&setup.fail(), &["controller.quorum.bootstrap.servers", "a broker needs controllers"]);
+    assert_startup_error(
+        &setup.fail(),
+        &["controller.quorum.bootstrap.servers", "a broker needs controllers"],
+    );
     let setup = Setup::new().set("process.roles", "controller");
-    assert_startup_error(&setup.fail(), &["listeners", "no listener for the controller", "CONTROLLER://:9093"]);
+    assert_startup_error(
+        &setup.fail(),
+        &["listeners", "no listener for the controller", "CONTROLLER://:9093"],
+    );
     let setup = Setup::new().set("controller.quorum.bootstrap.servers", "a:9093,b:9093");
     assert_startup_error(
         &setup.fail(),
@@ -134,7 +146,10 @@ fn controller_on_a_directory_of_no_cluster_says_how_to_format_it() {
         "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=HOST:9093\n\
          listeners=CONTROLLER://HOST:9093\nadvertised.listeners=CONTROLLER://HOST:9093\n",
     );
-    assert_startup_error(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
+    assert_startup_error(
+        &setup.fail(),
+        &["do not identify the cluster", "ottla storage format", "--cluster-id"],
+    );
 }
 
 #[test]
@@ -144,7 +159,10 @@ fn broker_on_a_directory_of_no_cluster_says_how_to_format_it() {
          listeners=PLAINTEXT://HOST:9092\ninter.broker.listener.name=PLAINTEXT\n\
          advertised.listeners=PLAINTEXT://HOST:9092\n",
     );
-    assert_startup_error(&setup.fail(), &["do not identify the cluster", "ottla storage format", "--cluster-id"]);
+    assert_startup_error(
+        &setup.fail(),
+        &["do not identify the cluster", "ottla storage format", "--cluster-id"],
+    );
 }
 
 /// A file from the Apache distribution with the settings `own`, and the address that replaces its

@@ -56,7 +56,8 @@ fn quorum_moves_to_another_node() {
     let other = cluster.active_controller();
     cluster.kill(other);
     // Two of three voters are left.
-    let next = (1..=4).find(|id| ![former, other].contains(id)).expect("two nodes should be running");
+    let next =
+        (1..=4).find(|id| ![former, other].contains(id)).expect("two nodes should be running");
     cluster.client(next).create_replicated("at-last", 1, 2, &[]);
 }
 

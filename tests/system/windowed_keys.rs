@@ -39,7 +39,10 @@ fn console_consumer_prints_windowed_counts() {
         let created = Command::new(OTTLA).args(create).output().expect("ottla can be started");
         assert!(created.status.success(), "{created:?}");
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past the Unix epoch").as_millis();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .expect("the clock is past the Unix epoch")
+        .as_millis();
     let start = i64::try_from(now).expect("a time") / WINDOW_MS * WINDOW_MS;
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let counting = runtime.block_on(async {

@@ -6,8 +6,8 @@ use tokio::runtime::Runtime;
 
 use crate::harness::node::Setup;
 use crate::harness::private_network::{NetworkMode, PrivateNetwork};
-use crate::harness::service::Service;
 use crate::harness::records::{self, at, text};
+use crate::harness::service::Service;
 use crate::harness::wait::until_true;
 
 /// The message that a worker logs when its group coordinator does not respond.

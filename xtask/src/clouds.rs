@@ -17,7 +17,9 @@ const PYTHON_PACKAGES: [&str; 2] = ["adlfs==2026.8.0", "duckdb-extension-azure==
 pub fn run(root: &Path) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let python = clients.iceberg_python()?;
-    run_checked(Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PYTHON_PACKAGES))?;
+    run_checked(
+        Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PYTHON_PACKAGES),
+    )?;
     let azurite = clients.cache.join("azurite");
     let npm_options = ["install", "--no-audit", "--no-fund", "--ignore-scripts", AZURITE];
     run_checked(Command::new("npm").args(npm_options).arg("--prefix").arg(&azurite))?;

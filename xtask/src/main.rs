@@ -128,7 +128,11 @@ fn main() -> ExitCode {
 }
 
 #[cfg(unix)]
-fn run_unix_task(root: &std::path::Path, subcommand: UnixTask, args: &[OsString]) -> anyhow::Result<()> {
+fn run_unix_task(
+    root: &std::path::Path,
+    subcommand: UnixTask,
+    args: &[OsString],
+) -> anyhow::Result<()> {
     match subcommand {
         UnixTask::Gen(options) => generate::run(root, &options),
         UnixTask::Faults(options) => faults::run(root, &options),

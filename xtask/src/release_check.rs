@@ -9,7 +9,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum;
 use serde::Deserialize;
-use tooling::{ReportEntry, Report, cargo};
+use tooling::{Report, ReportEntry, cargo};
 
 use crate::commands::{self, stdout_of};
 use crate::install::{CondaEnvironment, is_on_path, path_with};

@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{ReportEntry, Report, cargo, cargo_with_lints};
+use tooling::{Report, ReportEntry, cargo, cargo_with_lints};
 
 use self::binaries::{Binary, Results};
 use self::skips::AllowedSkips;
@@ -109,7 +109,13 @@ fn stage(name: &str, mut command: Command) -> Result<ReportEntry> {
     let status = command.status().context("cannot run cargo")?;
     let passed = u64::from(status.success());
     let name = name.to_owned();
-    Ok(ReportEntry { name, passed, failed: 1 - passed, skipped: None, elapsed: started_at.elapsed() })
+    Ok(ReportEntry {
+        name,
+        passed,
+        failed: 1 - passed,
+        skipped: None,
+        elapsed: started_at.elapsed(),
+    })
 }
 
 /// Runs the test binaries. In CI, a skipped test fails unless it is `allowed`.

@@ -97,7 +97,11 @@ pub fn await_lost(options: &AwaitLostOptions) -> Result<Value> {
     for address in &options.bootstrap {
         let mut peer = Peer::connect(address)?;
         while peer.call(&request, 12)?.brokers.iter().any(|node| node.node_id == options.node) {
-            ensure!(started_at.elapsed() < RESPONSE_TIMEOUT, "node {} is still listed", options.node);
+            ensure!(
+                started_at.elapsed() < RESPONSE_TIMEOUT,
+                "node {} is still listed",
+                options.node
+            );
             thread::sleep(RETRY_BACKOFF);
         }
     }
@@ -139,12 +143,13 @@ impl Broker {
             ..ApiVersionsRequest::default()
         };
         // Older versions omit features whose minimum level is 0.
-        let features = peer.call(&versions_request, 4)?.supported_features.into_iter().map(|known| Feature {
-            name: known.name,
-            min_supported_version: known.min_version,
-            max_supported_version: known.max_version,
-            ..Feature::default()
-        });
+        let features =
+            peer.call(&versions_request, 4)?.supported_features.into_iter().map(|known| Feature {
+                name: known.name,
+                min_supported_version: known.min_version,
+                max_supported_version: known.max_version,
+                ..Feature::default()
+            });
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let own = Listener {
             name: "PLAINTEXT".to_owned(),
@@ -172,7 +177,9 @@ impl Broker {
             match ErrorCode::from_code(response.error_code) {
                 ErrorCode::None => break response.broker_epoch,
                 // The previous incarnation's session has not expired yet.
-                ErrorCode::DuplicateBrokerRegistration if started_at.elapsed() < RESPONSE_TIMEOUT => {
+                ErrorCode::DuplicateBrokerRegistration
+                    if started_at.elapsed() < RESPONSE_TIMEOUT =>
+                {
                     thread::sleep(RETRY_BACKOFF);
                 }
                 code => anyhow::bail!("the registration of broker {id} was rejected: {code:?}"),

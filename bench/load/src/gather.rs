@@ -1,7 +1,9 @@
 //! Fills the coordinators with state: groups with a member and committed offsets, and transactional
 //! IDs with an open transaction.
 
-use crate::membership::{CoordinatorType, Member, Protocol, call_with_retry, find_coordinator, for_each, join};
+use crate::membership::{
+    CoordinatorType, Member, Protocol, call_with_retry, find_coordinator, for_each, join,
+};
 use crate::offsets::commit_request;
 use crate::peer::Peer;
 use crate::template::now_ns;

@@ -134,7 +134,8 @@ mod tests {
     #[test]
     fn heartbeat_has_member_id_and_correlation_id() {
         let member = Member { group: "group".to_owned(), id: "member".to_owned(), epoch: 5 };
-        let mut heartbeats = HeartbeatFrames(vec![frame(Protocol::Classic, &member).expect("encodes")]);
+        let mut heartbeats =
+            HeartbeatFrames(vec![frame(Protocol::Classic, &member).expect("encodes")]);
         let frame =
             Bytes::copy_from_slice(heartbeats.frame(0x0102_0304, 0).expect("a frame")).slice(4..);
         let mut reader = Reader::new(&frame);

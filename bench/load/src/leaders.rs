@@ -84,7 +84,11 @@ pub fn wait(options: &AwaitOptions) -> Result<Value> {
     for address in &options.bootstrap {
         let ready = || -> Result<usize> {
             let mut peer = Peer::connect(address)?;
-            Ok(fetch_metadata(&mut peer, &options.topic)?.0.iter().filter(|each| is_ready(each)).count())
+            Ok(fetch_metadata(&mut peer, &options.topic)?
+                .0
+                .iter()
+                .filter(|each| is_ready(each))
+                .count())
         };
         loop {
             let count = ready();

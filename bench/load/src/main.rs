@@ -20,11 +20,11 @@
 //! - `membership`: finding coordinators and joining groups
 //! - `heartbeat`, `gather`, `offsets`: coordinator throughput, memory usage and load time
 
+mod connections;
 mod consume;
 mod diskless;
 mod gather;
 mod heartbeat;
-mod lanes;
 mod leaders;
 mod membership;
 mod offsets;

@@ -174,7 +174,9 @@ fn join_consumer(peer: &mut Peer, group: &str, topic: &str) -> Result<Member> {
         topic_partitions: Some(Vec::new()),
         ..ConsumerGroupHeartbeatRequest::default()
     };
-    let joined = call_with_retry(peer, &request, CONSUMER_HEARTBEAT_VERSION, |response| response.error_code)?;
+    let joined = call_with_retry(peer, &request, CONSUMER_HEARTBEAT_VERSION, |response| {
+        response.error_code
+    })?;
     joined.assignment.context("the join response has no assignment")?;
     Ok(Member { group: group.to_owned(), id, epoch: joined.member_epoch })
 }

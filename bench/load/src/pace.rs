@@ -103,7 +103,9 @@ pub fn open_loop(
         });
         while response_count < request_count {
             let indexes = poller.ready(RESPONSE_TIMEOUT)?;
-            if indexes.is_empty() || sender.is_finished() && sent.load(Ordering::Acquire) < request_count {
+            if indexes.is_empty()
+                || sender.is_finished() && sent.load(Ordering::Acquire) < request_count
+            {
                 bail!("only {response_count} of {request_count} requests received a response");
             }
             for index in indexes {

@@ -128,5 +128,9 @@ fn closed_loop(options: &Options, mut connections: Vec<LoadConnection>) -> Resul
             }
         }
     }
-    Ok(RunStats { requests: response_count, latencies, seconds: started_at.elapsed().as_secs_f64() })
+    Ok(RunStats {
+        requests: response_count,
+        latencies,
+        seconds: started_at.elapsed().as_secs_f64(),
+    })
 }

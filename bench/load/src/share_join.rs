@@ -61,7 +61,9 @@ pub fn run(options: &Options) -> Result<Value> {
                 subscribed_topic_names: Some(vec![options.topic.clone()]),
                 ..ShareGroupHeartbeatRequest::default()
             };
-            let response = call_with_retry(&mut peer, &request, HEARTBEAT_VERSION, |response| response.error_code)?;
+            let response = call_with_retry(&mut peer, &request, HEARTBEAT_VERSION, |response| {
+                response.error_code
+            })?;
             *epoch = response.member_epoch;
             let topic = response.assignment.and_then(|mut own| own.topic_partitions.pop());
             if let Some(topic) = topic.filter(|topic| !topic.partitions.is_empty()) {
@@ -74,7 +76,10 @@ pub fn run(options: &Options) -> Result<Value> {
         if is_shared && before == epochs {
             return Ok(json!({ "topic_id": topic_id, "members": assigned }));
         }
-        ensure!(started_at.elapsed() < RESPONSE_TIMEOUT, "the assignment is incomplete: {assigned:?}");
+        ensure!(
+            started_at.elapsed() < RESPONSE_TIMEOUT,
+            "the assignment is incomplete: {assigned:?}"
+        );
         thread::sleep(10 * POLL_INTERVAL);
     }
 }

@@ -20,7 +20,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Records are produced with `acks=all`.
-const SHAPE: RecordOptions = RecordOptions { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: -1 };
+const SHAPE: RecordOptions =
+    RecordOptions { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: -1 };
 /// Pause after an acknowledgment.
 const INTERVAL: Duration = Duration::from_millis(5);
 /// How often a producer checks for a new leader while waiting for a response.
@@ -126,13 +127,15 @@ fn produce(
     while Instant::now() < end {
         let leader = leaders.get(partition);
         if connection.as_ref().map(|(leader, _)| leader) != leader.as_ref() {
-            connection = leader.and_then(|leader| Some((leader.clone(), connect(&leader.address).ok()?)));
+            connection =
+                leader.and_then(|leader| Some((leader.clone(), connect(&leader.address).ok()?)));
         }
         let Some((leader, stream)) = &mut connection else {
             thread::sleep(INTERVAL);
             continue;
         };
-        let should_wait = || Instant::now() < end && leaders.get(partition).as_ref() == Some(leader);
+        let should_wait =
+            || Instant::now() < end && leaders.get(partition).as_ref() == Some(leader);
         match exchange(stream, template.patched(0, index, now_ns()), should_wait) {
             Ok(true) => {
                 longest = longest.max(last.elapsed());

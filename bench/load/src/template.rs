@@ -192,7 +192,8 @@ mod tests {
             batch.check_crc().expect("the checksum should be valid after patching");
             assert_eq!(batch.count as usize, batch_records);
             if codec == Codec::None {
-                let mut views = batch.plain_records().expect("readable records").expect("uncompressed records");
+                let mut views =
+                    batch.plain_records().expect("readable records").expect("uncompressed records");
                 let first = views.next().expect("a record").expect("a complete record");
                 assert_eq!(first.value.expect("a value")[..8], [1, 2, 3, 4, 5, 6, 7, 8]);
             }

@@ -2,7 +2,7 @@
 //! Ottla node.
 
 use super::produce::{delete_topic, fresh_topic};
-use super::server::{ServerDirectory, Process, Side};
+use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite};
 use super::usage::{cpu_seconds, peak_mb};
 use anyhow::{Context, Result};

@@ -4,7 +4,7 @@
 pub mod metadata;
 
 use super::produce::{GIGABYTE, PRODUCERS, records_per_second};
-use super::server::{ServerDirectory, Ports, Process, Side};
+use super::server::{Ports, Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite, number};
 use super::tools::{ChildProcess, Tools};
 use anyhow::{Context, Result};
@@ -46,12 +46,17 @@ impl ThreeNodeCluster {
             .collect();
         let voters = voters.join(",");
         let server_dir = |(id, ports): (usize, &Ports)| {
-            ServerDirectory::formatted(tools, side, *ports, |data| settings(id, *ports, data, &voters))
+            ServerDirectory::formatted(tools, side, *ports, |data| {
+                settings(id, *ports, data, &voters)
+            })
         };
-        let mut server_dirs: Vec<ServerDirectory> = (1..).zip(&ports).map(server_dir).collect::<Result<_>>()?;
+        let mut server_dirs: Vec<ServerDirectory> =
+            (1..).zip(&ports).map(server_dir).collect::<Result<_>>()?;
         // A single controller has no quorum, so start all nodes before waiting for any of them.
-        let processes: Vec<_> =
-            server_dirs.iter_mut().map(|server_dir| server_dir.spawn().map(Some)).collect::<Result<_>>()?;
+        let processes: Vec<_> = server_dirs
+            .iter_mut()
+            .map(|server_dir| server_dir.spawn().map(Some))
+            .collect::<Result<_>>()?;
         Ok(ThreeNodeCluster { server_dirs, processes, next: 0 })
     }
 
@@ -127,8 +132,10 @@ fn settings(id: usize, ports: Ports, data: &Path, voters: &str) -> String {
 
 /// Runs benchmark H3.
 pub fn failover(suite: &mut Suite) -> Result<()> {
-    let mut clusters =
-        [ThreeNodeCluster::start(&suite.tools, Side::Ottla)?, ThreeNodeCluster::start(&suite.tools, Side::Kafka)?];
+    let mut clusters = [
+        ThreeNodeCluster::start(&suite.tools, Side::Ottla)?,
+        ThreeNodeCluster::start(&suite.tools, Side::Kafka)?,
+    ];
     for cluster in &clusters {
         cluster.create(&suite.tools, "silence", PARTITIONS)?;
     }
@@ -152,7 +159,12 @@ pub fn failover(suite: &mut Suite) -> Result<()> {
 
 /// Takes a node down and brings it back. Returns the longest unavailability of any partition, in
 /// milliseconds.
-fn measure_downtime(suite: &Suite, side: Side, cluster: &mut ThreeNodeCluster, end: Fault) -> Result<f64> {
+fn measure_downtime(
+    suite: &Suite,
+    side: Side,
+    cluster: &mut ThreeNodeCluster,
+    end: Fault,
+) -> Result<f64> {
     // Apache Kafka detects the failure after `broker.session.timeout.ms` (9 s).
     let seconds = if side == Side::Kafka { 20 } else { 10 };
     cluster.await_replicas(&suite.tools, "silence", PARTITIONS)?;
@@ -198,11 +210,18 @@ fn longest_ms(load: ChildProcess) -> Result<f64> {
 
 /// Runs benchmark P6.
 pub fn replicated(suite: &mut Suite) -> Result<()> {
-    let clusters = [ThreeNodeCluster::start(&suite.tools, Side::Ottla)?, ThreeNodeCluster::start(&suite.tools, Side::Kafka)?];
+    let clusters = [
+        ThreeNodeCluster::start(&suite.tools, Side::Ottla)?,
+        ThreeNodeCluster::start(&suite.tools, Side::Kafka)?,
+    ];
     let mut number = 0;
     let mut produce = |suite: &Suite, side: Side| {
         number += 1;
-        load_replicated(suite, &clusters[usize::from(side == Side::Kafka)], &format!("load-{number}"))
+        load_replicated(
+            suite,
+            &clusters[usize::from(side == Side::Kafka)],
+            &format!("load-{number}"),
+        )
     };
     // One round warms up the JIT compiler and the caches.
     for side in Side::BOTH {
@@ -232,7 +251,13 @@ fn load_replicated(suite: &Suite, cluster: &ThreeNodeCluster, topic: &str) -> Re
     }
     cluster.await_replicas(&suite.tools, topic, 16)?;
     let cpu = cluster.cpu_seconds()? - before;
-    suite.tools.load(&["delete", "--bootstrap", cluster.server_dirs[0].bootstrap(), "--topic", topic])?;
+    suite.tools.load(&[
+        "delete",
+        "--bootstrap",
+        cluster.server_dirs[0].bootstrap(),
+        "--topic",
+        topic,
+    ])?;
     let gigabytes = (records * PRODUCERS * 1024) as f64 / GIGABYTE;
     Ok(vec![("cpu_s_per_gb", cpu / gigabytes), ("records_per_s", records_per_s)])
 }

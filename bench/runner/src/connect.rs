@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::server::{ServerDirectory, Process, Side, now_ns};
+use super::server::{Process, ServerDirectory, Side, now_ns};
 use super::suite::Suite;
 use super::tools::Tools;
 

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use tooling::free_port;
 
 use super::http::{Connection, median_us};
-use super::server::{ServerPair, Process, Side, now_ns};
+use super::server::{Process, ServerPair, Side, now_ns};
 use super::suite::Suite;
 
 const TOPICS: &str = "5000";

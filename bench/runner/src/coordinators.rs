@@ -1,7 +1,7 @@
 //! H1: heartbeats. G1: memory usage of groups and open transactions. G2: loading a million offsets.
 
 use super::produce::{fresh_topic, warm_servers};
-use super::server::{ServerDirectory, Process, Side};
+use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite, number};
 use super::tools::{ChildProcess, Tools};
 use anyhow::{Context, Result};
@@ -32,13 +32,20 @@ pub fn heartbeats(suite: &mut Suite) -> Result<()> {
         // So far only the produce path has been warmed up.
         let seconds = suite.seconds(WARM_UP_SECONDS);
         measure_heartbeats(suite, servers.get(Side::Kafka), protocol, seconds)?;
-        suite.pairs(case, |suite, side| measure_heartbeats(suite, servers.get(side), protocol, suite.seconds(10)))?;
+        suite.pairs(case, |suite, side| {
+            measure_heartbeats(suite, servers.get(side), protocol, suite.seconds(10))
+        })?;
     }
     Ok(())
 }
 
 /// Measures the heartbeats of 1,000 single-member groups.
-fn measure_heartbeats(suite: &Suite, process: &Process, protocol: &str, seconds: u64) -> Result<Metrics> {
+fn measure_heartbeats(
+    suite: &Suite,
+    process: &Process,
+    protocol: &str,
+    seconds: u64,
+) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, 1, &[])?;
     let group = format!("beating-{}", NEXT_GROUP.fetch_add(1, Ordering::Relaxed));
     let common = ["--bootstrap", process.bootstrap(), "--protocol", protocol];

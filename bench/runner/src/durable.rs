@@ -1,6 +1,6 @@
 //! P5: writes that are acknowledged only after they are flushed to disk.
 
-use super::produce::{LoadSettings, select_metrics, run_load, warm_servers};
+use super::produce::{LoadSettings, run_load, select_metrics, warm_servers};
 use super::server::Side;
 use super::suite::{Suite, metric_value};
 use anyhow::Result;
@@ -21,7 +21,11 @@ pub fn flushed(suite: &mut Suite) -> Result<()> {
                 Side::Ottla => &["ottla.durability=fsync"],
                 Side::Kafka => &["flush.messages=1"],
             };
-            let all = run_load(suite, servers.get(side), &LoadSettings { configs, ..load_settings.clone() })?;
+            let all = run_load(
+                suite,
+                servers.get(side),
+                &LoadSettings { configs, ..load_settings.clone() },
+            )?;
             let cached = run_load(suite, servers.get(side), &load_settings)?;
             let flushed = metric_value(&all, "requests_per_s");
             let share = flushed / metric_value(&cached, "requests_per_s");

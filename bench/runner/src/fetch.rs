@@ -12,8 +12,10 @@ const RECORD_BYTES: u64 = 1024;
 pub fn cached(suite: &mut Suite) -> Result<()> {
     let servers = warm_servers(suite)?;
     let bytes = suite.scaled(2_000_000_000);
-    let topics =
-        [filled(suite, servers.get(Side::Ottla), bytes)?, filled(suite, servers.get(Side::Kafka), bytes)?];
+    let topics = [
+        filled(suite, servers.get(Side::Ottla), bytes)?,
+        filled(suite, servers.get(Side::Kafka), bytes)?,
+    ];
     suite.pairs("cached, Kafka's consumer", |suite, side| {
         read_all(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)], bytes)
     })?;
@@ -50,7 +52,8 @@ pub fn filled_with(
     };
     let mut written = 0.0;
     while written < bytes as f64 {
-        let arguments = LoadSettings { seconds: 1, ..load_settings.clone() }.arguments(process, &topic);
+        let arguments =
+            LoadSettings { seconds: 1, ..load_settings.clone() }.arguments(process, &topic);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         written += number(&suite.tools.load(&arguments)?, "bytes")?;
     }
@@ -149,8 +152,10 @@ fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Metrics> {
 pub fn catch_up(suite: &mut Suite) -> Result<()> {
     let servers = warm_servers(suite)?;
     let bytes = suite.scaled(4_000_000_000);
-    let topics =
-        [filled(suite, servers.get(Side::Ottla), bytes)?, filled(suite, servers.get(Side::Kafka), bytes)?];
+    let topics = [
+        filled(suite, servers.get(Side::Ottla), bytes)?,
+        filled(suite, servers.get(Side::Kafka), bytes)?,
+    ];
     for (case, is_cold) in [("cold, 50 MB/s produced", true), ("cached, 50 MB/s produced", false)] {
         suite.pairs(case, |suite, side| {
             let process = servers.get(side);

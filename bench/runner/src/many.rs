@@ -1,7 +1,9 @@
 //! C1: many connections. M1: many partitions. S3: crash recovery with a lot of data.
 
-use super::produce::{LoadSettings, delete_topic, fresh_topic, select_metrics, run_load, warm_servers};
-use super::server::{ServerDirectory, Process};
+use super::produce::{
+    LoadSettings, delete_topic, fresh_topic, run_load, select_metrics, warm_servers,
+};
+use super::server::{Process, ServerDirectory};
 use super::suite::{Suite, number};
 use super::tools::Tools;
 use anyhow::Result;
@@ -39,7 +41,10 @@ pub fn connections(suite: &mut Suite) -> Result<()> {
     suite.pairs("afterwards, 64 connections", |suite, side| {
         let load_settings =
             LoadSettings { rate: 10_000, seconds: suite.seconds(6), ..LoadSettings::default() };
-        Ok(select_metrics(run_load(suite, servers.get(side), &load_settings)?, &["p99_us", "p999_us"]))
+        Ok(select_metrics(
+            run_load(suite, servers.get(side), &load_settings)?,
+            &["p99_us", "p999_us"],
+        ))
     })
 }
 

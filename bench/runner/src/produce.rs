@@ -1,6 +1,6 @@
 //! P1 to P4: produce benchmarks.
 
-use super::server::{ServerPair, Process, Side};
+use super::server::{Process, ServerPair, Side};
 use super::suite::{Metrics, Suite, number};
 use anyhow::{Context, Result};
 use std::rc::Rc;
@@ -205,9 +205,9 @@ impl Default for LoadSettings {
 pub fn run_load(suite: &Suite, process: &Process, load_settings: &LoadSettings) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, load_settings.partitions, load_settings.configs)?;
     let before = process.cpu_seconds()?;
-    let report = suite
-        .tools
-        .load(&load_settings.arguments(process, &topic).iter().map(String::as_str).collect::<Vec<_>>())?;
+    let report = suite.tools.load(
+        &load_settings.arguments(process, &topic).iter().map(String::as_str).collect::<Vec<_>>(),
+    )?;
     let cpu = process.cpu_seconds()? - before;
     delete_topic(suite, process, &topic)?;
     let requests = number(&report, "requests")?;
@@ -264,7 +264,10 @@ pub fn single_records(suite: &mut Suite) -> Result<()> {
     let load_settings = LoadSettings { seconds: suite.seconds(6), ..LoadSettings::default() };
     suite.pairs("64 producers", |suite, side| {
         let all = run_load(suite, servers.get(side), &load_settings)?;
-        Ok(select_metrics(all, &["cpu_us_per_request", "requests_per_s", "p50_us", "p99_us", "p999_us"]))
+        Ok(select_metrics(
+            all,
+            &["cpu_us_per_request", "requests_per_s", "p50_us", "p99_us", "p999_us"],
+        ))
     })
 }
 
@@ -302,7 +305,8 @@ pub fn latency(suite: &mut Suite) -> Result<()> {
         .1;
     for percent in [20_u32, 50, 80] {
         let rate = (max * f64::from(percent) / 100.0) as u64;
-        let load_settings = LoadSettings { rate, seconds: suite.seconds(30), ..LoadSettings::default() };
+        let load_settings =
+            LoadSettings { rate, seconds: suite.seconds(30), ..LoadSettings::default() };
         suite.pairs(&format!("{percent} % of Kafka's most"), |suite, side| {
             let all = run_load(suite, servers.get(side), &load_settings)?;
             Ok(select_metrics(all, &["p50_us", "p99_us", "p999_us", "cpu_us_per_request"]))

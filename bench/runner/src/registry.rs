@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 
 use super::http::{Connection, median_us};
-use super::server::{ServerPair, Process, Side, now_ns};
+use super::server::{Process, ServerPair, Side, now_ns};
 use super::suite::Suite;
 use tooling::free_port;
 

@@ -2,7 +2,7 @@
 
 use super::fetch::{filled, read_all_through};
 use super::produce::{Acks, delete_topic, load_batches_through, warm_up};
-use super::server::{ServerPair, Ports, Side};
+use super::server::{Ports, ServerPair, Side};
 use super::suite::Suite;
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -38,8 +38,10 @@ pub fn encrypted(suite: &mut Suite) -> Result<()> {
     }
     suite.pairs("produce", produce)?;
     let bytes = suite.scaled(2_000_000_000);
-    let topics =
-        [filled(suite, servers.get(Side::Ottla), bytes)?, filled(suite, servers.get(Side::Kafka), bytes)?];
+    let topics = [
+        filled(suite, servers.get(Side::Ottla), bytes)?,
+        filled(suite, servers.get(Side::Kafka), bytes)?,
+    ];
     let fetch = |suite: &Suite, side: Side| {
         let topic = &topics[usize::from(side == Side::Kafka)];
         let extra = ["--command-config", client.as_str()];

@@ -62,7 +62,11 @@ impl ServerDirectory {
     }
 
     /// Like `prepare`, with extra settings that may depend on the ports.
-    pub fn prepare_with(tools: &Tools, side: Side, extra: impl Fn(Ports) -> String) -> Result<ServerDirectory> {
+    pub fn prepare_with(
+        tools: &Tools,
+        side: Side,
+        extra: impl Fn(Ports) -> String,
+    ) -> Result<ServerDirectory> {
         let port = free_port()?;
         let controller_port = free_port()?;
         let extra = extra(Ports { clients: port, controller: controller_port });
@@ -77,7 +81,8 @@ impl ServerDirectory {
                 command
             }
             Side::Kafka => {
-                let settings = single_node_kafka_settings(&directory, port, controller_port) + &extra;
+                let settings =
+                    single_node_kafka_settings(&directory, port, controller_port) + &extra;
                 fs::write(&properties, settings)?;
                 let mut format = tools.server_java();
                 format.arg("kafka.tools.StorageTool");
@@ -120,7 +125,11 @@ impl ServerDirectory {
                 command
             }
         };
-        Ok(ServerDirectory { directory, command, bootstrap: format!("127.0.0.1:{}", ports.clients) })
+        Ok(ServerDirectory {
+            directory,
+            command,
+            bootstrap: format!("127.0.0.1:{}", ports.clients),
+        })
     }
 
     pub fn bootstrap(&self) -> &str {
@@ -293,7 +302,8 @@ impl ServerPair {
 
     /// Starts both servers with extra settings that may depend on their ports.
     pub fn start_with(tools: &Tools, extra: impl Fn(Side, Ports) -> String) -> Result<ServerPair> {
-        let server_dir = |side| ServerDirectory::prepare_with(tools, side, |ports| extra(side, ports));
+        let server_dir =
+            |side| ServerDirectory::prepare_with(tools, side, |ports| extra(side, ports));
         let mut server_dirs = [server_dir(Side::Ottla)?, server_dir(Side::Kafka)?];
         let processes = [server_dirs[0].start()?, server_dirs[1].start()?];
         Ok(ServerPair { processes, _server_dirs: server_dirs })

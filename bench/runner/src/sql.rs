@@ -76,29 +76,38 @@ pub fn queries(suite: &mut Suite) -> Result<()> {
             testbed.feed("rows", KEYS, KEYS)?;
         }
         testbed.feed("input", suite.scaled(records), KEYS)?;
-        suite.compare(topology, [Implementation::Sql, Implementation::Handwritten], |suite, implementation| match implementation {
-            Implementation::Handwritten => testbed.throughput(topology, Side::Ottla),
-            Implementation::Sql => {
-                let id = testbed.application(topology)?;
-                let statements = statements.replace("$results", &format!("{id}.results"));
-                let (mut server, _) = serve(suite, &testbed, &id, values, &statements)?;
-                server.find_group(&testbed, &format!("_confluent-ksql-{id}_query_"))?;
-                testbed.measured(server)
-            }
-        })?;
+        suite.compare(
+            topology,
+            [Implementation::Sql, Implementation::Handwritten],
+            |suite, implementation| match implementation {
+                Implementation::Handwritten => testbed.throughput(topology, Side::Ottla),
+                Implementation::Sql => {
+                    let id = testbed.application(topology)?;
+                    let statements = statements.replace("$results", &format!("{id}.results"));
+                    let (mut server, _) = serve(suite, &testbed, &id, values, &statements)?;
+                    server.find_group(&testbed, &format!("_confluent-ksql-{id}_query_"))?;
+                    testbed.measured(server)
+                }
+            },
+        )?;
     }
     let testbed = Testbed::prepare(&suite.tools)?;
     let records = suite.scaled(6_000_000);
     testbed.feed("input", records, KEYS)?;
-    suite.compare("SELECT over a stream", [Implementation::Sql, Implementation::Handwritten], |suite, implementation| {
-        let records_per_cpu_s = match implementation {
-            Implementation::Handwritten => {
-                metric_value(&testbed.throughput("filter-and-map", Side::Ottla)?, "records_per_cpu_s")
-            }
-            Implementation::Sql => selected(suite, &testbed, records)?,
-        };
-        Ok(vec![("mb_per_cpu_s", records_per_cpu_s * RECORD_BYTES / 1e6)]) as Result<Metrics>
-    })
+    suite.compare(
+        "SELECT over a stream",
+        [Implementation::Sql, Implementation::Handwritten],
+        |suite, implementation| {
+            let records_per_cpu_s = match implementation {
+                Implementation::Handwritten => metric_value(
+                    &testbed.throughput("filter-and-map", Side::Ottla)?,
+                    "records_per_cpu_s",
+                ),
+                Implementation::Sql => selected(suite, &testbed, records)?,
+            };
+            Ok(vec![("mb_per_cpu_s", records_per_cpu_s * RECORD_BYTES / 1e6)]) as Result<Metrics>
+        },
+    )
 }
 
 /// Starts a server that runs only these statements. Returns the server and its address.

@@ -1,7 +1,7 @@
 //! S1: time from process start to the first acknowledged record. S2: memory usage.
 
 use super::produce::{Acks, load_batches};
-use super::server::{ServerDirectory, Process, Side};
+use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite, number};
 use super::tools::Tools;
 use anyhow::Result;
@@ -45,7 +45,11 @@ fn filled(suite: &Suite, side: Side) -> Result<ServerDirectory> {
 
 /// Starts a server while a client keeps trying to produce. Returns the milliseconds until the first
 /// acknowledgment.
-fn timed_start(tools: &Tools, server_dir: &mut ServerDirectory, extra: &[&str]) -> Result<(f64, Process)> {
+fn timed_start(
+    tools: &Tools,
+    server_dir: &mut ServerDirectory,
+    extra: &[&str],
+) -> Result<(f64, Process)> {
     let bootstrap = server_dir.bootstrap().to_owned();
     let arguments = ["first-ack", "--bootstrap", &bootstrap, "--topic", "first"];
     let poller = tools.spawn_load(&[&arguments, extra].concat())?;

@@ -2,8 +2,8 @@
 //! diskless topic with direct writes to object storage.
 
 use super::fetch::{filled_with, read_all};
-use super::produce::{LoadSettings, delete_topic, select_metrics, run_load};
-use super::server::{ServerDirectory, Process, Side};
+use super::produce::{LoadSettings, delete_topic, run_load, select_metrics};
+use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Suite, number};
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -52,7 +52,8 @@ impl Testbed {
             )
         })?;
         server_dir.set_variables(&variables);
-        let testbed = Testbed { node: server_dir.start()?, store, variables, _server_dir: server_dir };
+        let testbed =
+            Testbed { node: server_dir.start()?, store, variables, _server_dir: server_dir };
         wait_until("MinIO to accept an object", || {
             testbed.store.cpu_seconds().context("hint: put minio on the PATH")?;
             Ok(testbed.put(suite, 1, 1).is_ok())
@@ -120,7 +121,10 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
         };
         suite.compare(case, ["diskless", "the store alone"], |suite, side| {
             if side == "diskless" {
-                return Ok(select_metrics(run_load(suite, &testbed.node, &load_settings)?, &["p50_us", "p99_us"]));
+                return Ok(select_metrics(
+                    run_load(suite, &testbed.node, &load_settings)?,
+                    &["p50_us", "p99_us"],
+                ));
             }
             let bytes = load_settings.record_bytes * batch_records * rate.div_ceil(UPLOADS_PER_S);
             let report = testbed.put(suite, bytes, suite.scaled(500))?;

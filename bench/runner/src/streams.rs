@@ -1,6 +1,6 @@
 //! X1: compares applications on `ottla-streams` and on Kafka Streams. Both use the same Ottla node.
 
-use super::server::{ServerDirectory, Process, Side};
+use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite};
 use super::tools::Tools;
 use super::usage::{cpu_seconds, peak_mb};
@@ -72,7 +72,15 @@ impl Testbed {
         let directory = tools.directory.clone();
         let binary = tools.binary.clone();
         let applications = Cell::new(0);
-        Ok(Testbed { node, _server_dir: server_dir, directory, binary, instance, classpath, applications })
+        Ok(Testbed {
+            node,
+            _server_dir: server_dir,
+            directory,
+            binary,
+            instance,
+            classpath,
+            applications,
+        })
     }
 
     /// Creates a topic and writes `records` records to it.
@@ -239,7 +247,11 @@ impl Application {
 
     /// Waits until `percent` of the input is committed. Returns the time, the CPU time and the
     /// number of committed records.
-    fn wait_for_progress(&mut self, testbed: &Testbed, percent: i64) -> Result<(Instant, f64, i64)> {
+    fn wait_for_progress(
+        &mut self,
+        testbed: &Testbed,
+        percent: i64,
+    ) -> Result<(Instant, f64, i64)> {
         let reached = Cell::new(0);
         self.wait(|running| {
             let (committed, records) = testbed.progress(&running.group)?;

@@ -99,7 +99,8 @@ impl Tools {
                 let program = self.directory.join("librdkafka-client");
                 if !program.exists() {
                     let library = clients.librdkafka()?;
-                    let directory = library.parent().context("librdkafka has no parent directory")?;
+                    let directory =
+                        library.parent().context("librdkafka has no parent directory")?;
                     let mut compiler = Command::new("cc");
                     compiler.arg("-O2").arg(sources.join("client.c")).arg(&library).arg("-o");
                     compiler.arg(&program).arg(format!("-Wl,-rpath,{}", directory.display()));

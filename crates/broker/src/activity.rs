@@ -6,15 +6,14 @@
 //! - `changes`: determines the outcome of a change, based on the response
 //! - `events`: a bounded queue of events of one kind
 
-mod asked;
 mod changes;
 mod events;
+mod requested;
 
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub(crate) use requested::RequestedChanges;
 pub(crate) use changes::Changes;
 use events::{Events, truncate};
 use ottla_security::acl::ResourceType;
@@ -22,6 +21,7 @@ use ottla_security::sasl::Claim;
 use ottla_wire::additions::{Event, EventKind, NodeActivity};
 use ottla_world::Clock;
 use parking_lot::Mutex;
+pub(crate) use requested::RequestedChanges;
 
 use crate::authorization::{Action, Client};
 use crate::forward::Requester;
@@ -59,7 +59,11 @@ impl Activity {
                 let change = event.detail.as_str();
                 tracing::info!(resource, change, principal, address, "a client has made a change");
             }
-            self.record(Event { principal: truncate(principal), address: truncate(address), ..event });
+            self.record(Event {
+                principal: truncate(principal),
+                address: truncate(address),
+                ..event
+            });
         }
     }
 
@@ -78,7 +82,12 @@ impl Activity {
     }
 
     /// Records a failed authentication or TLS handshake.
-    pub fn record_authentication_failure(&self, address: IpAddr, claim: Option<&Claim>, reason: &str) {
+    pub fn record_authentication_failure(
+        &self,
+        address: IpAddr,
+        claim: Option<&Claim>,
+        reason: &str,
+    ) {
         let user = claim.and_then(|claim| claim.user.as_ref());
         self.record(Event {
             kind: EventKind::RefusedLogin,

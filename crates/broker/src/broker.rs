@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::{ArcSwap, Guard};
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_coordinator_runtime::{
-    RequestBatcher, GroupCoordinators, GroupsSnapshot, ShareCoordinators, TransactionCoordinators,
+    GroupCoordinators, GroupsSnapshot, RequestBatcher, ShareCoordinators, TransactionCoordinators,
 };
 use ottla_group_coordinator::{DeletedTopic, TopicChanges};
 use ottla_ids::NodeId;

@@ -52,9 +52,8 @@ impl ControllerChannel for FakeController {
                 };
                 Ok(ResponseBody::AllocateProducerIds(Box::new(response)))
             }
-            other => {
-                error_response(&other, version, ErrorCode::NotController).ok_or(ErrorCode::NotController)
-            }
+            other => error_response(&other, version, ErrorCode::NotController)
+                .ok_or(ErrorCode::NotController),
         };
         Box::pin(std::future::ready(response))
     }

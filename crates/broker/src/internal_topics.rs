@@ -10,13 +10,14 @@ use ottla_wire::ApiKey;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody};
 
-use crate::activity::{Activity, RequestedChanges, Changes};
+use crate::activity::{Activity, Changes, RequestedChanges};
 use crate::forward::{ControllerChannel, Requester};
 use crate::remote_metadata::MetadataTopicConfig;
 use crate::settings::Settings;
 
 /// The topics whose partition leaders act as coordinators.
-pub(crate) const COORDINATOR_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
+pub(crate) const COORDINATOR_TOPICS: [&str; 3] =
+    [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 
 /// The newest version of CreateTopics.
 pub(crate) const CREATE_TOPICS_VERSION: i16 = 7;
@@ -58,7 +59,10 @@ impl TopicCreator {
             let active = image.brokers.values().filter(|known| known.is_active()).count();
             let replica_limit = if self.in_cluster { usize::MAX } else { active };
             let topic_config = self.remote_metadata.get();
-            names.iter().map(|name| topic_definition(name, &settings, topic_config, replica_limit)).collect()
+            names
+                .iter()
+                .map(|name| topic_definition(name, &settings, topic_config, replica_limit))
+                .collect()
         };
         self.create_as(topics, requester).await;
     }
@@ -77,7 +81,11 @@ impl TopicCreator {
             Err(code) => tracing::warn!(?names, ?code, "cannot create topics"),
             Ok(_) if requester.is_node || names.iter().all(|name| is_internal(name)) => {}
             Ok(response) => {
-                let changes = Changes::from_response(ApiKey::Metadata, &RequestedChanges::default(), &response);
+                let changes = Changes::from_response(
+                    ApiKey::Metadata,
+                    &RequestedChanges::default(),
+                    &response,
+                );
                 self.activity.record_changes(requester, changes);
             }
         }
@@ -102,7 +110,8 @@ fn topic_definition(
     most_replicas: usize,
 ) -> CreatableTopic {
     let replica_limit = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
-    let replicas = |configured: Option<i16>| configured.unwrap_or(INTERNAL_REPLICAS.min(replica_limit));
+    let replicas =
+        |configured: Option<i16>| configured.unwrap_or(INTERNAL_REPLICAS.min(replica_limit));
     let topic =
         |partitions, replicas, configs: &[(&str, &str)]| topic(name, partitions, replicas, configs);
     if let (METADATA_TOPIC, Some(topic_config)) = (name, remote_metadata) {

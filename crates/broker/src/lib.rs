@@ -49,5 +49,7 @@ pub use authorization::AuthorizingController;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};
 pub use forward::{ControllerChannel, ControllerFuture, Requester};
 pub use remote_metadata::{MetadataTopicConfig, RemoteMetadata, RemoteMetadataParts};
-pub use request::{Completion, Connection, DelayedProduce, Mute, RequestOutcome, ResponseChunk, RequestContext};
+pub use request::{
+    Completion, Connection, DelayedProduce, Mute, RequestContext, RequestOutcome, ResponseChunk,
+};
 pub use settings::Settings;

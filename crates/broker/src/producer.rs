@@ -68,7 +68,8 @@ impl InternalProducer {
                 wait_for_replication(partition, appended, TIMEOUT_MS).await
             }
             _ => {
-                let response = self.remote_requests.request((leader, self.connection), outgoing).await;
+                let response =
+                    self.remote_requests.request((leader, self.connection), outgoing).await;
                 response.unwrap_or(ErrorCode::NetworkException)
             }
         };

@@ -151,7 +151,11 @@ mod tests {
     fn topics_are_retried_after_their_failure_was_reported() {
         let attempts = StreamsTopics::default();
         assert_eq!(attempts.mark_pending(topics(3), 0).len(), 3);
-        assert_eq!(attempts.mark_pending(topics(3), 0).len(), 0, "the topics are already being created");
+        assert_eq!(
+            attempts.mark_pending(topics(3), 0).len(),
+            0,
+            "the topics are already being created"
+        );
         let names: Vec<String> = topics(3).into_iter().map(|topic| topic.name).collect();
         let errors = [
             ("t0000", ErrorCode::None),

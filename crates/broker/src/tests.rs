@@ -30,5 +30,9 @@ async fn coordinators_start_once_their_log_is_open() {
     };
     assert_eq!(send().await.err(), Some(ErrorCode::NotCoordinator));
     fixture.load();
-    assert_ne!(send().await.err(), Some(ErrorCode::NotCoordinator), "the coordinator is either serving or loading");
+    assert_ne!(
+        send().await.err(),
+        Some(ErrorCode::NotCoordinator),
+        "the coordinator is either serving or loading"
+    );
 }

@@ -45,7 +45,9 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let shell = arguments.first().map(String::as_str);
     finish(Err(match SCRIPTS.iter().find(|(name, _)| shell == Some(name)) {
         Some((_, script)) => EarlyExit::with_output(*script),
-        None if matches!(shell, Some("-h" | "--help")) => EarlyExit::with_output(format!("{USAGE}\n")),
+        None if matches!(shell, Some("-h" | "--help")) => {
+            EarlyExit::with_output(format!("{USAGE}\n"))
+        }
         None => EarlyExit::with_usage(USAGE, "specify a shell: bash, zsh or fish"),
     }))
 }
@@ -73,7 +75,8 @@ fn lines(names: &[impl Display]) -> String {
 /// Prints the subcommands and options that may follow these words.
 fn print_options(words: &[String]) -> ExitCode {
     let Some((name, rest)) = words.split_first() else {
-        let names: Vec<&str> = subcommands::names().chain(["help", "--help", "--version"]).collect();
+        let names: Vec<&str> =
+            subcommands::names().chain(["help", "--help", "--version"]).collect();
         return finish(Err(EarlyExit::with_output(lines(&names))));
     };
     if name == "help" {

@@ -9,7 +9,7 @@ use ottla_connect::api::config::Properties;
 use ottla_connect::{ConnectorFile, LogLevels, Mode, Plugins, Worker};
 use ottla_connectors::mirror::{MirrorCheckpoint, MirrorHeartbeat, MirrorSource};
 use ottla_connectors::{
-    Datagen, FileStreamSink, FileStreamSource, JdbcSource, JdbcSink, PostgresSource,
+    Datagen, FileStreamSink, FileStreamSource, JdbcSink, JdbcSource, PostgresSource,
 };
 use ottla_node::LogLevels as _;
 use ottla_object_store::Environment;
@@ -100,7 +100,9 @@ pub(crate) fn serve<F: Future<Output = Result<u8>>>(
 ) -> ExitCode {
     let output = match Output::start() {
         Ok(output) => output,
-        Err(error) => return finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}")))),
+        Err(error) => {
+            return finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}"))));
+        }
     };
     let levels = WorkerLevels(log_levels::init(&output));
     ottla_world::real::raise_open_files_limit();

@@ -351,7 +351,8 @@ impl NodeProcess {
     /// Extracts the embedded services and their addresses from the startup message.
     fn services(&self) -> Option<String> {
         let output = self.output();
-        let listening = output.lines().find_map(|line| line.trim().strip_prefix("listening on "))?;
+        let listening =
+            output.lines().find_map(|line| line.trim().strip_prefix("listening on "))?;
         let starts = [", schemas on ", ", SQL on ", ", console on "].into_iter();
         let start = starts.filter_map(|start| listening.find(start)).min()?;
         Some(listening[start + 2..].to_owned())
@@ -366,7 +367,8 @@ impl NodeProcess {
 async fn wait_until_ready(running: &mut [NodeProcess]) -> Result<(), EarlyExit> {
     let started_at = Instant::now();
     while !running.iter().all(NodeProcess::is_ready) {
-        if let Some(ended) = running.iter_mut().find_map(|one| one.has_exited().then_some(&one.node))
+        if let Some(ended) =
+            running.iter_mut().find_map(|one| one.has_exited().then_some(&one.node))
         {
             let id = ended.id;
             let output = ended.output();
@@ -429,7 +431,8 @@ async fn watch(running: &mut [NodeProcess]) -> Result<(), EarlyExit> {
 /// Shuts all nodes down cleanly in parallel, and kills them after a timeout.
 async fn stop(running: &mut [NodeProcess]) {
     let signal_all = |running: &mut [NodeProcess], signal: Signal| {
-        for one in running.iter_mut().filter_map(|one| (!one.has_exited()).then_some(&one.process)) {
+        for one in running.iter_mut().filter_map(|one| (!one.has_exited()).then_some(&one.process))
+        {
             if let Some(process) = i32::try_from(one.id()).ok().and_then(Pid::from_raw) {
                 // The process may have just exited.
                 let _ = kill_process(process, signal);
@@ -482,7 +485,8 @@ mod tests {
         fs::write(&path, "1\n2\n4").expect("a writable directory");
         let creating = File::open(&path).expect("written");
         creating.lock().expect("a lock");
-        clear_unfinished(directory.path()).expect_err("another process is still creating the cluster");
+        clear_unfinished(directory.path())
+            .expect_err("another process is still creating the cluster");
         drop(creating);
         clear_unfinished(directory.path()).expect("removed");
         let exists = |id| Node::new(directory.path(), id).directory.exists();

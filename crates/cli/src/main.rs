@@ -3,7 +3,7 @@
 //! Without a subcommand, it starts a broker with built-in defaults. The launchers in `bin/` select
 //! a subcommand and pass on all other arguments. A link named after a launcher, such as
 //! `kafka-topics`, does the same. A subcommand consists of a `run` function that takes its
-//! arguments, and a row in `verbs.rs`.
+//! arguments, and a row in `subcommands.rs`.
 //!
 //! # Layout
 //! - `subcommands`: the subcommand table and `ottla --help`
@@ -48,7 +48,7 @@ mod start;
 mod stop;
 #[cfg(unix)]
 mod storage;
-mod verbs;
+mod subcommands;
 #[cfg(any(windows, test))]
 mod wsl;
 #[cfg(unix)]

@@ -147,7 +147,9 @@ async fn start(
     // Anyone who supplies the MirrorMaker configuration also has access to the credential files.
     let plugins = plugins().with_trusted_credential_sources();
     let starting = Worker::start_in(namespace, &flow.worker, plugins, Box::new(levels));
-    let Some(worker) = unless_stopping(&mut stopping, starting).await.transpose()? else { return Ok(None) };
+    let Some(worker) = unless_stopping(&mut stopping, starting).await.transpose()? else {
+        return Ok(None);
+    };
     for connector in flow.connectors {
         let name = connector.get("name").cloned().unwrap_or_default();
         // As in Kafka, a rejected connector does not stop the others.

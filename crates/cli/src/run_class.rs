@@ -52,8 +52,10 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         return finish(Err(EarlyExit::error("usage: ottla run-class CLASS [OPTION]...")));
     };
     if matches!(class.as_str(), "-h" | "--help") {
-        let classes: String =
-            CLASSES.iter().map(|(class, subcommand)| format!("  {class:<39}{subcommand}\n")).collect();
+        let classes: String = CLASSES
+            .iter()
+            .map(|(class, subcommand)| format!("  {class:<39}{subcommand}\n"))
+            .collect();
         let usage = "usage: ottla run-class CLASS [OPTION]...\n\n\
              Classes (the package is optional) and their subcommands:\n";
         return finish(Err(EarlyExit::with_output(format!("{usage}{classes}"))));

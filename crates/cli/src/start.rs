@@ -3,17 +3,17 @@
 //! Accepts the same arguments as `kafka-server-start.sh`. Without a file, the built-in defaults
 //! apply: a single broker on localhost:9092 with its data under `./ottla-data`.
 
-mod beside;
 pub(crate) mod console;
 pub(crate) mod daemon;
-mod http_part;
-mod log_bounds;
+mod embedded;
+mod http_service;
+mod local_client;
 pub(crate) mod log_levels;
+mod log_limits;
 pub(crate) mod output;
-mod own_client;
 mod panics;
-mod parts;
 pub(crate) mod registry;
+mod services;
 pub(crate) mod signals;
 pub(crate) mod sql;
 mod tables;
@@ -28,8 +28,8 @@ use ottla_metadata::config::{Notice, ServerConfig};
 use ottla_node::{Environment, Node};
 use ottla_tool_options::options::{EarlyExit, finish, most_similar};
 
-use self::output::Output;
 use self::local_client::local_address;
+use self::output::Output;
 use self::services::{EmbeddedServices, ServicesRuntime};
 use self::signals::{BACKGROUND, Signals};
 use crate::configuration::{self, ConfigurationError};
@@ -122,8 +122,10 @@ pub(crate) fn options(arguments: &[String]) -> Result<Options> {
             other => match other.strip_prefix("--override=") {
                 Some(pair) => pair,
                 None if other.starts_with('-') => {
-                    let suggestion = most_similar(other.trim_start_matches('-'), OPTIONS.into_iter());
-                    let suggestion = suggestion.map(|suggestion| format!(", did you mean {suggestion}?"));
+                    let suggestion =
+                        most_similar(other.trim_start_matches('-'), OPTIONS.into_iter());
+                    let suggestion =
+                        suggestion.map(|suggestion| format!(", did you mean {suggestion}?"));
                     bail!("unknown option {other}{}", suggestion.unwrap_or_default())
                 }
                 None if options.file.is_some() => {
@@ -199,7 +201,8 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
         };
         let mut services = EmbeddedServices::default();
         let uses_defaults = options.file.is_none();
-        let embedded = services_runtime.enter(services.start(&node, &services_config, uses_defaults));
+        let embedded =
+            services_runtime.enter(services.start(&node, &services_config, uses_defaults));
         let mut failure = None;
         if signals.unless_stopped(embedded).await.is_some() {
             output.print(&startup_message(&node, &services, started_at.elapsed()));

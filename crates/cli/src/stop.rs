@@ -114,7 +114,9 @@ pub(crate) fn processes_of(file: &Path) -> Result<Vec<i32>, EarlyExit> {
     let Ok(file) = file.canonicalize() else { return Ok(Vec::new()) };
     let has_file = |node: &RunningNode| {
         let own = start::options(&node.arguments).ok().and_then(|options| options.file);
-        own.is_some_and(|own| node.working_directory.join(own).canonicalize().is_ok_and(|own| own == file))
+        own.is_some_and(|own| {
+            node.working_directory.join(own).canonicalize().is_ok_and(|own| own == file)
+        })
     };
     let nodes = running_nodes()?.into_iter().filter(has_file);
     Ok(nodes.map(|node| node.process.as_raw_nonzero().get()).collect())
@@ -167,7 +169,11 @@ impl RunningNode {
 fn running_nodes() -> Result<Vec<RunningNode>, EarlyExit> {
     let nodes = processes::list()?.into_iter().filter_map(|process| {
         let arguments = node_arguments(&mut process.command_line.into_iter())?;
-        Some(RunningNode { process: process.id, arguments, working_directory: process.working_directory })
+        Some(RunningNode {
+            process: process.id,
+            arguments,
+            working_directory: process.working_directory,
+        })
     });
     Ok(nodes.collect())
 }

@@ -8,7 +8,7 @@ use ottla_console_tools::{
     tail, verifiable_consumer, verifiable_producer,
 };
 use ottla_tool_options::mode::{Mode, set_subcommand};
-use ottla_tool_options::options::{KAFKA_VERSION, EarlyExit, finish, most_similar};
+use ottla_tool_options::options::{EarlyExit, KAFKA_VERSION, finish, most_similar};
 use ottla_tools::{
     acls, broker_api_versions, client_metrics, cluster, configs, consumer_groups,
     delegation_tokens, delete_records, dump_log, features, get_offsets, groups, leader_election,
@@ -29,7 +29,11 @@ pub(crate) struct Subcommand {
     pub(crate) run: fn(&[String]) -> ExitCode,
 }
 
-const fn subcommand(name: &'static str, about: &'static str, run: fn(&[String]) -> ExitCode) -> Subcommand {
+const fn subcommand(
+    name: &'static str,
+    about: &'static str,
+    run: fn(&[String]) -> ExitCode,
+) -> Subcommand {
     Subcommand { name, about, run }
 }
 
@@ -57,7 +61,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
             subcommand("storage", "format, inspect and restore log directories", platform::storage),
             subcommand("console", "serve the web console for any Kafka cluster", platform::console),
             subcommand("registry", "run a schema registry for a cluster", platform::registry),
-            subcommand("sql-server", "run a SQL server for streams and tables", platform::sql_server),
+            subcommand(
+                "sql-server",
+                "run a SQL server for streams and tables",
+                platform::sql_server,
+            ),
             subcommand(
                 "connect-standalone",
                 "run Kafka Connect connectors in one process",
@@ -89,7 +97,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         "Write and read records",
         &[
-            subcommand("tail", "print a topic's records as they arrive, decoded and filtered", tail::run),
+            subcommand(
+                "tail",
+                "print a topic's records as they arrive, decoded and filtered",
+                tail::run,
+            ),
             subcommand(
                 "console-producer",
                 "send each line of standard input to a topic",
@@ -144,9 +156,17 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         "Manage a cluster",
         &[
-            subcommand("status", "show what needs attention, on one screen", ottla_tools::status::run),
+            subcommand(
+                "status",
+                "show what needs attention, on one screen",
+                ottla_tools::status::run,
+            ),
             subcommand("topics", "create, list, describe, alter and delete topics", topics::run),
-            subcommand("configs", "show and change configuration while a cluster runs", configs::run),
+            subcommand(
+                "configs",
+                "show and change configuration while a cluster runs",
+                configs::run,
+            ),
             subcommand("acls", "add, remove and list ACLs", acls::run),
             subcommand(
                 "delegation-tokens",
@@ -160,7 +180,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
                 "print the cluster ID and brokers, drain or unregister a broker",
                 cluster::run,
             ),
-            subcommand("features", "show and change the feature levels of a cluster", features::run),
+            subcommand(
+                "features",
+                "show and change the feature levels of a cluster",
+                features::run,
+            ),
             subcommand("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
             subcommand(
                 "reassign-partitions",
@@ -177,7 +201,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
                 "trigger preferred or unclean leader elections",
                 leader_election::run,
             ),
-            subcommand("metadata-quorum", "show the controllers and their lag", metadata_quorum::run),
+            subcommand(
+                "metadata-quorum",
+                "show the controllers and their lag",
+                metadata_quorum::run,
+            ),
             subcommand(
                 "broker-api-versions",
                 "print the API versions of each broker",
@@ -198,7 +226,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
                 "list and describe streams groups, reset and delete offsets",
                 streams_groups::run,
             ),
-            subcommand("client-metrics", "choose the metrics that clients push", client_metrics::run),
+            subcommand(
+                "client-metrics",
+                "choose the metrics that clients push",
+                client_metrics::run,
+            ),
             subcommand(
                 "share-groups",
                 "list and describe share groups, reset and delete offsets",
@@ -224,7 +256,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         "Use from a shell",
         &[
-            subcommand("completion", "print a completion script for bash, zsh or fish", completion::run),
+            subcommand(
+                "completion",
+                "print a completion script for bash, zsh or fish",
+                completion::run,
+            ),
             subcommand("run-class", "run a tool by the name of its Java class", run_class::run),
         ],
     ),
@@ -333,7 +369,8 @@ pub(crate) fn for_script(name: &str) -> Option<&'static Subcommand> {
 /// because it stops all of the user's nodes.
 fn nearest(name: &str) -> Option<&'static str> {
     let console_name = format!("console-{name}");
-    let console_name = names().find(|subcommand| name.len() > 3 && subcommand.starts_with(&console_name));
+    let console_name =
+        names().find(|subcommand| name.len() > 3 && subcommand.starts_with(&console_name));
     let guessed = || most_similar(name, names().filter(|subcommand| *subcommand != "stop"));
     for_script(name).map(|subcommand| subcommand.name).or(console_name).or_else(guessed)
 }
@@ -373,8 +410,9 @@ mod tests {
     fn help_lists_each_subcommand_once() {
         let help = help(&platform::HELP);
         for subcommand in GROUPS.iter().flat_map(|(_, subcommands)| subcommands.iter()) {
-            let rows =
-                help.lines().filter(|line| line.trim().starts_with(&format!("{} ", subcommand.name)));
+            let rows = help
+                .lines()
+                .filter(|line| line.trim().starts_with(&format!("{} ", subcommand.name)));
             assert_eq!(rows.count(), 1, "{}", subcommand.name);
             assert!(subcommand.name.len() < 27, "{} is too long for its column", subcommand.name);
         }
@@ -406,7 +444,11 @@ mod tests {
             ("topics", None),
             ("ottla", None),
         ] {
-            assert_eq!(for_script(script).map(|subcommand| subcommand.name), subcommand, "{script}");
+            assert_eq!(
+                for_script(script).map(|subcommand| subcommand.name),
+                subcommand,
+                "{script}"
+            );
         }
     }
 

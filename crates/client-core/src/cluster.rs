@@ -287,9 +287,11 @@ impl Cluster {
         }
     }
 
-/// The former name of [`Self::invalidate_on_error`].
-#[deprecated(note = "use `invalidate_on_error`")]
-pub fn suspect(&self, target: &Target, error: &Error) { self.invalidate_on_error(target, error) }
+    /// The former name of [`Self::invalidate_on_error`].
+    #[deprecated(note = "use `invalidate_on_error`")]
+    pub fn suspect(&self, target: &Target, error: &Error) {
+        self.invalidate_on_error(target, error)
+    }
 
     /// Returns whether an error may be transient. This covers [`Error::is_retriable`] and, once the
     /// client has authenticated successfully, authentication failures. Credentials and certificates
@@ -299,9 +301,11 @@ pub fn suspect(&self, target: &Target, error: &Error) { self.invalidate_on_error
         error.is_retriable() || is_auth_failure && self.inner.pool.has_authenticated()
     }
 
-/// The former name of [`Self::is_transient`].
-#[deprecated(note = "use `is_transient`")]
-pub fn may_pass(&self, error: &Error) -> bool { self.is_transient(error) }
+    /// The former name of [`Self::is_transient`].
+    #[deprecated(note = "use `is_transient`")]
+    pub fn may_pass(&self, error: &Error) -> bool {
+        self.is_transient(error)
+    }
 
     /// Closes all connections. In-flight requests fail with [`Error::Closed`]. If a broker
     /// subscribes to the client's metrics, they are first pushed one last time, which takes at most

@@ -179,13 +179,15 @@ impl Connection {
         Ok(self.inner.start_unanswered(request, version).await?)
     }
 
-/// The former name of [`Self::send_without_response`].
-#[deprecated(note = "use `send_without_response`")]
-pub async fn start_unanswered<R: Request>(
+    /// The former name of [`Self::send_without_response`].
+    #[deprecated(note = "use `send_without_response`")]
+    pub async fn start_unanswered<R: Request>(
         &self,
         request: &R,
         version: i16,
-    ) -> Result<(), Error> { self.send_without_response(request, version).await }
+    ) -> Result<(), Error> {
+        self.send_without_response(request, version).await
+    }
 
     /// Counts a request and starts timing it, if a broker subscribes to metrics.
     fn timer(&self, api: ApiKey) -> Option<RequestTimer> {
@@ -215,7 +217,9 @@ impl<T> Pending<T> {
         Ok(response)
     }
 
-/// The former name of [`Self::response`].
-#[deprecated(note = "use `response`")]
-pub async fn answer(self, timeout: Duration) -> Result<T, Error> { self.response(timeout).await }
+    /// The former name of [`Self::response`].
+    #[deprecated(note = "use `response`")]
+    pub async fn answer(self, timeout: Duration) -> Result<T, Error> {
+        self.response(timeout).await
+    }
 }

@@ -90,7 +90,7 @@ pub enum Error {
         timeout_ms: u64,
     },
     /// The connection closed before the response arrived.
-    #[error("connection to {address} was closed{}", after(detail))]
+    #[error("connection to {address} was closed{}", detail_suffix(detail))]
     Disconnected {
         /// `host:port`.
         address: String,
@@ -117,7 +117,7 @@ pub enum Error {
         timeout_ms: u64,
     },
     /// The operation, including its retries, timed out.
-    #[error("{operation} did not finish within {timeout_ms} ms{}", because(last))]
+    #[error("{operation} did not finish within {timeout_ms} ms{}", cause_suffix(last))]
     Timeout {
         /// The operation.
         operation: String,
@@ -188,7 +188,7 @@ pub enum Error {
         detail: String,
     },
     /// A partition has no position, and `auto.offset.reset` is `none`.
-    #[error("Undefined offset with no reset policy for partitions: [{}]", listed(.partitions))]
+    #[error("Undefined offset with no reset policy for partitions: [{}]", format_partitions(.partitions))]
     NoOffset {
         /// The partitions.
         partitions: Vec<TopicPartition>,

@@ -46,7 +46,11 @@ pub async fn run(address: &str) -> ExampleResult<CompletedSteps> {
     Ok(done.lock().await.clone())
 }
 
-async fn work(number: usize, mut consumer: ShareConsumer, done: Arc<Mutex<CompletedSteps>>) -> ExampleResult {
+async fn work(
+    number: usize,
+    mut consumer: ShareConsumer,
+    done: Arc<Mutex<CompletedSteps>>,
+) -> ExampleResult {
     while done.lock().await.values().flatten().count() < ORDERS * STEPS.len() {
         for job in consumer.poll(POLL_TIMEOUT).await? {
             let order = job.key_str().unwrap_or_default();

@@ -80,7 +80,7 @@ async fn producer_rejects_zstd_that_is_set_in_code() {
     use ottla_client::{Compression, CompressionType, Producer};
 
     let mut config = ProducerConfig::new("127.0.0.1:1");
-    config.compression = Compression::of(CompressionType::Zstd);
+    config.compression = Compression::new(CompressionType::Zstd);
     let Err(error) = Producer::new(config) else { panic!("zstd is disabled") };
     assert!(error.to_string().contains("Cargo feature `zstd`"), "{error}");
 }
@@ -97,7 +97,7 @@ fn reading_a_zstd_batch_names_the_feature() {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(0, None, Some(b"value"), &[]).expect("the record fits");
     let mut bytes = builder.build().expect("the batch is not compressed");
-    bytes[CODEC_AT] |= CompressionType::Zstd.id();
+    bytes[CODEC_OFFSET] |= CompressionType::Zstd.id();
     let batch = Batch::first(&bytes.freeze()).expect("the header is valid");
     for error in [batch.reader().err(), batch.records(1024).err()] {
         let error = error.expect("zstd is disabled");

@@ -9,8 +9,8 @@
 
 mod backlog;
 mod derived;
+mod record_status;
 mod sources;
-mod way;
 
 pub use self::backlog::{backlog, unread_count};
 pub use self::derived::{DerivedRecord, DerivedRecords, Evidence};
@@ -68,15 +68,16 @@ impl Flow {
     ) -> Self {
         let mut flow = Self::default();
         let queries = catalog.queries.iter().map(Neighbor::from_query);
-        for mut item in
-            queries.chain(connectors.iter().map(|(item, used)| Neighbor::from_connector(item, used)))
+        for mut item in queries
+            .chain(connectors.iter().map(|(item, used)| Neighbor::from_connector(item, used)))
         {
             if item.outputs.iter().any(|output| output == topic) {
                 flow.writers.push(item.clone());
             }
             let own = groups.iter().position(|group| item.group.as_ref() == Some(&group.id));
             if item.inputs.iter().any(|input| input == topic) {
-                item.positions = own.map(|index| groups.remove(index).positions).unwrap_or_default();
+                item.positions =
+                    own.map(|index| groups.remove(index).positions).unwrap_or_default();
                 flow.readers.push(item);
             }
         }
@@ -170,6 +171,9 @@ mod tests {
             all.iter().map(|item| (item.name.clone(), item.lag())).collect::<Vec<_>>()
         };
         assert_eq!(summarize(&flow.writers), [("in".to_owned(), None)]);
-        assert_eq!(summarize(&flow.readers), [("g".to_owned(), Some(4)), ("out".to_owned(), Some(4))]);
+        assert_eq!(
+            summarize(&flow.readers),
+            [("g".to_owned(), Some(4)), ("out".to_owned(), Some(4))]
+        );
     }
 }

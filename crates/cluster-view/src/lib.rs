@@ -23,8 +23,9 @@
 //! - [`text`]: safe display of user-supplied text
 
 pub mod activity;
-pub mod figures;
+pub mod authorized_operations;
 pub mod flow;
+pub mod format;
 pub mod groups;
 pub mod health;
 pub mod logins;
@@ -32,7 +33,6 @@ pub mod moves;
 pub mod partitions;
 pub mod permissions;
 pub mod records;
-pub mod rights;
 pub mod services;
 pub mod text;
 pub mod timeouts;

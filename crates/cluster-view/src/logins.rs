@@ -1,14 +1,14 @@
 //! Authenticates the users of a server that fronts a cluster, by trying their credentials against
 //! the cluster itself.
 
-mod brake;
 mod pending;
+mod throttle;
 
 use ottla_client::cluster::Topics;
 use ottla_client::{Cluster, Error, ErrorCode, ErrorKind};
 
-pub use self::throttle::LoginThrottle;
 pub use self::pending::{PendingLogin, PendingLogins};
+pub use self::throttle::LoginThrottle;
 use crate::Properties;
 
 /// The SASL mechanism for bearer tokens.

@@ -13,9 +13,9 @@
 //! - [`throttle`]: replication throttles
 
 mod drain;
+mod error;
 #[cfg(test)]
 mod fixture;
-mod obstacle;
 mod placement;
 mod plan;
 mod progress;
@@ -54,7 +54,8 @@ pub async fn start(
         if let Some(rate) = rate {
             throttle::set(admin, placement, plan, rate).await?;
         }
-        let target = |planned_move: &Move| (planned_move.partition.clone(), Some(planned_move.to.clone()));
+        let target =
+            |planned_move: &Move| (planned_move.partition.clone(), Some(planned_move.to.clone()));
         reassign(admin, &plan.moves.iter().map(target).collect::<Vec<_>>()).await
     };
     let outcome = started.await;

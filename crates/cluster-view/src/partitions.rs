@@ -67,7 +67,10 @@ pub fn explain_outage(partition: &PartitionDescription) -> String {
 ///
 /// # Errors
 /// Fails if the cluster does not respond or returns an error for a partition.
-pub async fn active_producers(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<ProducerSummary>, Error> {
+pub async fn active_producers(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<Vec<ProducerSummary>, Error> {
     let mut writers: BTreeMap<i64, ProducerSummary> = BTreeMap::new();
     for (key, producers) in admin.describe_producers(partitions, None).await? {
         for producer in producers? {

@@ -198,14 +198,9 @@ mod tests {
                 resource: ResourceType::Topic,
                 name: name.to_owned(),
             };
-            let Decision { is_allowed, acl, has_no_acls, depends_on_host } =
-                check.decide(&acls);
+            let Decision { is_allowed, acl, has_no_acls, depends_on_host } = check.decide(&acls);
             let index = acls.iter().position(|known| Some(known) == acl.as_ref());
-            assert_eq!(
-                (is_allowed, index, has_no_acls, depends_on_host),
-                expected,
-                "{check:?}"
-            );
+            assert_eq!((is_allowed, index, has_no_acls, depends_on_host), expected, "{check:?}");
         }
     }
 }

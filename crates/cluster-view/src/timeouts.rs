@@ -65,7 +65,9 @@ pub(crate) async fn list_offsets(
 ) -> HashMap<TopicPartition, ResolvedOffset> {
     let batches = by_leader(admin, queries, |(partition, _)| partition);
     let results = join_all(
-        batches.values().map(|batch| with_timeout("ListOffsets", admin.list_offsets(batch, isolation))),
+        batches
+            .values()
+            .map(|batch| with_timeout("ListOffsets", admin.list_offsets(batch, isolation))),
     )
     .await;
     results

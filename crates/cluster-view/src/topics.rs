@@ -42,7 +42,8 @@ pub async fn offsets(
         let queries: Vec<_> =
             partitions.iter().map(|partition| (partition.clone(), spec)).collect();
         let results = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await?;
-        let reported = results.into_iter().filter_map(|(key, response)| Some((key, response.ok()?.offset)));
+        let reported =
+            results.into_iter().filter_map(|(key, response)| Some((key, response.ok()?.offset)));
         Ok::<HashMap<_, _>, Error>(reported.collect())
     };
     let (starts, ends) = try_join(fetch(OffsetSpec::Earliest), fetch(OffsetSpec::Latest)).await?;

@@ -128,14 +128,19 @@ async fn query_broker<A: Addition>(admin: &Admin, broker: i32) -> Result<A, Repo
         unknown_tagged_fields: vec![A::question()],
         ..DescribeClusterRequest::default()
     };
-    let result = timeout(WAIT_TIMEOUT, admin.cluster().call(broker, &request))
-        .await
-        .map_err(|_| ReportError::Unavailable(format!("timed out after {} s", WAIT_TIMEOUT.as_secs())))?;
+    let result =
+        timeout(WAIT_TIMEOUT, admin.cluster().call(broker, &request)).await.map_err(|_| {
+            ReportError::Unavailable(format!("timed out after {} s", WAIT_TIMEOUT.as_secs()))
+        })?;
     let response = result.map_err(|error| ReportError::Unavailable(error.to_string()))?;
-    let authorized_operations = AuthorizedOperations(Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0));
+    let authorized_operations = AuthorizedOperations(
+        Some(response.cluster_authorized_operations).filter(|bits| *bits >= 0),
+    );
     match A::find(&response.unknown_tagged_fields) {
         Ok(Some(addition)) => Ok(addition),
-        _ if authorized_operations.may_allow(AclOperation::Describe) => Err(ReportError::NotSupported),
+        _ if authorized_operations.may_allow(AclOperation::Describe) => {
+            Err(ReportError::NotSupported)
+        }
         _ => Err(ReportError::Forbidden),
     }
 }

@@ -5,8 +5,8 @@
 //! - `partition`: the partition leaders' view
 //! - `idle`: compares both views to find stuck and hanging transactions
 
-mod parts;
-mod quiet;
+mod idle;
+mod partition;
 
 use std::sync::Arc;
 
@@ -16,9 +16,9 @@ use ottla_client::wire::messages::describe_transactions_response::TransactionSta
 use ottla_client::wire::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use ottla_client::{Admin, ApiError, Error, ErrorCode, Target, TopicPartition};
 
-pub use self::partition::{PartitionTransaction, open_in_partitions};
 pub(crate) use self::idle::ALL_IDS;
-pub use self::idle::{IdleTransactions, IdleTransaction, find_idle};
+pub use self::idle::{IdleTransaction, IdleTransactions, find_idle};
+pub use self::partition::{PartitionTransaction, open_in_partitions};
 use crate::timeouts::with_timeout;
 
 /// State of a transaction that its producer may still add to.
@@ -94,7 +94,9 @@ impl OpenTransaction {
 /// Fails if no broker responds.
 pub async fn list_open(admin: &Admin) -> Result<OpenTransactions, Error> {
     let image = admin.cluster().refresh(Topics::None).await?;
-    let fetch = |id: i32| async move { (id, with_timeout("ListTransactions", list_open_on_broker(admin, id)).await) };
+    let fetch = |id: i32| async move {
+        (id, with_timeout("ListTransactions", list_open_on_broker(admin, id)).await)
+    };
     let mut open = OpenTransactions::default();
     for (id, response) in join_all(image.nodes.keys().copied().map(fetch)).await {
         match response {

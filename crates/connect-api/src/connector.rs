@@ -155,7 +155,7 @@ pub struct RecordPosition {
 
 /// The former name of [`RecordPosition`].
 #[deprecated(note = "use `RecordPosition`")]
-pub use self::RecordPosition as RecordPlace;
+pub type RecordPlace = RecordPosition;
 
 /// A task that imports records into Kafka. The worker drops the task to stop it.
 pub trait SourceTask: Send {

@@ -81,7 +81,8 @@ pub fn refused<'a>(connector: &dyn Connector, config: &'a Properties) -> Vec<(&'
 
 /// Returns the error message for an unsupported setting, or `None` if ignoring it exposes no data.
 fn rejection_message(key: &str) -> Option<String> {
-    let is_protecting = key == "query" || DATA_PROTECTION_KEYWORDS.iter().any(|word| key.contains(word));
+    let is_protecting =
+        key == "query" || DATA_PROTECTION_KEYWORDS.iter().any(|word| key.contains(word));
     is_protecting.then(|| {
         format!(
             "Invalid configuration {key}: the connector does not support it, and ignoring it \
@@ -165,7 +166,8 @@ mod tests {
     #[test]
     fn connectors_that_may_read_more_than_they_list_are_left_alone() {
         let config = Properties::from([("query".to_owned(), "SELECT 1".to_owned())]);
-        for (lists_all_keys, is_rejected) in [(None, true), (Some(true), true), (Some(false), false)]
+        for (lists_all_keys, is_rejected) in
+            [(None, true), (Some(true), true), (Some(false), false)]
         {
             let checked = check(&Plain { lists_all_keys }, &config);
             assert_eq!(checked.is_err(), is_rejected, "{lists_all_keys:?}");

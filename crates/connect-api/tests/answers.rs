@@ -188,7 +188,9 @@ fn results_match_apache_kafka() {
         }));
         let theirs = sorted(case.get("answer").expect("a response").clone());
         let shown = case.to_string();
-        if !is_same(&ours, &theirs) && !KNOWN_DIFFERENCES.iter().any(|(part, _)| shown.contains(part)) {
+        if !is_same(&ours, &theirs)
+            && !KNOWN_DIFFERENCES.iter().any(|(part, _)| shown.contains(part))
+        {
             let case = shown.split(",\"answer\"").next().unwrap_or_default();
             differences.push(format!("{case}\n  ours   {ours}\n  theirs {theirs}"));
         }

@@ -283,7 +283,10 @@ mod tests {
         };
         let values = |policy: &str, prefix: &str| layers_with(policy, prefix, &[]);
         let task_settings = values("Principal", "task");
-        assert!(!task_settings.contains_key(JAAS_FILE), "the file may hold the worker's credentials");
+        assert!(
+            !task_settings.contains_key(JAAS_FILE),
+            "the file may hold the worker's credentials"
+        );
         assert!(!task_settings.contains_key("sasl.jaas.config"));
         assert!(!task_settings.contains_key("ssl.keystore.location"));
         assert!(task_settings.contains_key("ssl.truststore.location"));

@@ -16,7 +16,7 @@ use ottla_settings::{Values, review};
 use parking_lot::Mutex;
 
 use crate::herder::RestError;
-use crate::rest::{Handler, RestResponse, Request, RestConfig, RestServer};
+use crate::rest::{Handler, Request, RestConfig, RestResponse, RestServer};
 use crate::settings::Mode;
 use crate::worker_keys;
 

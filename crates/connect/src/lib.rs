@@ -19,12 +19,12 @@
 //! - `json_syntax`: line and column numbers for JSON errors
 
 mod client_settings;
+mod connector_clients;
 mod connector_file;
 mod group;
 mod herder;
 mod internal_server;
 mod json_syntax;
-mod own_clients;
 mod plugins;
 mod programs;
 mod rest;

@@ -20,7 +20,7 @@ use crate::herder::{Herder, RestError};
 use crate::internal_server::Namespace;
 use crate::plugins::Plugins;
 use crate::programs;
-use crate::rest::{Api, Handler, LogLevels, Loggers, RestResponse, Request, RestServer};
+use crate::rest::{Api, Handler, LogLevels, Loggers, Request, RestResponse, RestServer};
 use crate::runtime::Context;
 use crate::settings::{ClusterConfig, Mode, WorkerConfig};
 use crate::store::{OffsetStore, StatusStore};

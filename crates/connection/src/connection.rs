@@ -23,10 +23,10 @@ use tokio::time::Instant;
 
 use crate::dial::{Dialer, Network, Stream};
 use crate::error::Error;
-use crate::exchange::{SocketTask, QueuedRequest, ReplyTo};
+use crate::exchange::{QueuedRequest, ReplyTo, SocketTask};
 use crate::options::{ConnectionOptions, ExpectedPeer};
 use crate::response::{InFlightRequest, PendingResponse, RawResponse};
-use crate::security::{Reauthenticator, encrypt, authenticate};
+use crate::security::{Reauthenticator, authenticate, encrypt};
 use crate::versions::{self, VersionRanges, newest_version};
 
 /// A boxed future. It is compiled once in this crate instead of once per request type in every
@@ -181,7 +181,10 @@ impl Connection {
 
     /// Returns the highest version of `R` in `requested` that both sides support. Fails with
     /// `Error::UnsupportedVersion` if there is none.
-    pub fn newest_version<R: Request>(&self, requested: &RangeInclusive<i16>) -> Result<i16, Error> {
+    pub fn newest_version<R: Request>(
+        &self,
+        requested: &RangeInclusive<i16>,
+    ) -> Result<i16, Error> {
         newest_version::<R>(&self.ranges, self.address(), requested)
     }
 
@@ -251,9 +254,9 @@ impl Connection {
         body: &'a dyn Body,
         timeout: Duration,
     ) -> BoxedFuture<'a, RawResponse> {
-        Box::pin(
-            async move { self.queue_with_response(api, version, body).await?.response(timeout).await },
-        )
+        Box::pin(async move {
+            self.queue_with_response(api, version, body).await?.response(timeout).await
+        })
     }
 
     fn queue_with_response<'a>(

@@ -110,7 +110,8 @@ mod tests {
         let messages = concat!(env!("CARGO_MANIFEST_DIR"), "/../wire/src/messages");
         let listed = include_str!("throttle.rs");
         for entry in std::fs::read_dir(messages).expect("the messages") {
-            let text = std::fs::read_to_string(entry.expect("a file").path()).expect("the file's text");
+            let text =
+                std::fs::read_to_string(entry.expect("a file").path()).expect("the file's text");
             let name =
                 text.lines().find_map(|line| line.strip_prefix("pub struct ")?.strip_suffix(" {"));
             let name = name.filter(|name| name.ends_with("Response"));

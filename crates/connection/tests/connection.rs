@@ -122,7 +122,9 @@ async fn each_resolved_address_has_its_own_timeout() {
     dialer.open(&*network, &options).await.expect("the last address accepts the connection");
     assert_eq!(drain(&mut attempted), ["open"]);
     assert_eq!(started_at.elapsed().as_secs(), 20);
-    Connection::open(&*network, "name:9092", &options).await.expect("a single call tries every address");
+    Connection::open(&*network, "name:9092", &options)
+        .await
+        .expect("a single call tries every address");
     assert_eq!(drain(&mut attempted), ["closed", "silent", "silent", "open"]);
 }
 
@@ -132,7 +134,9 @@ async fn an_attempt_that_is_cancelled_uses_up_its_address() {
     let options = ConnectionOptions::default();
     let mut dialer = Dialer::new("name:9092");
     let limit = Duration::from_secs(1);
-    tokio::time::timeout(limit, dialer.open(&*network, &options)).await.expect_err("the peer never responds");
+    tokio::time::timeout(limit, dialer.open(&*network, &options))
+        .await
+        .expect_err("the peer never responds");
     dialer.open(&*network, &options).await.expect("the second address accepts the connection");
 }
 
@@ -150,7 +154,11 @@ async fn a_throttled_connection_holds_back_every_request() {
     assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs());
     connection.close(Error::Refused { code: ErrorCode::None });
     heartbeat().await.expect_err("closed");
-    assert_eq!(started_at.elapsed().as_secs(), THROTTLE.as_secs(), "a closed connection fails immediately");
+    assert_eq!(
+        started_at.elapsed().as_secs(),
+        THROTTLE.as_secs(),
+        "a closed connection fails immediately"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -135,7 +135,8 @@ impl Broker {
             }
             ApiKey::Heartbeat => {
                 let is_expired = session.expires_at_ms().is_some_and(|end| end < now_ms);
-                let is_authenticated = settings.is_none() || (session.login().is_some() && !is_expired);
+                let is_authenticated =
+                    settings.is_none() || (session.login().is_some() && !is_expired);
                 let response = HeartbeatResponse::default();
                 is_authenticated.then(|| frame::<HeartbeatRequest>(&response, version, id))
             }
@@ -192,7 +193,10 @@ async fn heartbeat(connection: &Connection) -> Result<HeartbeatResponse, Error> 
 }
 
 /// Connects and sends one request.
-async fn connect_and_send(broker: &Broker, pairs: &[(&str, &str)]) -> Result<(), AuthenticationError> {
+async fn connect_and_send(
+    broker: &Broker,
+    pairs: &[(&str, &str)],
+) -> Result<(), AuthenticationError> {
     let connected = async {
         let connection = Connection::open(broker, "localhost:9092", &options(pairs)).await?;
         heartbeat(&connection).await
@@ -238,8 +242,17 @@ async fn every_mechanism_authenticates_or_reports_the_failure() {
     let pairs = [SASL, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", &jaas)];
     let expected = "Client SASL mechanism 'OAUTHBEARER' not enabled in the server, enabled mechanisms are \
                     [PLAIN, SCRAM-SHA-256, SCRAM-SHA-512]";
-    assert_eq!(connect_and_send(&broker, &pairs).await.expect_err("the mechanism is not enabled").to_string(), expected);
-    assert_eq!(connect_and_send(&Broker::new(&[], &[Mechanism::OAuthBearer], 0), &pairs).await, Ok(()));
+    assert_eq!(
+        connect_and_send(&broker, &pairs)
+            .await
+            .expect_err("the mechanism is not enabled")
+            .to_string(),
+        expected
+    );
+    assert_eq!(
+        connect_and_send(&Broker::new(&[], &[Mechanism::OAuthBearer], 0), &pairs).await,
+        Ok(())
+    );
 }
 
 #[tokio::test]
@@ -270,7 +283,10 @@ async fn sasl_works_over_tls_and_failures_are_reported() {
     let expected =
         "SSL handshake with localhost:9092 failed: Received fatal alert: certificate_required";
     assert!(error.starts_with(expected), "{error}");
-    let error = connect_and_send(&broker, &all[2..]).await.expect_err("the server's certificate is not trusted").to_string();
+    let error = connect_and_send(&broker, &all[2..])
+        .await
+        .expect_err("the server's certificate is not trusted")
+        .to_string();
     assert!(error.contains("was not issued by a trusted authority"), "{error}");
 }
 
@@ -281,7 +297,8 @@ async fn plaintext_client_reports_that_the_peer_expects_tls() {
     let broker = Broker::new(&pairs, &[], 0);
     let opened = Connection::open(&broker, "localhost:9092", &ConnectionOptions::default()).await;
     let error = opened.expect_err("TLS");
-    let rejection = error.authentication().expect("a non-retriable authentication error").to_string();
+    let rejection =
+        error.authentication().expect("a non-retriable authentication error").to_string();
     assert!(rejection.contains("it expects TLS"), "{rejection}");
 }
 
@@ -363,7 +380,8 @@ async fn tokens_are_fetched_from_the_issuer_and_cached() {
     let (url, _served) =
         issuer(vec![http("401 Unauthorized", r#"{"error":"invalid_client"}"#)]).await;
     let pairs = [&pairs[..3], &[("sasl.oauthbearer.token.endpoint.url", url.as_str())]].concat();
-    let error = connect_and_send(&broker, &pairs).await.expect_err("permanently rejected").to_string();
+    let error =
+        connect_and_send(&broker, &pairs).await.expect_err("permanently rejected").to_string();
     assert!(error.contains("invalid_client") && !error.contains("hush"), "{error}");
 }
 

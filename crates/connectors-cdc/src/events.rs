@@ -205,7 +205,9 @@ fn with_mask(
     key: &[String],
 ) -> Result<(EventColumn, Option<Mask>), ConnectError> {
     let full = format!("{table}.{}", column.name);
-    let Some(mask) = config.masks.for_column(&full, &column.schema)? else { return Ok((column, None)) };
+    let Some(mask) = config.masks.for_column(&full, &column.schema)? else {
+        return Ok((column, None));
+    };
     if matches!(mask, Mask::Asterisks(_)) && key.contains(&column.name) {
         return Err(ConnectError::config(format!(
             "column {full} is part of the key, so masking it would give all rows the same key: \

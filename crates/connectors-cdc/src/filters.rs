@@ -46,7 +46,8 @@ impl NamePatterns {
     pub fn unmatched(&self, names: &[String]) -> Vec<&str> {
         let is_unmatched =
             |regex: &Regex| !names.iter().any(|name| regex.is_match(name).unwrap_or(false));
-        let unmatched = self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_unmatched(regex));
+        let unmatched =
+            self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_unmatched(regex));
         unmatched.map(|(item, _)| item.as_str()).collect()
     }
 }
@@ -148,7 +149,10 @@ impl KeyColumns {
                 if tables.trim().is_empty() || column.is_empty() {
                     return Err(to_error());
                 }
-                names.push(NamePatterns::new(KEY_COLUMNS, &format!("(?:{})\\.{column}", tables.trim()))?);
+                names.push(NamePatterns::new(
+                    KEY_COLUMNS,
+                    &format!("(?:{})\\.{column}", tables.trim()),
+                )?);
             }
         }
         Ok(KeyColumns(names))

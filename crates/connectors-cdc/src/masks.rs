@@ -244,7 +244,8 @@ mod tests {
         .expect("valid");
         let text = Schema::new(SchemaType::String);
         let masked = |column: &str, value: &str| {
-            let mask = masks.for_column(&format!("public.users.{column}"), &text).expect("a text column");
+            let mask =
+                masks.for_column(&format!("public.users.{column}"), &text).expect("a text column");
             match mask.expect("a mask").apply(&Value::String(value.to_owned()), Some(20)) {
                 Value::String(text) => text,
                 other => panic!("{other}"),

@@ -44,7 +44,8 @@ impl Column {
             ["Nullable(", "Array(", "Map(", "Nested(", "Variant(", "Dynamic", "JSON"];
         let is_required =
             default.is_empty() && !may_be_empty.iter().any(|word| kind.contains(word));
-        let column = Column { name: name.to_owned(), kind: ColumnType::parse(kind, 0), is_required };
+        let column =
+            Column { name: name.to_owned(), kind: ColumnType::parse(kind, 0), is_required };
         (!["MATERIALIZED", "ALIAS"].contains(&default)).then_some(column)
     }
 }
@@ -55,8 +56,9 @@ impl ColumnType {
         let (name, rest) = text.split_once('(').unwrap_or((text, ""));
         let arguments = arguments(rest.strip_suffix(')').unwrap_or(rest));
         let last = || ColumnType::parse(arguments.last().unwrap_or(&""), depth + 1);
-        let tuple =
-            || ColumnType::Tuple(arguments.iter().filter_map(|text| element(text, depth)).collect());
+        let tuple = || {
+            ColumnType::Tuple(arguments.iter().filter_map(|text| element(text, depth)).collect())
+        };
         match name {
             _ if depth > DEPTH_MAX => ColumnType::Other,
             "Nullable" | "LowCardinality" | "SimpleAggregateFunction" => last(),

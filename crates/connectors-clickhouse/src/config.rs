@@ -8,7 +8,7 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks, invalid,
 };
 use ottla_connectors_common::keys::{
-    flag, non_empty_text, is_set_to, invalid_setting, number, required, text, unsupported,
+    flag, invalid_setting, is_set_to, non_empty_text, number, required, text, unsupported,
 };
 
 /// Left out of the definition on purpose, because validation responses would expose any password in

@@ -40,7 +40,10 @@ pub fn row(
         }
     }
     let kind_of = |name: &str| {
-        columns.iter().find(|column| column.name == name).map_or(&ColumnType::Other, |found| &found.kind)
+        columns
+            .iter()
+            .find(|column| column.name == name)
+            .map_or(&ColumnType::Other, |found| &found.kind)
     };
     let mut out = Vec::new();
     write_object(&mut out, &members, &kind_of).map_err(|name| {
@@ -104,7 +107,8 @@ fn write_value(
             return write_object(out, &members(schema, value)?, &|name| kind.member(name)).ok();
         }
         Value::Array(items) => {
-            let kind = if let ColumnType::Array(element) = kind { element } else { &ColumnType::Other };
+            let kind =
+                if let ColumnType::Array(element) = kind { element } else { &ColumnType::Other };
             out.push(b'[');
             for (index, item) in items.iter().enumerate() {
                 out.extend((index > 0).then_some(b','));
@@ -142,7 +146,9 @@ fn write_value(
 /// Converts an integer. For a date or time column, it is interpreted in the column's unit.
 fn integer(kind: &ColumnType, schema: Option<&Schema>, number: i64) -> Option<Json> {
     match kind {
-        ColumnType::Integer(range) => range.contains(&number.into()).then_some(Json::Integer(number)),
+        ColumnType::Integer(range) => {
+            range.contains(&number.into()).then_some(Json::Integer(number))
+        }
         ColumnType::DateTime => u32::try_from(number).ok().map(|_| Json::Integer(number)),
         ColumnType::Date(range) => range
             .contains(&number)
@@ -172,7 +178,12 @@ fn instant(ticks: i64, digits: u32) -> Option<Json> {
     let day = date_time.local_date_text();
     let second_of_day = date_time.ms_of_day / 1000;
     let width = digits as usize;
-    let time = format!("{:02}:{:02}:{:02}", second_of_day / 3600, second_of_day / 60 % 60, second_of_day % 60);
+    let time = format!(
+        "{:02}:{:02}:{:02}",
+        second_of_day / 3600,
+        second_of_day / 60 % 60,
+        second_of_day % 60
+    );
     Some(format!("{day}T{time}.{fraction:0width$}Z").into())
 }
 

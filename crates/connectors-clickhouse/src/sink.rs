@@ -12,13 +12,13 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::outbound::{Backoff, AttemptError};
+use ottla_connectors_common::outbound::{AttemptError, Backoff};
 use sha2::{Digest as _, Sha256};
 
 use crate::columns::Column;
 use crate::config::{CONNECTION_PROPERTIES, SinkConfig, Table, definition};
 use crate::rows::{JSON, row, unknown_fields};
-use crate::server::{StatementError, Server};
+use crate::server::{Server, StatementError};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 /// The maximum number of unmatched fields to log.

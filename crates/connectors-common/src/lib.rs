@@ -11,8 +11,8 @@
 pub mod hex;
 pub mod instants;
 pub mod keys;
-pub mod marks;
 pub mod outbound;
+pub mod placeholders;
 pub mod time;
 pub mod topics;
 pub mod zone;

@@ -182,7 +182,10 @@ mod tests {
         let placeholders = Placeholders::new("abc");
         let string = || Schema::new(SchemaType::String).into();
         let schema = Schema::map(string(), string());
-        assert!(placeholders.is_placeholder(&schema, &placeholders.for_schema(&schema).expect("a placeholder")));
+        assert!(
+            placeholders
+                .is_placeholder(&schema, &placeholders.for_schema(&schema).expect("a placeholder"))
+        );
         let entry = (Value::String("abc".to_owned()), Value::String("other".to_owned()));
         assert!(!placeholders.is_placeholder(&schema, &Value::Map(vec![entry])));
         assert!(!placeholders.is_placeholder(&schema, &Value::Map(Vec::new())));

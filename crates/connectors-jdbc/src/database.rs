@@ -120,8 +120,9 @@ mod tests {
         assert!(matches!(read("jdbc:mysql://h/d", MYSQL), Ok(Database::MySql(_))));
         assert!(matches!(read("jdbc:mariadb://h/d", ""), Ok(Database::MySql(_))));
         assert!(read("jdbc:mysql://h/d", POSTGRES).is_err());
-        let error =
-            read("jdbc:sqlserver://h;password=secret", "").expect_err("the database is not supported").message;
+        let error = read("jdbc:sqlserver://h;password=secret", "")
+            .expect_err("the database is not supported")
+            .message;
         assert!(error.contains("only PostgreSQL, MySQL and MariaDB"), "{error}");
         assert!(!error.contains("secret"), "{error}");
     }

@@ -40,7 +40,9 @@ fn source(settings: &str, events: &[Document]) -> Vec<String> {
         }
     };
     let records = RecordBuilder::new(&properties, &settings).expect("valid");
-    let records = events.iter().filter_map(|event| records.build(event).expect("the event should match the schema"));
+    let records = events
+        .iter()
+        .filter_map(|event| records.build(event).expect("the event should match the schema"));
     let line = |ConnectRecord { topic, key, value, .. }| {
         format!("{partition} | {topic} | {} | {}", shown(&key), shown(&value))
     };
@@ -81,7 +83,10 @@ fn records_and_writes_match_the_java_connector() {
             ["source", settings] => source(settings, &events),
             ["sink", settings, key, value] => vec![sink(settings, key, value)],
             ["event", json] => {
-                let bytes = Document::parse(json).expect(json).encode().expect("the document has no NUL bytes");
+                let bytes = Document::parse(json)
+                    .expect(json)
+                    .encode()
+                    .expect("the document has no NUL bytes");
                 events.push(Document::decode(&bytes).expect("the encoded bytes should decode"));
                 continue;
             }
@@ -116,7 +121,10 @@ fn ids_that_would_find_other_documents_are_rejected() {
 #[test]
 fn unavailable_fields_are_preserved_and_arrays_are_truncated() {
     let unavailable = sink("", "null", r#"{"_id":"a","large":"__debezium_unavailable_value"}"#);
-    assert_eq!(unavailable, r#"d.t | {"q": {"_id": "a"}, "u": {"$set": {"_id": "a"}}, "upsert": true}"#);
+    assert_eq!(
+        unavailable,
+        r#"d.t | {"q": {"_id": "a"}, "u": {"$set": {"_id": "a"}}, "upsert": true}"#
+    );
     let handler = "change.data.capture.handler=~sink.cdc.mongodb.ChangeStreamHandler";
     let event = "text {operationType: 'update', documentKey: {_id: 1}, fullDocument: null, updateDescription: {updatedFields: {}, truncatedArrays: [{field: 'a', newSize: 1}]}}";
     assert!(sink(handler, "null", event).contains(r#"{"$push": {"a": {"$each": [], "$slice""#));

@@ -9,8 +9,8 @@ use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ottla_http_client::{HttpClient, HttpError, Method, Request, Response, authorization};
 use ottla_tls::ClientTls;
 
-use crate::response::BULK_PATH;
 use crate::config::SinkConfig;
+use crate::response::BULK_PATH;
 
 /// How many times the request timeout may double. Otherwise, a request that is slower than the
 /// configured timeout would never complete.
@@ -65,7 +65,9 @@ impl Cluster {
             let timeout = self.timeout.saturating_mul(1 << self.doublings);
             untried -= 1;
             let (failure, is_unsent) = match self.client.exchange(request, timeout).await {
-                Ok(response) if is_transient_status(response.status()) => (self.failure(&response), false),
+                Ok(response) if is_transient_status(response.status()) => {
+                    (self.failure(&response), false)
+                }
                 Ok(response) => {
                     self.doublings = 0;
                     return Ok(response);

@@ -191,7 +191,8 @@ fn urls(vendor: Vendor, settings: &Settings) -> Result<Vec<String>, ConnectError
         ));
     }
     let is_secure = settings.string("elastic.security.protocol").eq_ignore_ascii_case("SSL")
-        || (vendor == Vendor::Confluent && configured.iter().any(|url| url.starts_with("https://")));
+        || (vendor == Vendor::Confluent
+            && configured.iter().any(|url| url.starts_with("https://")));
     let complete = |url: &String| {
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
         let scheme = if is_secure && scheme == "http" { "https" } else { scheme };

@@ -116,13 +116,15 @@ impl<'a> DocumentBuilder<'a> {
         let placeholders = &self.config.placeholders;
         match value {
             Value::Struct(record) => {
-                let unavailable =
-                    record.fields().filter(|(field, value)| placeholders.is_placeholder(&field.schema, value));
+                let unavailable = record
+                    .fields()
+                    .filter(|(field, value)| placeholders.is_placeholder(&field.schema, value));
                 unavailable.map(|(field, _)| field.name.as_str()).collect()
             }
             Value::Map(entries) => {
                 let text = Schema::new(SchemaType::String);
-                let unavailable = entries.iter().filter(|(_, value)| placeholders.is_placeholder(&text, value));
+                let unavailable =
+                    entries.iter().filter(|(_, value)| placeholders.is_placeholder(&text, value));
                 unavailable.filter_map(|(name, _)| name.as_str()).collect()
             }
             _ => Vec::new(),

@@ -12,12 +12,12 @@ use ottla_connect_api::json::Json;
 use ottla_connectors_common::outbound::AttemptError;
 use ottla_http_client::{Method, Response, StatusCode, escaped};
 
-use crate::response::error_in;
 use crate::cluster::Cluster;
 use crate::config::SinkConfig;
 use crate::document::{DocumentBuilder, TIMESTAMP};
 use crate::keys::Vendor;
 use crate::mapping::properties;
+use crate::response::error_in;
 
 /// The maximum number of cached targets. Time-based routing creates new targets indefinitely.
 const KNOWN_TARGETS_MAX: usize = 1000;
@@ -93,7 +93,11 @@ fn has_mapping(response: &Response<Bytes>) -> bool {
 }
 
 /// Creates an index or data stream. Returns `false` if it already exists.
-async fn create(cluster: &mut Cluster, config: &SinkConfig, name: &str) -> Result<bool, AttemptError> {
+async fn create(
+    cluster: &mut Cluster,
+    config: &SinkConfig,
+    name: &str,
+) -> Result<bool, AttemptError> {
     if config.targets.is_stream && config.vendor == Vendor::Aiven {
         create_template(cluster, config, name).await?;
     }
@@ -120,8 +124,8 @@ async fn create_template(
         .settings
         .text("data.streams.existing.index.template.name")
         .filter(|name| !name.is_empty());
-    let name =
-        configured.map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
+    let name = configured
+        .map_or_else(|| format!("{stream}-connector-data-stream-template"), str::to_owned);
     let path = format!("/_index_template/{}", escaped(&name));
     let mut response = cluster.send(Method::GET, &path, String::new()).await?;
     if response.status() == StatusCode::NOT_FOUND {

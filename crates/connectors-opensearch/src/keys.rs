@@ -6,8 +6,8 @@
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid,
 };
-use ottla_connectors_common::placeholders::PLACEHOLDER;
 use ottla_connectors_common::outbound::TlsKeys;
+use ottla_connectors_common::placeholders::PLACEHOLDER;
 
 /// The vendor whose settings and behavior the sink follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

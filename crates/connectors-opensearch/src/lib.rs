@@ -11,7 +11,6 @@
 //! - `indices`: creates missing indices, data streams and mappings
 //! - `task`: writes each batch as sequential bulk requests
 
-mod answer;
 mod cluster;
 mod config;
 mod document;
@@ -20,6 +19,7 @@ mod keys;
 mod mapping;
 mod operation;
 mod progress;
+mod response;
 mod targets;
 mod task;
 #[cfg(test)]

@@ -49,12 +49,15 @@ pub fn operation(
     let partition = record.partition.unwrap_or(position.partition);
     let id = match ids {
         IdStrategy::Key => Some(key_text(&record.key.value)?),
-        IdStrategy::TopicPartitionOffset => Some(format!("{}+{partition}+{}", record.topic, position.offset)),
+        IdStrategy::TopicPartitionOffset => {
+            Some(format!("{}+{partition}+{}", record.topic, position.offset))
+        }
         IdStrategy::Generated => None,
     };
     let mut metadata = vec![("_index", Json::from(target.as_str()))];
     metadata.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
-    metadata.extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
+    metadata
+        .extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
     // Upserts use internal versioning, so a delete versioned by offset could have a lower version
     // than the document.
     if ids == IdStrategy::Key && !config.upserts && !config.targets.is_stream {
@@ -100,15 +103,17 @@ fn routing(
     match &config.routing {
         Routing::None => Ok(None),
         Routing::Key => key_text(&record.key.value).map(Some),
-        Routing::Value(pointer) => match document.and_then(|document| resolve_pointer(document, pointer)) {
-            Some(Json::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
-            Some(number @ (Json::Integer(_) | Json::Double(_) | Json::Number(_))) => {
-                Ok(Some(number.to_string()))
+        Routing::Value(pointer) => {
+            match document.and_then(|document| resolve_pointer(document, pointer)) {
+                Some(Json::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
+                Some(number @ (Json::Integer(_) | Json::Double(_) | Json::Number(_))) => {
+                    Ok(Some(number.to_string()))
+                }
+                _ => Err(ConnectError::data(format!(
+                    "The value has no string or number at {pointer} for its routing"
+                ))),
             }
-            _ => Err(ConnectError::data(format!(
-                "The value has no string or number at {pointer} for its routing"
-            ))),
-        },
+        }
     }
 }
 
@@ -150,9 +155,11 @@ mod tests {
         let config = config(vendor, pairs).expect("valid");
         let location = RecordPosition { topic: "read".into(), ..position(9) };
         match operation(&config, &DocumentBuilder::new(&config), record, &location) {
-            Ok(built) => {
-                built.map(|built| built.lines).unwrap_or_default().replace('"', "'").replace('\n', "|")
-            }
+            Ok(built) => built
+                .map(|built| built.lines)
+                .unwrap_or_default()
+                .replace('"', "'")
+                .replace('\n', "|"),
             Err(error) => error.message,
         }
     }

@@ -123,7 +123,9 @@ mod tests {
         assert!(progress.explain_conflict(&position(7)));
         progress.finish(&[position(7)]);
         progress.reassigned(&key);
-        assert!(progress.explain_conflict(&position(8)) && !progress.explain_conflict(&position(0)));
+        assert!(
+            progress.explain_conflict(&position(8)) && !progress.explain_conflict(&position(0))
+        );
         progress.finish(&[position(0)]);
         assert!(!progress.explain_conflict(&position(1)));
         assert_eq!(progress.settled_count(), 0);

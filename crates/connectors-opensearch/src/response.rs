@@ -36,7 +36,10 @@ pub enum OperationOutcome {
 ///
 /// # Errors
 /// Fails if the response does not have one result per operation.
-pub fn outcomes(body: &[u8], operations: &[&Operation]) -> Result<Vec<OperationOutcome>, ConnectError> {
+pub fn outcomes(
+    body: &[u8],
+    operations: &[&Operation],
+) -> Result<Vec<OperationOutcome>, ConnectError> {
     let response = Json::parse(body).unwrap_or(Json::Null);
     let items = response.get("items").map(Json::elements).unwrap_or_default();
     let outcomes: Option<Vec<OperationOutcome>> = items.iter().map(outcome).collect();
@@ -81,7 +84,9 @@ fn outcome(item: &Json) -> Option<OperationOutcome> {
     let (kind, reason) = error_in(item)?;
     Some(match kind {
         // An upsert has no version, so a conflict means that it lost a race with another writer.
-        "version_conflict_engine_exception" if action == "update" => OperationOutcome::Retry(reason),
+        "version_conflict_engine_exception" if action == "update" => {
+            OperationOutcome::Retry(reason)
+        }
         "version_conflict_engine_exception" => OperationOutcome::Conflict(reason),
         // The index is read-only, closed, or being replaced.
         "cluster_block_exception" | "index_closed_exception" | "index_not_found_exception" => {

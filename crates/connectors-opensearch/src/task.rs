@@ -3,16 +3,16 @@
 
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, RecordPosition, SinkPartition, SinkTask};
-use ottla_connectors_common::outbound::{Backoff, AttemptError};
+use ottla_connectors_common::outbound::{AttemptError, Backoff};
 use ottla_http_client::{Method, StatusCode};
 
-use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes};
 use crate::cluster::Cluster;
 use crate::config::{FailureHandling, SinkConfig};
 use crate::document::DocumentBuilder;
 use crate::indices::{Indices, json_of, response_error};
 use crate::operation::{Operation, operation};
 use crate::progress::TaskProgress;
+use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes};
 
 /// A record waiting to be written.
 struct PendingRecord<'a> {
@@ -177,7 +177,8 @@ impl SearchTask {
                 OperationOutcome::Written => self.progress.written(position),
                 OperationOutcome::Conflict(reason) => {
                     let is_explained = self.progress.explain_conflict(position);
-                    let is_rejected = !is_explained && self.config.on_conflict == FailureHandling::Reject;
+                    let is_rejected =
+                        !is_explained && self.config.on_conflict == FailureHandling::Reject;
                     self.progress
                         .settle(position, is_rejected.then(|| ConnectError::data(about(reason))));
                     if !is_rejected {
@@ -188,13 +189,19 @@ impl SearchTask {
                     }
                 }
                 OperationOutcome::Malformed(reason) => {
-                    self.skip(position, self.config.on_malformed, ConnectError::data(about(reason)));
+                    self.skip(
+                        position,
+                        self.config.on_malformed,
+                        ConnectError::data(about(reason)),
+                    );
                 }
                 OperationOutcome::Retry(reason) => {
                     self.indices.forget(&operation.target);
                     failure = failure.or_else(|| Some(ConnectError::retriable(about(reason))));
                 }
-                OperationOutcome::Denied(reason) => return Err(ConnectError::connect(about(reason))),
+                OperationOutcome::Denied(reason) => {
+                    return Err(ConnectError::connect(about(reason)));
+                }
             }
         }
         self.log_conflicts(&dropped, is_suspect);
@@ -242,7 +249,8 @@ impl SinkTask for SearchTask {
         };
         let positions: Option<Vec<RecordPosition>> = records.iter().map(position).collect();
         Box::pin(async move {
-            let positions = positions.ok_or_else(|| ConnectError::connect("a record has no offset"))?;
+            let positions =
+                positions.ok_or_else(|| ConnectError::connect("a record has no offset"))?;
             self.attempt(records, &positions).await
         })
     }

@@ -99,7 +99,10 @@ impl Mock {
                 let response = format!(
                     "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
                 );
-                stream.write_all(response.as_bytes()).await.expect("the client should still be connected");
+                stream
+                    .write_all(response.as_bytes())
+                    .await
+                    .expect("the client should still be connected");
                 stream.flush().await.expect("the client should still be connected");
             }
         });
@@ -155,7 +158,8 @@ fn rejected(task: &mut SearchTask) -> Vec<usize> {
 
 #[tokio::test]
 async fn throttled_items_are_retried_with_later_items_for_the_same_key() {
-    let responses = vec![items(&[200, 429, 400, 200, 200]), (503, String::new()), items(&[200, 200])];
+    let responses =
+        vec![items(&[200, 429, 400, 200, 200]), (503, String::new()), items(&[200, 200])];
     let server = Mock::start(None, responses).await;
     let mut task = task(Vendor::Confluent, &server.address, &[("write.method", "upsert")]);
     let records = numbered(&["1", "2", "3", "2", "1"]);
@@ -212,7 +216,8 @@ async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     // This test has bound the port but does not listen on it.
     let unreachable = TcpSocket::new_v4().expect("a socket");
     unreachable.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    let urls = format!("https://{},https://{}", unreachable.local_addr().expect("bound"), server.address);
+    let urls =
+        format!("https://{},https://{}", unreachable.local_addr().expect("bound"), server.address);
     let root = format!("{FIXTURES}/root.pem");
     let records = numbered(&["1"]);
     let trusting = [
@@ -225,9 +230,13 @@ async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     secure.put(&records).await.expect("written");
     assert!(server.requests.lock()[0].contains("authorization: Basic dXNlcjp4eXp6eQ==\r\n"));
 
-    let untrusted = task(Vendor::Aiven, &urls, &[]).put(&records).await.expect_err("the certificate should not be trusted");
+    let untrusted = task(Vendor::Aiven, &urls, &[])
+        .put(&records)
+        .await
+        .expect_err("the certificate should not be trusted");
     assert!(!untrusted.is_retriable(), "{untrusted}");
-    let mut trust_all = task(Vendor::Aiven, &urls, &[("connection.trust.all.certificates", "true")]);
+    let mut trust_all =
+        task(Vendor::Aiven, &urls, &[("connection.trust.all.certificates", "true")]);
     trust_all.put(&records).await.expect("written");
 
     let denied = secure.put(&records).await.expect_err("a wrong password should be rejected");

@@ -147,7 +147,8 @@ impl Connection {
         if purpose != Purpose::UserQueries {
             parameters.extend([("DateStyle", "ISO, MDY"), ("TimeZone", "UTC")]);
         }
-        parameters.retain(|(name, _)| !server.session.iter().any(|(configured, _)| configured == name));
+        parameters
+            .retain(|(name, _)| !server.session.iter().any(|(configured, _)| configured == name));
         parameters.extend(server.session.iter().map(|(name, value)| (*name, value.as_str())));
         if purpose == Purpose::Replication {
             parameters.push(("replication", "database"));

@@ -153,11 +153,8 @@ impl Encryption {
             );
         }
         let lookup = |key: &str| settings.get(key).cloned();
-        let loaded = if verifies {
-            ClientTls::load(&lookup)
-        } else {
-            ClientTls::load_unverified(&lookup)
-        };
+        let loaded =
+            if verifies { ClientTls::load(&lookup) } else { ClientTls::load_unverified(&lookup) };
         loaded.map_err(|error| {
             ConnectError::config(format!(
                 "invalid TLS settings for the connection to PostgreSQL: {error}"
@@ -245,7 +242,8 @@ mod tests {
         }
         let mut settings = Encryption::default();
         assert!(
-            settings.set("sslmode", "maybe").is_err() && settings.set("sslfactory", "com.acme.F").is_err()
+            settings.set("sslmode", "maybe").is_err()
+                && settings.set("sslfactory", "com.acme.F").is_err()
         );
         assert_eq!(settings.set("user", "x").ok(), Some(false));
     }

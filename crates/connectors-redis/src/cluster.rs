@@ -205,7 +205,9 @@ async fn send(connection: &Connection, routed: Vec<RoutedWrite>) -> Result<Outco
         if redirected_keys.contains(key) {
             outcome.unwritten.push(write);
         } else {
-            outcome.rejected.extend(record_error(connection, &errors)?.map(|error| (write.index, error)));
+            outcome
+                .rejected
+                .extend(record_error(connection, &errors)?.map(|error| (write.index, error)));
         }
     }
     Ok(outcome)

@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 use redis::{Cmd, cmd};
 
 use crate::config::{SinkConfig, TIME_TO_LIVE, Target};
@@ -112,7 +112,8 @@ fn is_integer(value: &Value) -> bool {
 }
 
 fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
-    if is_integer(value) || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
+    if is_integer(value)
+        || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
     {
         Ok(text(value))
     } else {
@@ -148,7 +149,8 @@ fn fields<'a>(
     match value {
         Value::Struct(row) => {
             let sent = row.fields().filter(|(field, value)| {
-                !placeholders.is_some_and(|placeholders| placeholders.is_placeholder(&field.schema, value))
+                !placeholders
+                    .is_some_and(|placeholders| placeholders.is_placeholder(&field.schema, value))
             });
             Ok(sent
                 .map(|(field, value)| (Cow::Borrowed(field.name.as_bytes()), present(value)))
@@ -189,7 +191,10 @@ fn write_entry(
     let pairs = fields.iter().filter_map(|(name, value)| Some([&name[..], value.as_deref()?]));
     let arguments: Vec<&[u8]> = [key, &b"*"[..]].into_iter().chain(pairs.flatten()).collect();
     if arguments.len() == 2 {
-        return Err(type_error("value", "a struct or map with at least one field that is not null"));
+        return Err(type_error(
+            "value",
+            "a struct or map with at least one field that is not null",
+        ));
     }
     commands.push("XADD", &arguments);
     Ok(())
@@ -228,7 +233,8 @@ mod tests {
         let config = definition()
             .parse(&properties)
             .and_then(|settings| SinkConfig::new(&properties, &settings));
-        match config.and_then(|config| commands(&config, &Placeholders::new(PLACEHOLDER), &record)) {
+        match config.and_then(|config| commands(&config, &Placeholders::new(PLACEHOLDER), &record))
+        {
             Ok(commands) => {
                 let bytes = commands.list.iter().flat_map(Cmd::get_packed_command).collect();
                 let bytes = String::from_utf8(bytes).expect("valid UTF-8");

@@ -178,7 +178,10 @@ impl SinkConfig {
         let number = |key: &str| settings.number(key).unwrap_or_default();
         let named = |key: &str, targets: &[(&str, Target)]| {
             let configured = settings.text(key)?;
-            targets.iter().find(|(name, _)| name.eq_ignore_ascii_case(configured)).map(|found| found.1)
+            targets
+                .iter()
+                .find(|(name, _)| name.eq_ignore_ascii_case(configured))
+                .map(|found| found.1)
         };
         let is_left = settings.string("redis.push.direction").eq_ignore_ascii_case("LEFT");
         let target = match named("redis.type", &TYPES).unwrap_or(Target::Stream) {
@@ -219,9 +222,11 @@ fn current_or_legacy<T: PartialEq>(
     (legacy_key, legacy_value): (&str, Option<T>),
 ) -> Result<T, ConnectError> {
     match legacy_value {
-        Some(legacy) if legacy != value && properties.contains_key(key) => Err(ConnectError::config(
-            format!("{key} and its older form {legacy_key} contradict each other"),
-        )),
+        Some(legacy) if legacy != value && properties.contains_key(key) => {
+            Err(ConnectError::config(format!(
+                "{key} and its older form {legacy_key} contradict each other"
+            )))
+        }
         legacy => Ok(legacy.unwrap_or(value)),
     }
 }

@@ -174,7 +174,10 @@ async fn primary(
         Some([Value::BulkString(role), ..]) if role != b"master" => {
             Err(ConnectError::retriable(format!("Redis at {address} is no longer the primary")))
         }
-        _ => Ok(Deployment::Monitored { primary: connection, sentinel: Box::new(sentinel_connection) }),
+        _ => Ok(Deployment::Monitored {
+            primary: connection,
+            sentinel: Box::new(sentinel_connection),
+        }),
     }
 }
 
@@ -184,22 +187,27 @@ async fn query_sentinel(
     sentinel: &Sentinel,
     address: &Address,
 ) -> Result<(Connection, Address), ConnectError> {
-    let sentinel_connection = Connection::open(transport, address, &sentinel.credentials, 0).await?;
+    let sentinel_connection =
+        Connection::open(transport, address, &sentinel.credentials, 0).await?;
     let named = primary_address(&sentinel_connection, sentinel).await?;
     Ok((sentinel_connection, named))
 }
 
-async fn primary_address(sentinel_connection: &Connection, sentinel: &Sentinel) -> Result<Address, ConnectError> {
+async fn primary_address(
+    sentinel_connection: &Connection,
+    sentinel: &Sentinel,
+) -> Result<Address, ConnectError> {
     let name = &sentinel.primary_name;
-    let reply = sentinel_connection.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
+    let reply =
+        sentinel_connection.run(cmd("SENTINEL").arg("get-master-addr-by-name").arg(name)).await?;
     if reply == Value::Nil {
         return Err(ConnectError::connect(format!(
             "the sentinel at {} does not monitor the primary that redis.uri names; hint: SENTINEL MASTERS lists the names",
             sentinel_connection.address
         )));
     }
-    let (host, port) =
-        redis::from_redis_value::<(String, u16)>(reply).map_err(|_| sentinel_connection.malformed())?;
+    let (host, port) = redis::from_redis_value::<(String, u16)>(reply)
+        .map_err(|_| sentinel_connection.malformed())?;
     Ok(Address { host, port })
 }
 

@@ -158,7 +158,10 @@ impl Server {
         let is_cluster = settings.flag("redis.cluster");
         match &mut server.topology {
             Topology::Sentinel(_) if is_cluster => {
-                return Err(invalid_setting(URI, "Sentinels cannot be used with redis.cluster=true"));
+                return Err(invalid_setting(
+                    URI,
+                    "Sentinels cannot be used with redis.cluster=true",
+                ));
             }
             Topology::Sentinel(sentinel) => {
                 sentinel.credentials.user = settings.string("redis.sentinel.username");

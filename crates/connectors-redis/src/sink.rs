@@ -9,8 +9,8 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
 use ottla_connectors_common::outbound::{Address, Backoff};
+use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 
 use crate::batch::{RejectedRecords, Write};
 use crate::commands::commands;

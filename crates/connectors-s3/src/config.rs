@@ -132,7 +132,8 @@ pub fn store_settings(
     store.endpoint = configured("store.url");
     store.region = configured("s3.region");
     store.is_virtual_hosted = !settings.flag("s3.path.style.access.enabled");
-    store.credentials = match (configured("aws.access.key.id"), configured("aws.secret.access.key")) {
+    store.credentials = match (configured("aws.access.key.id"), configured("aws.secret.access.key"))
+    {
         (Some(key_id), Some(secret)) => {
             Some(Credentials { key_id, secret: Secret(secret), session_token: None })
         }
@@ -145,20 +146,23 @@ pub fn store_settings(
     };
     let customer_key =
         properties.get(CUSTOMER_KEY).map(|key| key.trim()).filter(|key| !key.is_empty());
-    store.encryption =
-        match (configured("s3.ssea.name").as_deref(), configured("s3.sse.kms.key.id"), customer_key) {
-            (None, None, None) => None,
-            (Some("AES256"), None, None) => Some(Encryption::Managed),
-            (None | Some("aws:kms"), key_id, None) => Some(Encryption::Kms(key_id)),
-            (None | Some("AES256"), None, Some(key)) => {
-                Some(Encryption::Customer(Secret(key.to_owned())))
-            }
-            _ => {
-                return Err(ConnectError::config(format!(
-                    "s3.sse.kms.key.id requires s3.ssea.name=aws:kms, and {CUSTOMER_KEY} requires \
+    store.encryption = match (
+        configured("s3.ssea.name").as_deref(),
+        configured("s3.sse.kms.key.id"),
+        customer_key,
+    ) {
+        (None, None, None) => None,
+        (Some("AES256"), None, None) => Some(Encryption::Managed),
+        (None | Some("aws:kms"), key_id, None) => Some(Encryption::Kms(key_id)),
+        (None | Some("AES256"), None, Some(key)) => {
+            Some(Encryption::Customer(Secret(key.to_owned())))
+        }
+        _ => {
+            return Err(ConnectError::config(format!(
+                "s3.sse.kms.key.id requires s3.ssea.name=aws:kms, and {CUSTOMER_KEY} requires \
                  AES256"
-                )));
-            }
-        };
+            )));
+        }
+    };
     Ok(store)
 }

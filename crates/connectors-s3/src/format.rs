@@ -206,7 +206,9 @@ impl Writer {
         match (self, datum) {
             (Self::Plain(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(encoding_error),
             (Self::Gzip(out), Datum::Bytes(bytes)) => out.write_all(bytes).map_err(encoding_error),
-            (Self::Avro(writer), Datum::Bytes(bytes)) => writer.append(bytes).map_err(encoding_error),
+            (Self::Avro(writer), Datum::Bytes(bytes)) => {
+                writer.append(bytes).map_err(encoding_error)
+            }
             (Self::Parquet(writer), Datum::Row(row)) => writer.append(row).map_err(encoding_error),
             _ => unreachable!("the writer and datum come from the same encoder"),
         }

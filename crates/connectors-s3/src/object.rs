@@ -69,7 +69,10 @@ impl Object {
     }
 
     pub fn append(&mut self, datum: &Datum) -> Result<(), ConnectError> {
-        self.writer.as_mut().expect("records are never appended after a round has ended").append(datum)
+        self.writer
+            .as_mut()
+            .expect("records are never appended after a round has ended")
+            .append(datum)
     }
 
     pub fn is_full(&self) -> bool {

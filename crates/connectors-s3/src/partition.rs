@@ -94,7 +94,8 @@ impl Partition {
             };
         }
         let is_known = known.is_some();
-        let shape = known.map_or_else(|| Shape::for_record(record, &config.parts).map(Arc::new), Ok)?;
+        let shape =
+            known.map_or_else(|| Shape::for_record(record, &config.parts).map(Arc::new), Ok)?;
         let datums = shape.encode(record, &record.value)?;
         if !is_known {
             self.shapes.push_front(Arc::clone(&shape));

@@ -58,7 +58,11 @@ impl Partitioner {
         let top = normalize_slashes(&topics_dir);
         let top = if top.is_empty() { top } else { top + &directory_delimiter };
         if !is_key(&format!("{top}topic")) {
-            return Err(ConnectError::config(invalid("topics.dir", &topics_dir, INVALID_DIRECTORY)));
+            return Err(ConnectError::config(invalid(
+                "topics.dir",
+                &topics_dir,
+                INVALID_DIRECTORY,
+            )));
         }
         let extractor = settings.string("timestamp.extractor");
         let extractor = match extractor
@@ -155,7 +159,8 @@ impl Partitioner {
         let directory = match &mut self.directories {
             DirectoryLayout::Partitions => format!("partition={}", position.partition),
             DirectoryLayout::Fields(paths) => {
-                let directories = paths.iter().map(|path| field_directory(&record.value.value, path));
+                let directories =
+                    paths.iter().map(|path| field_directory(&record.value.value, path));
                 directories.collect::<Result<Vec<_>, _>>()?.join(delimiter)
             }
             DirectoryLayout::Times(directories) => {

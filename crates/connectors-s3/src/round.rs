@@ -80,7 +80,8 @@ impl Round {
 
     /// Returns whether the record's timestamp or the wall clock requires a new round.
     pub fn ends_before(&self, rotation: &Rotation, next: &Arrival) -> bool {
-        let is_other_directory = self.timed_prefix.as_ref().is_some_and(|last| *last != next.prefix);
+        let is_other_directory =
+            self.timed_prefix.as_ref().is_some_and(|last| *last != next.prefix);
         self.is_past_schedule(next.now_ms)
             || next.time_ms.is_some_and(|time_ms| {
                 is_past(rotation, self.first_time_ms, time_ms)

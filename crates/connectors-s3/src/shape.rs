@@ -48,7 +48,10 @@ impl Shape {
     ///
     /// # Errors
     /// Fails if a format cannot represent one of the record's schemas.
-    pub fn for_record(record: &ConnectRecord, parts: &[(Part, Format)]) -> Result<Self, ConnectError> {
+    pub fn for_record(
+        record: &ConnectRecord,
+        parts: &[(Part, Format)],
+    ) -> Result<Self, ConnectError> {
         let parts =
             parts.iter().filter(|(part, _)| *part != Part::Value || !record.value.value.is_null());
         let views = parts.map(|(part, format)| View::new(*part, format, record));

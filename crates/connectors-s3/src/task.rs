@@ -136,7 +136,8 @@ impl S3Task {
         let config = &self.config;
         let partition = self.partitions.entry(partition_of(position)).or_default();
         partition.reset_if_rewound(position.offset);
-        let object_exists = partition.existing.contains(&**store, config, &arrival.prefix, position.offset);
+        let object_exists =
+            partition.existing.contains(&**store, config, &arrival.prefix, position.offset);
         arrival.object_exists = object_exists.await.map_err(store_failure)?;
         match partition.route(config, record, &arrival) {
             Ok(routed) => self.grown_bytes += partition.append(store, config, routed, arrival)?,
@@ -198,7 +199,10 @@ impl SinkTask for S3Task {
             // records from the batch.
             let mut batch = std::mem::take(&mut self.batch);
             let rejected = positions.iter().enumerate().filter_map(|(index, position)| {
-                Some((index, batch.get_mut(&partition_of(position))?.rejected.remove(&position.offset)?))
+                Some((
+                    index,
+                    batch.get_mut(&partition_of(position))?.rejected.remove(&position.offset)?,
+                ))
             });
             self.rejected = rejected.collect();
             Ok(())

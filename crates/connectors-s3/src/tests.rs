@@ -10,7 +10,9 @@ use ottla_connect_api::data::{
     Decimal, Field, Schema, SchemaAndValue, SchemaType, Struct, Value, logical,
 };
 use ottla_connect_api::record::{ConnectRecord, Header};
-use ottla_connect_api::{Connector as _, RecordPosition, SinkOffsets, SinkPartition, SinkTask as _};
+use ottla_connect_api::{
+    Connector as _, RecordPosition, SinkOffsets, SinkPartition, SinkTask as _,
+};
 use ottla_file_formats::{avro, parquet};
 use ottla_object_store::{Encryption, Environment, Faults, MemoryStore, ObjectStore as _};
 
@@ -70,7 +72,9 @@ impl Sink {
             return None;
         }
         self.reached += records.len() as i64;
-        Some(self.task.refused_records().iter().map(|(index, _)| positions[*index].offset).collect())
+        Some(
+            self.task.refused_records().iter().map(|(index, _)| positions[*index].offset).collect(),
+        )
     }
 
     async fn put(&mut self, records: impl IntoIterator<Item = ConnectRecord>) -> Vec<i64> {

@@ -6,7 +6,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{
     ConnectError, Connector, SinkConnector, SourceConnector, SourceOffsets, unread,
 };
-use ottla_connectors::{JdbcSource, JdbcSink, PostgresSource};
+use ottla_connectors::{JdbcSink, JdbcSource, PostgresSource};
 
 const DOCUMENTED: &str = include_str!("documented.txt");
 
@@ -70,8 +70,7 @@ async fn documented_settings_work_or_are_rejected_with_a_reason() {
         ("mode", "bulk"),
         ("topic.prefix", "p"),
     ];
-    let kinds =
-        [Kind::Source(&PostgresSource), Kind::Source(&JdbcSource), Kind::Sink(&JdbcSink)];
+    let kinds = [Kind::Source(&PostgresSource), Kind::Source(&JdbcSource), Kind::Sink(&JdbcSink)];
     let mut kind = &kinds[0];
     let mut mismatches = Vec::new();
     for line in DOCUMENTED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {

@@ -3,12 +3,16 @@
 
 use ottla_client::config::{ConfigError, Configured};
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::output;
 
 /// Reads the properties file given by the option `file`, and overrides it with the values of the
 /// option `property_option`.
-pub(crate) fn collect(options: &Options<'_>, file: &str, property_option: &str) -> Result<Properties, EarlyExit> {
+pub(crate) fn collect(
+    options: &Options<'_>,
+    file: &str,
+    property_option: &str,
+) -> Result<Properties, EarlyExit> {
     let mut properties = read_file(options, file)?;
     properties.extend(parse_entries(options.values(property_option)));
     Ok(properties)

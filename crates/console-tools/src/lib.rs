@@ -16,12 +16,12 @@
 pub mod console_consumer;
 pub mod console_producer;
 pub mod consumer_perf_test;
+mod in_flight;
 mod interrupt;
 mod key_values;
 pub mod producer_perf_test;
 pub mod schema_formats;
 pub mod tail;
-mod under_way;
 pub mod verifiable_consumer;
 mod verifiable_events;
 mod verifiable_options;

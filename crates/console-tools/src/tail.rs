@@ -4,7 +4,7 @@
 //! # Layout
 //! - `args`: the options
 
-mod declared;
+mod cli;
 
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
 use std::process::ExitCode;
@@ -15,7 +15,9 @@ use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::{Admin, ApiError, ConsumerRecord, Error, ErrorCode};
 use ottla_cluster_view::format::format_timestamp;
 use ottla_cluster_view::records::export::json_line;
-use ottla_cluster_view::records::{Content, Cursor, LiveReader, Record, Search, Selector, Source, StartPosition};
+use ottla_cluster_view::records::{
+    Content, Cursor, LiveReader, Record, Search, Selector, Source, StartPosition,
+};
 use ottla_cluster_view::text::visible;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, output};
@@ -108,11 +110,7 @@ impl Printer {
     /// Prints a matching record. Exits quietly after the requested number of records, or when the
     /// pipe is closed.
     async fn print(&mut self, consumed: &ConsumerRecord) -> Result<(), EarlyExit> {
-        if self
-            .args
-            .key
-            .as_ref()
-            .is_some_and(|key| consumed.key.as_deref() != Some(key.as_bytes()))
+        if self.args.key.as_ref().is_some_and(|key| consumed.key.as_deref() != Some(key.as_bytes()))
         {
             return Ok(());
         }
@@ -136,7 +134,9 @@ impl Printer {
         let mut warnings: Vec<_> =
             gaps.iter().filter(|gap| !self.gaps.contains(gap)).cloned().collect();
         let filter_warnings = self.selector.warnings();
-        if filter_warnings.len() > self.filter_warning_count && (is_at_end || self.selector.counts.read >= WARN_AFTER_RECORDS) {
+        if filter_warnings.len() > self.filter_warning_count
+            && (is_at_end || self.selector.counts.read >= WARN_AFTER_RECORDS)
+        {
             self.filter_warning_count = filter_warnings.len();
             warnings.extend(filter_warnings);
         }
@@ -147,7 +147,8 @@ impl Printer {
 
 /// Formats a record's UTC time, partition, offset, key and value.
 fn line(record: &Record) -> String {
-    let time = format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
+    let time =
+        format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {
         Content::Null => "null".to_owned(),
         Content::Bytes(_) => format!("hex {}", part.content.text()),

@@ -20,7 +20,8 @@ pub(crate) fn text(bytes: Option<&[u8]>) -> String {
 
 /// Formats partitions as a JSON array.
 pub(crate) fn partitions(partitions: &[TopicPartition]) -> String {
-    let formatted: Vec<String> = partitions.iter().map(|key| format!("{{{}}}", fields(key))).collect();
+    let formatted: Vec<String> =
+        partitions.iter().map(|key| format!("{{{}}}", fields(key))).collect();
     format!("[{}]", formatted.join(","))
 }
 

@@ -109,7 +109,10 @@ impl Consumer {
             let group = config.group_id.as_deref().unwrap_or("null");
             config.client.client_id = match &config.group_instance_id {
                 Some(instance) => format!("consumer-{group}-{instance}"),
-                None => format!("consumer-{group}-{}", CONSUMER_ID_SEQUENCE.fetch_add(1, Ordering::Relaxed)),
+                None => format!(
+                    "consumer-{group}-{}",
+                    CONSUMER_ID_SEQUENCE.fetch_add(1, Ordering::Relaxed)
+                ),
             };
         }
         let cluster = Cluster::new(config.client.clone())?;
@@ -156,9 +159,11 @@ impl Consumer {
         }
     }
 
-/// The former name of [`Self::with_cluster`].
-#[deprecated(note = "use `with_cluster`")]
-pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer { Self::with_cluster(cluster, config) }
+    /// The former name of [`Self::with_cluster`].
+    #[deprecated(note = "use `with_cluster`")]
+    pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer {
+        Self::with_cluster(cluster, config)
+    }
 
     /// Creates a consumer that uses the custom `assignor` instead of
     /// `partition.assignment.strategy`. Fails unless `group.protocol` is `classic`, the only
@@ -190,12 +195,14 @@ pub fn over(cluster: Cluster, config: ConsumerConfig) -> Consumer { Self::with_c
         self.topic_resets = Some(Arc::new(policy));
     }
 
-/// The former name of [`Self::set_offset_reset_policy`].
-#[deprecated(note = "use `set_offset_reset_policy`")]
-pub fn begin_by(
+    /// The former name of [`Self::set_offset_reset_policy`].
+    #[deprecated(note = "use `set_offset_reset_policy`")]
+    pub fn begin_by(
         &mut self,
         policy: impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static,
-    ) { self.set_offset_reset_policy(policy) }
+    ) {
+        self.set_offset_reset_policy(policy)
+    }
 
     /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {

@@ -58,8 +58,7 @@ impl Committer {
         tokio::spawn(async move {
             while let Some(PendingCommit { offsets, waits_for_topics, done }) = jobs.recv().await {
                 let offsets: Vec<_> = offsets.into_iter().collect();
-                let result =
-                    group::commit(&cluster, &membership, &offsets, waits_for_topics).await;
+                let result = group::commit(&cluster, &membership, &offsets, waits_for_topics).await;
                 if let Err(error) = &result {
                     let group = membership.metadata().group_id;
                     tracing::warn!(%group, %error, "offset commit failed");

@@ -248,7 +248,12 @@ mod tests {
     use super::samples::{batch, compressed, marker};
     use super::*;
 
-    fn fetched(parts: &[Vec<u8>], offset: i64, aborted: &[(i64, i64)], committed: bool) -> CompletedFetch {
+    fn fetched(
+        parts: &[Vec<u8>],
+        offset: i64,
+        aborted: &[(i64, i64)],
+        committed: bool,
+    ) -> CompletedFetch {
         let position = Position { offset, leader_epoch: None };
         let options =
             ReadOptions { check_crcs: true, committed_only: committed, record_bytes_max: 2 << 20 };

@@ -24,7 +24,7 @@ use super::fetch_request;
 use super::fetched::{CompletedFetch, PollBudget, ReadOptions};
 use super::positions::{Lookup, Position, Positions};
 use super::record::ConsumerRecord;
-use super::session::{PartitionFetch, FetchSession};
+use super::session::{FetchSession, PartitionFetch};
 
 /// Caps the preferred replica lease, since `metadata.max.age.ms` could overflow an `Instant`.
 const LEASE_MAX: Duration = Duration::from_hours(24 * 365);
@@ -107,8 +107,11 @@ impl Fetcher {
         let mut busy = self.in_flight.clone();
         let mut by_node: BTreeMap<i32, BTreeMap<TopicPartition, RequestedPartition>> =
             BTreeMap::new();
-        let waiting: HashMap<&TopicPartition, u64> =
-            self.completed_fetches.iter().map(|fetched| (&fetched.partition, fetched.version)).collect();
+        let waiting: HashMap<&TopicPartition, u64> = self
+            .completed_fetches
+            .iter()
+            .map(|fetched| (&fetched.partition, fetched.version))
+            .collect();
         for (key, state) in positions.iter() {
             let topic_id = image.topic(&key.topic).map(|topic| topic.topic_id).unwrap_or_default();
             let Some(position) = state.position_in(topic_id) else { continue };
@@ -300,7 +303,13 @@ impl Fetcher {
         state.topic_id = Some(fetch.topic_id);
         state.epoch_rejected_since = None;
         if data.diverging_epoch.end_offset >= 0 {
-            return handle_truncation(key, position, data.diverging_epoch.end_offset, positions, config);
+            return handle_truncation(
+                key,
+                position,
+                data.diverging_epoch.end_offset,
+                positions,
+                config,
+            );
         }
         if data.preferred_read_replica >= 0 {
             let now = Instant::now();

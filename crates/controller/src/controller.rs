@@ -12,13 +12,13 @@ use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseB
 
 use crate::access::without_requester_before_v3;
 use crate::brokers::sessions::{SessionUpdate, Sessions};
-use crate::rng::SeededRng;
 use crate::index::PartitionIndex;
 use crate::mutation_quota::{MutationQuota, Mutations};
+use crate::partitions::failover::FAILOVER_VERSION;
 use crate::partitions::leaders::ScanDue;
 use crate::partitions::raise_epochs::RAISE_EPOCHS_VERSION;
-use crate::partitions::failover::FAILOVER_VERSION;
 use crate::request::{Request, RequestBody, Response, Settings};
+use crate::rng::SeededRng;
 
 /// Maximum number of records that one request may produce.
 pub(crate) const RECORDS_PER_REQUEST_MAX: usize = 10_000;
@@ -58,7 +58,10 @@ impl ControllerResult {
         Self::new(Vec::new(), response)
     }
 
-    pub fn with_session_updates(mut self, updates: impl IntoIterator<Item = SessionUpdate>) -> Self {
+    pub fn with_session_updates(
+        mut self,
+        updates: impl IntoIterator<Item = SessionUpdate>,
+    ) -> Self {
         self.updates.extend(updates.into_iter().map(SoftStateUpdate::Session));
         self
     }
@@ -279,9 +282,11 @@ impl Machine for Controller {
         let mutations = request.mutations;
         match self.call(body, version, requester, mutations, &mut rng, now) {
             None => Decision::answer(token, Response::UnsupportedApi(api)),
-            Some(ControllerResult { records, updates, response }) => {
-                Decision { records, touches: updates, ..Decision::answer(token, Response::Body(response)) }
-            }
+            Some(ControllerResult { records, updates, response }) => Decision {
+                records,
+                touches: updates,
+                ..Decision::answer(token, Response::Body(response))
+            },
         }
     }
 

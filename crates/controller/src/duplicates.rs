@@ -9,7 +9,9 @@ pub(crate) struct Duplicates<Name> {
     pub(crate) set: BTreeSet<Name>,
 }
 
-pub(crate) fn find_duplicates<Name: Clone + Ord>(names: impl Iterator<Item = Name>) -> Duplicates<Name> {
+pub(crate) fn find_duplicates<Name: Clone + Ord>(
+    names: impl Iterator<Item = Name>,
+) -> Duplicates<Name> {
     let mut seen = BTreeSet::new();
     let mut duplicates = Duplicates { order: Vec::new(), set: BTreeSet::new() };
     for name in names {
@@ -36,7 +38,7 @@ pub(crate) fn unique_by_name<Item, Name: Clone + Ord>(
 
 #[cfg(test)]
 mod tests {
-    use super::{unique_by_name, find_duplicates};
+    use super::{find_duplicates, unique_by_name};
 
     #[test]
     fn repeated_names_are_found_in_order() {

@@ -71,8 +71,13 @@ impl TestController {
 
     pub fn with_settings(settings: Settings) -> Self {
         let controller = Controller::new(settings);
-        let mut fixture =
-            Self { controller, now: MonotonicMillis(1_000), offset: 0, extra_features: Vec::new(), seed: 0 };
+        let mut fixture = Self {
+            controller,
+            now: MonotonicMillis(1_000),
+            offset: 0,
+            extra_features: Vec::new(),
+            seed: 0,
+        };
         fixture.run(Request::activate([0, 0]));
         fixture
     }
@@ -153,12 +158,13 @@ impl TestController {
     }
 
     pub fn register(&mut self, broker: i32, incarnation: u64, previous_epoch: i64) -> i16 {
-        let features = SUPPORTED_FEATURES.iter().chain(&self.extra_features).map(|(name, range)| Feature {
-            name: (*name).to_owned(),
-            min_supported_version: range.min,
-            max_supported_version: range.max,
-            ..Default::default()
-        });
+        let features =
+            SUPPORTED_FEATURES.iter().chain(&self.extra_features).map(|(name, range)| Feature {
+                name: (*name).to_owned(),
+                min_supported_version: range.min,
+                max_supported_version: range.max,
+                ..Default::default()
+            });
         let request = BrokerRegistrationRequest {
             broker_id: broker,
             cluster_id: "cluster".to_owned(),

@@ -32,7 +32,8 @@ fn kafkas_log() -> Vec<Vec<(i64, MetadataRecord, i16, Bytes)>> {
 #[test]
 fn records_are_written_again_as_kafka_wrote_them() {
     for (offset, record, version, bytes) in kafkas_log().into_iter().flatten() {
-        let again = record.encode(version).expect("the record should encode in its original version");
+        let again =
+            record.encode(version).expect("the record should encode in its original version");
         assert_eq!(again, bytes, "offset {offset}: {record:?}");
     }
 }

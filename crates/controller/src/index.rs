@@ -34,7 +34,11 @@ impl PartitionIndex {
         for topic in image.topics.iter() {
             index.add_topic(&topic.name);
             for (partition, state) in &topic.partitions {
-                index.update_partition(TopicIdPartition::new(topic.id, *partition), None, Some(state));
+                index.update_partition(
+                    TopicIdPartition::new(topic.id, *partition),
+                    None,
+                    Some(state),
+                );
             }
         }
         index

@@ -15,17 +15,17 @@
 //! - `mutation_quota`: quotas on creating and deleting partitions
 //! - `quorum`: bootstrap records, features, producer IDs and controller registration
 mod access;
+mod api_error;
 mod brokers;
 mod configs;
 pub mod controller;
-mod draw;
+mod duplicates;
 mod index;
 mod mutation_quota;
 mod partitions;
 mod quorum;
-mod refusal;
-mod repeated;
 pub mod request;
+mod rng;
 mod topics;
 
 #[cfg(test)]
@@ -37,6 +37,6 @@ mod model;
 
 pub use controller::{Controller, SoftStateUpdate};
 pub use mutation_quota::MutationQuota;
-pub use partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 pub use partitions::failover::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
+pub use partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 pub use request::{Request, RequestBody, Response, Settings};

@@ -7,8 +7,8 @@ use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 
-use crate::rng::SeededRng;
 use crate::fixture::TestController;
+use crate::rng::SeededRng;
 
 fn step(fixture: &mut TestController, rng: &mut SeededRng) {
     let broker = rng.below(4) as i32;

@@ -121,22 +121,24 @@ mod tests {
         version: i16,
     ) -> (Vec<i16>, i32, usize) {
         let quota = MutationQuota::new(Arc::clone(quotas), "u", "c");
-        let (records, response) = fixture.run(Request::call(body, version, [1, 2]).with_quota(quota));
-        let (codes, throttle_time_ms) = match response.into_body().expect("the controller should handle the request itself") {
-            ResponseBody::CreateTopics(response) => (
-                response.topics.iter().map(|topic| topic.error_code).collect(),
-                response.throttle_time_ms,
-            ),
-            ResponseBody::DeleteTopics(response) => (
-                response.responses.iter().map(|topic| topic.error_code).collect(),
-                response.throttle_time_ms,
-            ),
-            ResponseBody::CreatePartitions(response) => (
-                response.results.iter().map(|topic| topic.error_code).collect(),
-                response.throttle_time_ms,
-            ),
-            other => panic!("{other:?}"),
-        };
+        let (records, response) =
+            fixture.run(Request::call(body, version, [1, 2]).with_quota(quota));
+        let (codes, throttle_time_ms) =
+            match response.into_body().expect("the controller should handle the request itself") {
+                ResponseBody::CreateTopics(response) => (
+                    response.topics.iter().map(|topic| topic.error_code).collect(),
+                    response.throttle_time_ms,
+                ),
+                ResponseBody::DeleteTopics(response) => (
+                    response.responses.iter().map(|topic| topic.error_code).collect(),
+                    response.throttle_time_ms,
+                ),
+                ResponseBody::CreatePartitions(response) => (
+                    response.results.iter().map(|topic| topic.error_code).collect(),
+                    response.throttle_time_ms,
+                ),
+                other => panic!("{other:?}"),
+            };
         (codes, throttle_time_ms, records.len())
     }
 

@@ -41,7 +41,7 @@ pub trait BatchedRequest: 'static {
     fn extract_result(response: &ResponseOf<Self>, part: &Self::Part) -> Self::Answer;
 }
 
-type ResponseOf<R> = <<R as GatheredRequest>::Request as Request>::Response;
+type ResponseOf<R> = <<R as BatchedRequest>::Request as Request>::Response;
 
 /// The target broker's ID and the name of the shared connection to use.
 pub type Destination = (NodeId, &'static str);
@@ -216,7 +216,11 @@ mod tests {
             Some(parts.iter().map(|waiting| waiting.part).collect::<Vec<_>>())
         };
         assert_eq!(next(NodeId(2)), Some(vec!["a", "b", "c"]), "no caller is waiting for d");
-        assert_eq!(next(NodeId(2)), Some(vec!["a"]), "a transaction appears at most once per request");
+        assert_eq!(
+            next(NodeId(2)),
+            Some(vec!["a"]),
+            "a transaction appears at most once per request"
+        );
         assert_eq!((next(NodeId(2)), next(NodeId(3))), (None, None));
         assert!(requests.waiting.lock().is_empty(), "idle brokers should be removed");
     }

@@ -104,7 +104,11 @@ pub(super) fn build_batch(
 }
 
 /// Returns the append options for a batch type.
-pub(super) fn append_options(batch_type: BatchType, verification: Verification, now_ms: i64) -> AppendOptions {
+pub(super) fn append_options(
+    batch_type: BatchType,
+    verification: Verification,
+    now_ms: i64,
+) -> AppendOptions {
     let transaction_version = match batch_type {
         BatchType::Marker(EndedTransaction { transaction_version, .. }) => transaction_version,
         BatchType::Plain { .. } | BatchType::Transaction(_) => 0,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
-use ottla_replicas::{Partition, Registration, WakeCondition, Waiter};
+use ottla_replicas::{Partition, Registration, Waiter, WakeCondition};
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 

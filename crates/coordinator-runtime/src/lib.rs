@@ -23,10 +23,10 @@
 //! - `failures`: reports failed loads and writes to the job monitor
 //! - [`batcher`]: batched requests to other brokers
 //! - [`metrics`]: counters and histograms
+mod batcher;
 mod batches;
 mod commits;
 mod failures;
-mod gathered;
 mod groups;
 mod loading;
 mod log_config;

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::runtime::{Command, QUEUE_MAX, QueuedRequest, ShardContext};
 use super::shard::{CoordinatorShard, RequestOf};
-use crate::metrics::{Span, ShardState};
+use crate::metrics::{ShardState, Span};
 
 /// How long requests wait for a loading shard before they are rejected. Some clients interpret a
 /// failed OffsetFetch as "no committed offsets" and restart from the beginning.
@@ -148,7 +148,8 @@ async fn replay<S: CoordinatorShard>(
     let load_bytes = context.parts.log_config.load_bytes;
     let mut loader = Loader::new(&*context.shard, Arc::clone(&context.partition), load_bytes)?;
     loop {
-        let permit = Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
+        let permit =
+            Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
         let chunk = tokio::task::spawn_blocking(move || {
             let loaded = loader.replay_chunk();
             drop(permit);

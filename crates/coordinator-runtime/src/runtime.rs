@@ -166,7 +166,11 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     ///
     /// # Errors
     /// Returns `NOT_COORDINATOR`, `COORDINATOR_NOT_AVAILABLE` or `COORDINATOR_LOAD_IN_PROGRESS`.
-    pub async fn call(&self, name: &str, request: RequestOf<S>) -> Result<ResponseOf<S>, ErrorCode> {
+    pub async fn call(
+        &self,
+        name: &str,
+        request: RequestOf<S>,
+    ) -> Result<ResponseOf<S>, ErrorCode> {
         self.call_in_transaction(name, request, Verification::NotRequired).await
     }
 

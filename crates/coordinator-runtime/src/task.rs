@@ -19,7 +19,7 @@ use super::runtime::{Command, QueuedRequest, ShardContext};
 use super::shard::{CoordinatorShard, RequestOf, ResponseOf};
 use super::timer::DeadlineTimer;
 use super::writes::WriteBuffer;
-use crate::metrics::{Span, ShardState};
+use crate::metrics::{ShardState, Span};
 
 /// Minimum interval between loads, so that a log that rejects every append does not cause a busy
 /// loop.
@@ -169,7 +169,9 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
                 Duration::from_millis(u64::try_from(millis).unwrap_or(0))
             });
             let now = context.parts.clock.monotonic_time();
-            let deadlines = [commits.deadline(), writes.deadline(), context.failures.deadline()].into_iter().flatten();
+            let deadlines = [commits.deadline(), writes.deadline(), context.failures.deadline()]
+                .into_iter()
+                .flatten();
             match deadlines.map(|at| at.duration_since(now)).chain(expiry).min() {
                 Some(backoff) => timer.wait_at_most(backoff).await,
                 None => std::future::pending().await,

@@ -218,10 +218,11 @@ async fn reads_wait_for_lingering_records() {
     let shards = shards(&fixture, Linger::Fixed(linger));
     assert_eq!(call(&shards, || WordRequest::Count).await, Ok(0));
     let partition = fixture.partition(OFFSETS_TOPIC, 0);
-    let pending = [WordRequest::Add(vec!["a"]), WordRequest::Count, WordRequest::Add(vec!["b"])].map(|request| {
-        let queue = shards.queue_at(0).expect("a task");
-        tokio::spawn(queue.call(request, Verification::NotRequired))
-    });
+    let pending = [WordRequest::Add(vec!["a"]), WordRequest::Count, WordRequest::Add(vec!["b"])]
+        .map(|request| {
+            let queue = shards.queue_at(0).expect("a task");
+            tokio::spawn(queue.call(request, Verification::NotRequired))
+        });
     // The clock is stopped, so all requests are processed but no records are written.
     while inspected_count(&shards).await < 2 {
         tokio::task::yield_now().await;
@@ -273,7 +274,9 @@ async fn records_are_compressed_as_configured() {
         };
         let mut writes =
             WriteBuffer::<WordShard>::new(Arc::clone(&partition), LeaderEpoch(0), log_config);
-        writes.add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS).expect("the records fit in a batch");
+        writes
+            .add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS)
+            .expect("the records fit in a batch");
         let end = writes.flush().expect("written");
         let options = ReadOptions {
             start_offset: end - 9,
@@ -419,10 +422,15 @@ async fn large_partition_does_not_block_loading_a_small_one() {
     let mut fixture = Fixture::new();
     fixture.create(OFFSETS_TOPIC, 2, &[]);
     let large = fixture.partition(OFFSETS_TOPIC, 0);
-    let mut writes =
-        WriteBuffer::<WordShard>::new(Arc::clone(&large), LeaderEpoch(0), log_config(Linger::Adaptive));
+    let mut writes = WriteBuffer::<WordShard>::new(
+        Arc::clone(&large),
+        LeaderEpoch(0),
+        log_config(Linger::Adaptive),
+    );
     for _ in 0..2_000 {
-        writes.add(&[(Bytes::from_static(b"word"), true)], START_MS).expect("the records fit in a batch");
+        writes
+            .add(&[(Bytes::from_static(b"word"), true)], START_MS)
+            .expect("the records fit in a batch");
         writes.flush().expect("written");
     }
     let runtime = tokio::runtime::Handle::current();

@@ -103,8 +103,13 @@ impl<S: CoordinatorShard> WriteBuffer<S> {
             self.open.extend(entries);
             return Ok(());
         }
-        let split =
-            batches::split_into_batches(batch_type, &entries, self.log_config.compression, bytes_max, now_ms);
+        let split = batches::split_into_batches(
+            batch_type,
+            &entries,
+            self.log_config.compression,
+            bytes_max,
+            now_ms,
+        );
         let batches = split.inspect_err(|_| {
             let coordinator = S::NAME;
             let partition = self.partition.index();
@@ -147,7 +152,9 @@ impl<S: CoordinatorShard> WriteBuffer<S> {
         match &mut self.flush {
             None => {
                 let (flush, is_due) = match self.log_config.linger {
-                    Linger::Adaptive => (Flush::AfterIterations(queued_commands), queued_commands == 0),
+                    Linger::Adaptive => {
+                        (Flush::AfterIterations(queued_commands), queued_commands == 0)
+                    }
                     Linger::Fixed(time) => (Flush::At(now.saturating_add(time)), time.is_zero()),
                 };
                 self.flush = Some(flush);

@@ -25,11 +25,12 @@ use crate::error::{Error, Result};
 use crate::format::FormatError;
 use crate::journal::Journal;
 use crate::keys::{manifest_key, manifest_prefix};
-use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::snapshot::{
-    Claim, CompactionVersion, Manifest, LatestManifest, PieceWriter, SnapshotPlan, PlanOptions, FencingToken, RemoteSegments,
+    Claim, CompactionVersion, FencingToken, LatestManifest, Manifest, PieceWriter, PlanOptions,
+    RemoteSegments, SnapshotPlan,
 };
-use crate::storage::{LogStore, ATTEMPTS_MAX, with_locked_log};
+use crate::storage::{ATTEMPTS_MAX, LogStore, with_locked_log};
+use crate::traits::{JournaledOffsets, LeaderLog};
 
 /// The amount by which leader epochs are raised after a restore. A snapshot at least this far below
 /// its leader's epoch predates the restore and may have different records in the same leader
@@ -171,8 +172,9 @@ impl<L: LeaderLog> Leader<L> {
                 }
             };
             if !matches!(outcome, Err(Error::Conflict)) {
-                return outcome
-                    .map(|_| self.store.failover_state.lock().unregister(self.key, self.leadership_id));
+                return outcome.map(|_| {
+                    self.store.failover_state.lock().unregister(self.key, self.leadership_id)
+                });
             }
         }
         Err(Error::Conflict)
@@ -212,10 +214,13 @@ impl<L: LeaderLog> Leader<L> {
         let latest = self.store.latest_manifest(self.key).await?;
         match &latest {
             LatestManifest::Valid(manifest) if manifest.fencing_token > self.fencing_token => {
-                return Err(Error::Superseded { leader_epoch: manifest.fencing_token.leader_epoch });
+                return Err(Error::Superseded {
+                    leader_epoch: manifest.fencing_token.leader_epoch,
+                });
             }
             LatestManifest::Invalid { number, cause } => {
-                let error = self.store.format_error(&manifest_key(self.key, *number), cause.clone());
+                let error =
+                    self.store.format_error(&manifest_key(self.key, *number), cause.clone());
                 if !may_replace_damaged || matches!(cause, FormatError::UnsupportedVersion(_)) {
                     return Err(error);
                 }
@@ -237,7 +242,8 @@ impl<L: LeaderLog> Leader<L> {
             self.store.check_never_written(self.key).await?;
         }
         if let Some(manifest) = latest.snapshot() {
-            let tail = self.store.fence_and_read_tail(self.key, self.leadership_id, manifest).await?;
+            let tail =
+                self.store.fence_and_read_tail(self.key, self.leadership_id, manifest).await?;
             let log = self.log.as_ref();
             let building_from = &mut self.building_from;
             self.store.build(self.key, manifest, tail, log, building_from).await?;
@@ -253,7 +259,11 @@ impl<L: LeaderLog> Leader<L> {
     }
 
     /// Writes the manifest after `latest`, and its pieces.
-    async fn write_next_manifest(&mut self, latest: &LatestManifest, is_failover: bool) -> Result<SnapshotOutcome> {
+    async fn write_next_manifest(
+        &mut self,
+        latest: &LatestManifest,
+        is_failover: bool,
+    ) -> Result<SnapshotOutcome> {
         if self.is_claiming && self.last_manifest.is_none() {
             // A failover only appends to the local log, so whatever survives a power failure must
             // be a prefix of that log.
@@ -262,7 +272,11 @@ impl<L: LeaderLog> Leader<L> {
         // Choose the sequence number before planning, so that every record not in the plan goes
         // into that object or a later one.
         let membership = if self.is_claiming {
-            Some(self.journal.join(self.key, self.leadership_id, self.fencing_token, &self.log).await?)
+            Some(
+                self.journal
+                    .join(self.key, self.leadership_id, self.fencing_token, &self.log)
+                    .await?,
+            )
         } else {
             None
         };
@@ -280,14 +294,24 @@ impl<L: LeaderLog> Leader<L> {
         let bytes = self.upload_pieces(&mut manifest, plan, previous).await?;
         let Manifest { log_start, end, .. } = manifest;
         let needs_remote_segments = manifest.remote.is_some();
-        let is_needed = membership.is_some_and(|membership| membership.is_waiting || membership.pins_objects);
-        if !is_needed && self.last_manifest.as_ref().is_some_and(|last_manifest| is_same_log(last_manifest, &manifest)) {
+        let is_needed =
+            membership.is_some_and(|membership| membership.is_waiting || membership.pins_objects);
+        if !is_needed
+            && self
+                .last_manifest
+                .as_ref()
+                .is_some_and(|last_manifest| is_same_log(last_manifest, &manifest))
+        {
             self.verified_compactions = verified_compactions.or(self.verified_compactions.take());
             return Ok(SnapshotOutcome { is_written: false, bytes, end, needs_remote_segments });
         }
         let journal = self.journal.id;
-        manifest.claim =
-            membership.map(|membership| Claim { journal, first: membership.first, moved: Vec::new(), log_start });
+        manifest.claim = membership.map(|membership| Claim {
+            journal,
+            first: membership.first,
+            moved: Vec::new(),
+            log_start,
+        });
         // A follower may truncate its log, so the bytes are valid only if this broker is still the
         // leader.
         with_locked_log(self.log.as_ref(), |_| Ok(()))?;
@@ -299,7 +323,12 @@ impl<L: LeaderLog> Leader<L> {
         self.must_compare = false;
         self.has_committed = true;
         if let Some(membership) = membership {
-            self.journal.on_snapshot_committed(self.key, self.leadership_id, membership.first, JournaledOffsets { end, log_start })?;
+            self.journal.on_snapshot_committed(
+                self.key,
+                self.leadership_id,
+                membership.first,
+                JournaledOffsets { end, log_start },
+            )?;
         }
         self.store.delete_replaced(self.key, previous, &manifest).await;
         Ok(SnapshotOutcome { is_written: true, bytes, end, needs_remote_segments })
@@ -315,7 +344,8 @@ impl<L: LeaderLog> Leader<L> {
         // different records in the same leader epoch. After a restore, the broker epoch can repeat
         // too.
         let is_restarted = !self.has_committed
-            && previous.is_some_and(|it| it.fencing_token.leader_epoch == self.fencing_token.leader_epoch);
+            && previous
+                .is_some_and(|it| it.fencing_token.leader_epoch == self.fencing_token.leader_epoch);
         let is_restored = previous.is_some_and(|previous| {
             self.fencing_token.leader_epoch.0.saturating_sub(previous.fencing_token.leader_epoch.0)
                 >= LEADER_EPOCH_GAP

@@ -18,9 +18,9 @@ use tokio::sync::SemaphorePermit;
 use crate::batches::from_offset;
 use crate::error::{Error, Result};
 use crate::keys::piece_key;
-use crate::lineage::{Lineage, RepairContext, Repair};
+use crate::lineage::{Lineage, Repair, RepairContext};
 use crate::snapshot::{Manifest, Piece};
-use crate::storage::{LogStore, REQUESTS_MAX, ATTEMPTS_MAX, with_locked_log};
+use crate::storage::{ATTEMPTS_MAX, LogStore, REQUESTS_MAX, with_locked_log};
 
 /// The state of a partition in object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,11 @@ impl LogStore {
     /// # Errors
     /// Fails on object storage errors, log errors and corrupt objects. The call can be retried with
     /// the same log.
-    pub async fn rebuild(&self, partition: &PartitionId, log: &mut Log) -> Result<Option<StoredLog>> {
+    pub async fn rebuild(
+        &self,
+        partition: &PartitionId,
+        log: &mut Log,
+    ) -> Result<Option<StoredLog>> {
         let key = partition.key();
         let log = OfflineLog(Mutex::new(log));
         for _ in 0..ATTEMPTS_MAX {
@@ -155,7 +159,12 @@ impl LogStore {
         }
         *building_from = Some(manifest.number);
         let pieces = manifest.pieces.iter().filter(|piece| piece.bytes > 0);
-        self.append_all(pieces.map(|piece| BatchLocation::from_piece(key, piece)).collect(), log, true).await?;
+        self.append_all(
+            pieces.map(|piece| BatchLocation::from_piece(key, piece)).collect(),
+            log,
+            true,
+        )
+        .await?;
         let epochs = Lineage::with_journal(manifest).epochs;
         with_locked_log(log, |log| {
             Ok(log.adopt_history(manifest.end, &epochs, &manifest.producers, now_ms)?)
@@ -258,7 +267,12 @@ impl JournalTail {
 
 /// Truncates the local records that diverge from the stored log or cannot be kept. Returns false if
 /// the log must be left unchanged.
-fn truncate_divergent(log: &mut Log, manifest: &Manifest, local: RepairContext, now_ms: i64) -> Result<bool> {
+fn truncate_divergent(
+    log: &mut Log,
+    manifest: &Manifest,
+    local: RepairContext,
+    now_ms: i64,
+) -> Result<bool> {
     let lineage = Lineage::from_log(log);
     match lineage.repair(manifest, local) {
         Repair::KeepAll => return Ok(false),

@@ -93,7 +93,10 @@ impl LogStore {
 
     /// Reserves `bytes` of the memory limit, waiting if necessary.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>> {
-        self.memory.acquire_many(bytes.min(MEMORY_BYTES_MAX) as u32).await.map_err(|_| Error::Cancelled)
+        self.memory
+            .acquire_many(bytes.min(MEMORY_BYTES_MAX) as u32)
+            .await
+            .map_err(|_| Error::Cancelled)
     }
 
     pub(crate) async fn put(&self, key: &str, bytes: Bytes) -> Result<()> {
@@ -112,7 +115,9 @@ impl LogStore {
 
     /// Reads an object. Returns `None` if it does not exist.
     pub(crate) async fn get(&self, key: &str) -> Result<Option<Bytes>> {
-        none_if_not_found(self.request(key, self.object_bytes as u64, self.parts.store.get(key)).await)
+        none_if_not_found(
+            self.request(key, self.object_bytes as u64, self.parts.store.get(key)).await,
+        )
     }
 
     pub(crate) async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>> {

@@ -17,11 +17,12 @@ use tokio::sync::OnceCell;
 use crate::error::{Error, Result};
 use crate::journal::JournalListing;
 use crate::keys::{
-    CLOCK_KEY, JOURNALS_PREFIX, JournalId, SNAPSHOTS_PREFIX, SnapshotName, manifest_key, partition_path,
+    CLOCK_KEY, JOURNALS_PREFIX, JournalId, SNAPSHOTS_PREFIX, SnapshotName, manifest_key,
+    partition_path,
 };
-use crate::traits::ClusterView;
-use crate::snapshot::{Manifest, LatestManifest};
+use crate::snapshot::{LatestManifest, Manifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
+use crate::traits::ClusterView;
 
 /// How long after its last write a snapshot is kept if its topic has disabled snapshots. A deleted
 /// topic's snapshots are removed immediately.
@@ -81,7 +82,8 @@ impl LogStore {
         for object in self.list(SNAPSHOTS_PREFIX).await? {
             if let Some((key, name)) = SnapshotName::parse(&object.key) {
                 let partition_objects = by_partition.entry(key).or_default();
-                partition_objects.modified_ms = partition_objects.modified_ms.max(object.modified_ms);
+                partition_objects.modified_ms =
+                    partition_objects.modified_ms.max(object.modified_ms);
                 partition_objects.objects.push((name, object.key));
             } else if object.key == CLOCK_KEY {
                 self.delete(vec![object.key]).await?;
@@ -129,9 +131,8 @@ impl<View: ClusterView> Sweep<'_, View> {
             // pieces may be the only copy of their records.
             LatestManifest::None if snapshots_enabled == Some(true) => {
                 let detail = "the partition has pieces, but no manifest; put the manifest back, or delete the folder";
-                return Err(
-                    store.unreadable(&format!("{SNAPSHOTS_PREFIX}{}/", partition_path(key)), detail)
-                );
+                return Err(store
+                    .unreadable(&format!("{SNAPSHOTS_PREFIX}{}/", partition_path(key)), detail));
             }
             // A leader writes a manifest before its first piece, so these pieces are from delayed
             // requests.
@@ -144,11 +145,14 @@ impl<View: ClusterView> Sweep<'_, View> {
         if manifest.cluster_id != store.parts.cluster_id {
             return Ok((0, RequiredJournals::All));
         }
-        let is_due = (snapshots_enabled.is_none() || (snapshots_enabled == Some(false) && manifest.has_log))
+        let is_due = (snapshots_enabled.is_none()
+            || (snapshots_enabled == Some(false) && manifest.has_log))
             && manifest.metadata_offset <= self.cluster.metadata_offset()
-            && (snapshots_enabled.is_none() || self.has_elapsed(partition_objects.modified_ms, self.grace).await?);
+            && (snapshots_enabled.is_none()
+                || self.has_elapsed(partition_objects.modified_ms, self.grace).await?);
         if !is_due {
-            let needs = RequiredJournals::Claimed(manifest.claim.as_ref().map(|claim| claim.journal));
+            let needs =
+                RequiredJournals::Claimed(manifest.claim.as_ref().map(|claim| claim.journal));
             return Ok((store.delete(partition_objects.obsolete_after(&manifest)).await?, needs));
         }
         let placeholder = manifest.placeholder(manifest.number + 1);
@@ -159,13 +163,18 @@ impl<View: ClusterView> Sweep<'_, View> {
             store.delete(partition_objects.obsolete_after(&placeholder)).await?
         } else {
             let pieces = partition_objects.keys(|name| matches!(name, SnapshotName::Piece(_)));
-            let manifests = partition_objects.keys(|name| matches!(name, SnapshotName::Manifest(_)));
+            let manifests =
+                partition_objects.keys(|name| matches!(name, SnapshotName::Manifest(_)));
             store.delete(pieces).await? + store.delete(manifests).await?
         };
         Ok((deleted, RequiredJournals::Claimed(None)))
     }
 
-    async fn latest_manifest(&self, key: TopicIdPartition, partition_objects: &PartitionObjects) -> Result<LatestManifest> {
+    async fn latest_manifest(
+        &self,
+        key: TopicIdPartition,
+        partition_objects: &PartitionObjects,
+    ) -> Result<LatestManifest> {
         let numbers = partition_objects.objects.iter().filter_map(|(name, _)| match name {
             SnapshotName::Manifest(number) => Some(*number),
             SnapshotName::Piece(_) => None,
@@ -178,7 +187,12 @@ impl<View: ClusterView> Sweep<'_, View> {
         self.store.latest_manifest(key).await
     }
 
-    async fn journal(&self, id: JournalId, listing: &JournalListing, is_unclaimed: bool) -> Result<u64> {
+    async fn journal(
+        &self,
+        id: JournalId,
+        listing: &JournalListing,
+        is_unclaimed: bool,
+    ) -> Result<u64> {
         // A broker epoch is an offset in the metadata log.
         let is_epoch_ended = match self.cluster.broker_epoch(id.node_id) {
             Some(epoch) => epoch > id.broker_epoch,

@@ -203,8 +203,7 @@ impl Config {
             streams: StreamsConfig::from_config(values),
             offset_metadata_max_bytes: values.int("offset.metadata.max.bytes"),
             offsets_retention_minutes: values.int("offsets.retention.minutes"),
-            offsets_retention_check_interval_ms: values
-                .long("offsets.retention.check.interval.ms"),
+            offsets_retention_check_interval_ms: values.long("offsets.retention.check.interval.ms"),
         }
     }
 

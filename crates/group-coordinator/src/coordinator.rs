@@ -15,7 +15,7 @@ use ottla_wire::messages::OffsetCommitKey;
 use crate::classic::{ClassicGroup, Draft, Member};
 use crate::config::Config;
 use crate::consumer::{Consumer, ConsumerGroup};
-use crate::group::{RebalanceEvent, Group, GroupCounters, RebalanceHistory, Metadata, GroupState};
+use crate::group::{Group, GroupCounters, GroupState, Metadata, RebalanceEvent, RebalanceHistory};
 use crate::modern::{self, SoftState};
 use crate::offsets::{OffsetAndMetadata, Offsets};
 use crate::record::{ConsumerRecord, Record};
@@ -241,7 +241,10 @@ impl Machine for GroupCoordinator {
     fn apply(&mut self, offset: Offset, record: &Record) {
         match record {
             Record::OffsetCommit { key, value: Some(value) } => {
-                self.apply_offsets(key, vec![(key.partition, OffsetAndMetadata::new(offset, value))]);
+                self.apply_offsets(
+                    key,
+                    vec![(key.partition, OffsetAndMetadata::new(offset, value))],
+                );
             }
             Record::OffsetCommit { key, value: None } => self.offsets.remove(key),
             Record::TransactionalOffset { producer, key, value: Some(value) } => {

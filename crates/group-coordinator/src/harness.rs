@@ -91,7 +91,8 @@ impl DerefMut for Harness {
 impl Harness {
     pub(crate) fn new(config: Config) -> Self {
         let metadata = Metadata::new(Arc::new(MetadataImage::empty()));
-        let inner = ottla_sim::MachineHarness::new(Groups { config, metadata }, MonotonicMillis(START_MS));
+        let inner =
+            ottla_sim::MachineHarness::new(Groups { config, metadata }, MonotonicMillis(START_MS));
         Self { inner, visible_topics: VisibleTopics::default() }
     }
 

@@ -245,7 +245,10 @@ mod tests {
                 Some("/lost") if !is_new => return,
                 _ => format!("HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{number}"),
             };
-            stream.write_all(response.as_bytes()).await.expect("the client should still be connected");
+            stream
+                .write_all(response.as_bytes())
+                .await
+                .expect("the client should still be connected");
             head.clear();
             is_new = false;
         }

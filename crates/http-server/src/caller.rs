@@ -99,7 +99,8 @@ mod tests {
         let principal = Principal::user("CN=a");
         let peer = Peer { address: ([127, 0, 0, 1], 5).into(), principal };
         let request = Request::put("/connectors/x?a=b").extension(peer).body(()).expect("valid");
-        let line = |user, denied| Line { info: RequestInfo::from(&request), user, denied }.to_string();
+        let line =
+            |user, denied| Line { info: RequestInfo::from(&request), user, denied }.to_string();
         let expected = "Principal = User:CN=a is Allowed PUT /connectors/x from host = 127.0.0.1";
         assert_eq!(line(None, None), expected);
         let denied = line(Some("eve"), Some(AccessError::Forbidden));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ottla_settings::{Invalid, Key, Kind};
 
 use crate::{
-    RequestInfo, CorsPolicy, AccessError, Gate, HttpListener, Https, BasicAuth, OriginPolicy, ResponseHeaders, caller,
-    login,
+    AccessError, BasicAuth, CorsPolicy, Gate, HttpListener, Https, OriginPolicy, RequestInfo,
+    ResponseHeaders, caller, login,
 };
 
 /// Settings shared by Kafka Connect, the schema registry and the SQL server.

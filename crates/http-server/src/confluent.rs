@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_settings::{Key, Kind, Notice, Rule, list_items, review};
 
 use crate::{
-    Address, ConfigError, CorsPolicy, HttpConfig, Https, BasicAuth, ResponseHeaders, tls_settings,
+    Address, BasicAuth, ConfigError, CorsPolicy, HttpConfig, Https, ResponseHeaders, tls_settings,
 };
 
 /// Confluent extension classes that only add features, each with the effect of ignoring it.

@@ -104,7 +104,8 @@ mod tests {
         };
         assert!(read(" ").expect("valid").is_none());
         assert!(read("(").is_err());
-        let cors = read("http://a.org, https://.*\\.b\\.org").expect("valid").expect("a CORS policy");
+        let cors =
+            read("http://a.org, https://.*\\.b\\.org").expect("valid").expect("a CORS policy");
         let names = |method: Method, headers: &[(HeaderName, &'static str)]| {
             let pairs = headers.iter().map(|(name, value)| (name.clone(), *value));
             let request = pairs.map(|(name, value)| (name, HeaderValue::from_static(value)));

@@ -102,7 +102,13 @@ mod tests {
     use super::*;
 
     /// Returns whether a request to `address` with these headers is rejected.
-    fn rejects(origin_policy: OriginPolicy, is_secure: bool, address: &str, host: &str, origin: &str) -> bool {
+    fn rejects(
+        origin_policy: OriginPolicy,
+        is_secure: bool,
+        address: &str,
+        host: &str,
+        origin: &str,
+    ) -> bool {
         let mut headers = HeaderMap::new();
         for (name, value) in [(HOST, host), (ORIGIN, origin)] {
             if value != "-" {
@@ -163,14 +169,19 @@ mod tests {
     #[test]
     fn foreign_origins_are_rejected() {
         for origin_policy in [OriginPolicy::SameHost, OriginPolicy::SameOrigin] {
-            let is_rejected = |origin: &str| rejects(origin_policy, false, "/", "localhost:8083", origin);
+            let is_rejected =
+                |origin: &str| rejects(origin_policy, false, "/", "localhost:8083", origin);
             assert!(!is_rejected("http://localhost:8083"));
-            assert_eq!(is_rejected("http://localhost:9000"), origin_policy == OriginPolicy::SameOrigin);
+            assert_eq!(
+                is_rejected("http://localhost:9000"),
+                origin_policy == OriginPolicy::SameOrigin
+            );
             for origin in ["http://example.org", "null", ""] {
                 assert!(is_rejected(origin), "{origin}");
             }
         }
-        let rejects_origin = |origin| rejects(OriginPolicy::SameHost, true, "/", "example.org:1", origin);
+        let rejects_origin =
+            |origin| rejects(OriginPolicy::SameHost, true, "/", "example.org:1", origin);
         assert!(!rejects_origin("https://example.org:1") && rejects_origin("https://example.com"));
     }
 }

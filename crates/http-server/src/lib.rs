@@ -32,7 +32,7 @@ mod caller;
 mod config;
 pub mod confluent;
 mod connection;
-mod cross_origin;
+mod cors;
 mod gate;
 mod guard;
 mod https;
@@ -49,7 +49,7 @@ pub use address::{Address, machine_name};
 pub use body::{
     BodyCharge, BodyError, body_deadline, check_json_size, form_fields, read_body, read_json,
 };
-pub use caller::{RequestInfo, Peer};
+pub use caller::{Peer, RequestInfo};
 pub use config::{ConfigError, HttpConfig, KEYS, tls_settings};
 pub use cors::CorsPolicy;
 pub use gate::Gate;

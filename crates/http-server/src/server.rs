@@ -147,7 +147,8 @@ mod tests {
 
     /// Sends `text` and reads until the server closes the connection.
     async fn exchange(address: SocketAddr, text: &str) -> String {
-        let mut stream = TcpStream::connect(address).await.expect("the server accepts the connection");
+        let mut stream =
+            TcpStream::connect(address).await.expect("the server accepts the connection");
         stream.write_all(text.as_bytes()).await.expect("sent");
         let mut response = String::new();
         stream.read_to_string(&mut response).await.expect("a UTF-8 response");
@@ -179,7 +180,8 @@ mod tests {
     #[tokio::test]
     async fn keep_alive_connections_close_with_the_server() {
         let server = start(Router::new().route("/", get(|| async { "done" }))).await;
-        let mut stream = TcpStream::connect(server.address).await.expect("the server accepts the connection");
+        let mut stream =
+            TcpStream::connect(server.address).await.expect("the server accepts the connection");
         stream.write_all(REQUEST.as_bytes()).await.expect("sent");
         let mut response = Vec::new();
         while !response.ends_with(b"done") {

@@ -6,7 +6,7 @@
 //! - `external`: a client for an external REST catalog
 
 mod bucket;
-mod foreign;
+mod external;
 
 use async_trait::async_trait;
 use ottla_iceberg::{Commit, Mode, TableMetadata};
@@ -34,7 +34,12 @@ pub(crate) trait Catalog: Send + Sync {
 
     /// Applies a commit to `base` and returns the new version. After an error, the commit may have
     /// been applied or may still be applied later.
-    async fn commit(&self, name: &str, base: &TableVersion, commit: &Commit) -> Result<TableVersion, Error>;
+    async fn commit(
+        &self,
+        name: &str,
+        base: &TableVersion,
+        commit: &Commit,
+    ) -> Result<TableVersion, Error>;
 }
 
 pub(crate) fn now_ms() -> i64 {

@@ -98,10 +98,14 @@ impl TablesConfig {
         client.insert("client.id".to_owned(), "ottla-tables".to_owned());
         client.insert("enable.metrics.push".to_owned(), "false".to_owned());
         for (key, value) in values {
-            let mut other_prefixes =
-                REGISTRY_PREFIXES.into_iter().chain([CATALOG_TLS_PREFIX, LISTENER_PREFIX, "listeners"]);
+            let mut other_prefixes = REGISTRY_PREFIXES.into_iter().chain([
+                CATALOG_TLS_PREFIX,
+                LISTENER_PREFIX,
+                "listeners",
+            ]);
             if !other_prefixes.any(|prefix| key.starts_with(prefix)) {
-                let part = if key.starts_with("iceberg.") { &mut iceberg_settings } else { &mut client };
+                let part =
+                    if key.starts_with("iceberg.") { &mut iceberg_settings } else { &mut client };
                 part.insert(key.clone(), value.clone());
             }
         }
@@ -118,7 +122,9 @@ impl TablesConfig {
             .map_err(invalid)?;
         let external = ExternalCatalogConfig::read(values)?;
         if external.is_none() {
-            let unused = iceberg_settings.keys().filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
+            let unused = iceberg_settings
+                .keys()
+                .filter(|key| key.starts_with("iceberg.catalog.") && *key != URI);
             warnings.extend(unused.map(|key| format!("{key} has no effect without {URI}")));
         }
         let memory_bytes = Values::read(values, KEYS).number(MEMORY).unwrap_or(usize::MAX);
@@ -142,8 +148,8 @@ impl ExternalCatalogConfig {
             }
         }
         let has_tls = values.keys().any(|key| key.starts_with(CATALOG_TLS_PREFIX));
-        let tls =
-            has_tls.then(|| ClientTls::load(&tls_settings(with_prefix(values, "iceberg.catalog."))));
+        let tls = has_tls
+            .then(|| ClientTls::load(&tls_settings(with_prefix(values, "iceberg.catalog."))));
         let defaults = Values::read(values, KEYS);
         Ok(Some(Self {
             uri,
@@ -199,7 +205,8 @@ fn text(values: &Properties, key: &str) -> Option<String> {
 
 /// Returns the settings that start with `prefix`, with the prefix removed.
 fn with_prefix(values: &Properties, prefix: &str) -> BTreeMap<String, String> {
-    let prefixed = values.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    let prefixed =
+        values.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     prefixed.map(|(key, value)| (key.to_owned(), value.clone())).collect()
 }
 

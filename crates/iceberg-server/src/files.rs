@@ -36,7 +36,8 @@ impl TableDirectory {
     pub fn new(store: Arc<dyn ObjectStore>, location: &str) -> Result<Self, Error> {
         let root = store.url(ROOT);
         let location = location.trim_end_matches('/');
-        let Some(directory) = location.strip_prefix(&root).filter(|directory| directory.contains('/'))
+        let Some(directory) =
+            location.strip_prefix(&root).filter(|directory| directory.contains('/'))
         else {
             let reason = format!("its location {location} is not a table directory under {root}");
             return Err(Error::Unsupported(reason));

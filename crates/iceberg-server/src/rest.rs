@@ -6,7 +6,7 @@
 //! - `error`: error responses
 //! - `users`: authentication and topic authorization, both delegated to the cluster
 
-mod refusal;
+mod error;
 mod routes;
 mod users;
 
@@ -67,7 +67,8 @@ impl CatalogServer {
             );
         }
         let gate = HttpConfig::default().gate(&listener, OriginPolicy::SameHost);
-        let rest = Arc::new(RestState { gate, catalog, users, reader_config: reader_config(&config) });
+        let rest =
+            Arc::new(RestState { gate, catalog, users, reader_config: reader_config(&config) });
         let http = HttpServer::start(listener, || Router::new().fallback(serve).with_state(rest));
         Ok(Self { http, requires_authentication })
     }

@@ -100,12 +100,18 @@ impl RowConverter {
         let Some(value) = record.value else {
             return match (self.write_mode, record.key) {
                 (WriteMode::Upsert | WriteMode::Debezium, Some(_)) => RecordEffect::Deletion,
-                _ => RecordEffect::Row(self.columns.built_in_row(&mut self.tombstone, record, None)),
+                _ => {
+                    RecordEffect::Row(self.columns.built_in_row(&mut self.tombstone, record, None))
+                }
             };
         };
         let bytes = || Value::Bytes(value.to_vec());
         if self.mode == Mode::Raw {
-            return RecordEffect::Row(self.columns.built_in_row(&mut self.raw, record, Some(bytes())));
+            return RecordEffect::Row(self.columns.built_in_row(
+                &mut self.raw,
+                record,
+                Some(bytes()),
+            ));
         }
         self.decode(record).unwrap_or_else(|reason| {
             let error = Value::Struct(vec![Value::String(reason.clone()), bytes()]);
@@ -122,7 +128,9 @@ impl RowConverter {
             None => return Err(with_schema_id("it was not looked up")),
         };
         match decoders.decode(framed, &self.columns).map_err(|reason| with_schema_id(&reason))? {
-            Some((layout, values)) => self.columns.row(layout, record, values).map(RecordEffect::Row),
+            Some((layout, values)) => {
+                self.columns.row(layout, record, values).map(RecordEffect::Row)
+            }
             None if record.key.is_some() => Ok(RecordEffect::Deletion),
             None => Err("a deletion without a key names no row".to_owned()),
         }

@@ -29,7 +29,11 @@ impl OpenFile {
     pub fn new(location: String, fields: &[Field], partition: Partition) -> Result<Self, Error> {
         let schema = parquet::Schema { name: "table".to_owned(), fields: parquet_fields(fields)? };
         let options = Options { codec: Codec::Zstd, ..Options::default() };
-        Ok(Self { location, partition, writer: Writer::new(schema, &options).map_err(write_error)? })
+        Ok(Self {
+            location,
+            partition,
+            writer: Writer::new(schema, &options).map_err(write_error)?,
+        })
     }
 
     pub fn push(&mut self, row: &[Value]) -> Result<(), Error> {
@@ -99,7 +103,7 @@ fn placement_by_id(stored: &[parquet::Field], fields: &[Field]) -> Placement {
         let index = fields.iter().position(|field| Some(field.id) == stored.id)?;
         Some((index, placement(stored, &fields[index].kind)))
     });
-    Placement::Struct { width: fields.len(), places: indexes.collect() }
+    Placement::Struct { width: fields.len(), positions: indexes.collect() }
 }
 
 fn placement(stored: &parquet::Field, kind: &Type) -> Placement {
@@ -117,15 +121,23 @@ fn placement(stored: &parquet::Field, kind: &Type) -> Placement {
 }
 
 fn parquet_fields(fields: &[Field]) -> Result<Vec<parquet::Field>, Error> {
-    fields.iter().map(|field| parquet_field(field.id, &field.name, field.required, &field.kind)).collect()
+    fields
+        .iter()
+        .map(|field| parquet_field(field.id, &field.name, field.required, &field.kind))
+        .collect()
 }
 
-fn parquet_field(id: i32, name: &str, is_required: bool, kind: &Type) -> Result<parquet::Field, Error> {
+fn parquet_field(
+    id: i32,
+    name: &str,
+    is_required: bool,
+    kind: &Type,
+) -> Result<parquet::Field, Error> {
     let kind = match kind {
         Type::Struct { fields } => parquet::Type::Struct(parquet_fields(fields)?),
-        Type::List { element_id, element, element_required } => {
-            parquet::Type::List(parquet_field(*element_id, "element", *element_required, element)?.into())
-        }
+        Type::List { element_id, element, element_required } => parquet::Type::List(
+            parquet_field(*element_id, "element", *element_required, element)?.into(),
+        ),
         Type::Map { key_id, key, value_id, value, value_required } => parquet::Type::Map(
             parquet_field(*key_id, "key", true, key)?.into(),
             parquet_field(*value_id, "value", *value_required, value)?.into(),

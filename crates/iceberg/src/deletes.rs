@@ -37,7 +37,9 @@ impl PositionDeletes {
     /// Reads the position delete files among `live`.
     pub async fn read(files: &dyn FileIo, live: &[LiveFile]) -> Result<Self, Error> {
         let mut deletes = BTreeMap::<String, Vec<i64>>::new();
-        for LiveFile { file, .. } in live.iter().filter(|live| live.file.content == POSITION_DELETES) {
+        for LiveFile { file, .. } in
+            live.iter().filter(|live| live.file.content == POSITION_DELETES)
+        {
             let bytes = files.read(&file.location).await?;
             data_file::read(&file.location, bytes, &fields(), |row| {
                 let Ok([Value::String(location), Value::Long(position)]) = <[_; 2]>::try_from(row)

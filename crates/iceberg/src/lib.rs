@@ -25,6 +25,7 @@ mod error;
 mod files;
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod maintenance;
 mod manifest;
 mod memory;
 pub mod metadata;
@@ -34,7 +35,6 @@ mod record;
 mod snapshot;
 #[cfg(test)]
 mod tests;
-pub mod upkeep;
 mod writer;
 
 pub use error::Error;

@@ -12,12 +12,12 @@ use self::summary::Totals;
 use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{
-    self, DATA, DataFile, ManifestEntry, Manifest, POSITION_DELETES, PartitionSummary, EntryStatus,
+    self, DATA, DataFile, EntryStatus, Manifest, ManifestEntry, POSITION_DELETES, PartitionSummary,
 };
 use crate::metadata::{
-    Commit, MAIN, ExtraFields, SnapshotRef, Requirement, Schema, Snapshot, TableMetadata, Update,
+    Commit, ExtraFields, MAIN, Requirement, Schema, Snapshot, SnapshotRef, TableMetadata, Update,
 };
-use crate::partitioning::{PartitionField, PartitionValue, BoundSpec};
+use crate::partitioning::{BoundSpec, PartitionField, PartitionValue};
 use crate::progress::Progress;
 
 /// A snapshot under construction.
@@ -131,7 +131,11 @@ impl<'a> SnapshotBuilder<'a> {
 
     /// Merges the manifests at `locations` into one per partition spec, marking `removed` as
     /// deleted. The manifests must have the same content type.
-    pub async fn rewrite(&mut self, locations: &[String], removed: &[&LiveFile]) -> Result<(), Error> {
+    pub async fn rewrite(
+        &mut self,
+        locations: &[String],
+        removed: &[&LiveFile],
+    ) -> Result<(), Error> {
         let is_chosen = |manifest: &mut Manifest| locations.contains(&manifest.location);
         let chosen: Vec<_> = self.manifests.extract_if(.., is_chosen).collect();
         let mut entries = Vec::new();
@@ -163,7 +167,11 @@ impl<'a> SnapshotBuilder<'a> {
         Ok(())
     }
 
-    async fn write_manifest(&mut self, spec: &BoundSpec, entries: &[ManifestEntry]) -> Result<(), Error> {
+    async fn write_manifest(
+        &mut self,
+        spec: &BoundSpec,
+        entries: &[ManifestEntry],
+    ) -> Result<(), Error> {
         let Some(first) = entries.first() else { return Ok(()) };
         let with = |status| entries.iter().filter(move |entry| entry.status == status);
         let live = with(EntryStatus::Added).chain(with(EntryStatus::Existing));

@@ -57,7 +57,7 @@ use crate::error::Error;
 use crate::files::{FileIo, NameGenerator, digest};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
-use crate::partitioning::{PartitionBy, BoundSpec, Specs};
+use crate::partitioning::{BoundSpec, PartitionBy, Specs};
 use crate::progress::{LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::SnapshotBuilder;
@@ -194,7 +194,11 @@ impl Writer {
             names: NameGenerator::new(&table.location, seed),
             rows: RowConverter::new(columns, &source),
             upserts,
-            pending: PendingFiles::new(unpartitioned_id.into(), options.partition_by, Specs::from_table(table)),
+            pending: PendingFiles::new(
+                unpartitioned_id.into(),
+                options.partition_by,
+                Specs::from_table(table),
+            ),
             base,
             progress,
             has_pending: false,
@@ -412,7 +416,9 @@ impl Writer {
         let files = Arc::clone(&self.files);
         let columns = self.rows.columns.fields.clone();
         self.pending.close_all(&*files).await?;
-        let live = SnapshotBuilder::begin(&*files, table, table.check_writable()?.0, &mut self.names).await?;
+        let live =
+            SnapshotBuilder::begin(&*files, table, table.check_writable()?.0, &mut self.names)
+                .await?;
         let live = live.live_files().await?;
         let pending = self.pending.files();
         let mut filling =

@@ -185,7 +185,10 @@ impl Decimal {
         let (sign, digits) = self.sign_and_digits();
         let indexes = self.scale.unsigned_abs() as usize;
         if self.scale <= 0 {
-            return format!("{sign}{digits}{}", "0".repeat(if digits == "0" { 0 } else { indexes }));
+            return format!(
+                "{sign}{digits}{}",
+                "0".repeat(if digits == "0" { 0 } else { indexes })
+            );
         }
         let digits = "0".repeat((indexes + 1).saturating_sub(digits.len())) + &digits;
         let (integer, fraction) = digits.split_at(digits.len() - indexes);

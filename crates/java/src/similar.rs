@@ -9,7 +9,8 @@ const EDITS_MAX: usize = 4;
 /// none is close.
 pub fn nearest<'c>(word: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<&'c str> {
     let lowercase = word.to_lowercase();
-    let edits = |candidate: &'c str| (osa_distance(&lowercase, &candidate.to_lowercase()), candidate);
+    let edits =
+        |candidate: &'c str| (osa_distance(&lowercase, &candidate.to_lowercase()), candidate);
     let (distance, candidate) = candidates.into_iter().map(edits).min()?;
     (distance <= (1 + lowercase.chars().count() / 4).min(EDITS_MAX)).then_some(candidate)
 }

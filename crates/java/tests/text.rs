@@ -63,7 +63,8 @@ fn decimals_are_rounded_and_computed_as_in_java() {
         let found = match row[0] {
             "scale" => {
                 let scale = row[2].parse().expect("a scale");
-                let rounded = [Down, HalfUp, Floor, Ceiling].map(|rounding| left.with_scale(scale, rounding));
+                let rounded =
+                    [Down, HalfUp, Floor, Ceiling].map(|rounding| left.with_scale(scale, rounding));
                 rounded.into_iter().map(Some).chain([left.with_exact_scale(scale)]).collect()
             }
             "both" => {

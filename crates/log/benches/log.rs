@@ -6,8 +6,8 @@ use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
-    AppendOrigin, CleanerMemory, CleanupPolicy, Unthrottled, Isolation, LeaderAppendOptions, Log, LogConfig,
-    OpenLogOptions, ReadOptions, Verification,
+    AppendOrigin, CleanerMemory, CleanupPolicy, Isolation, LeaderAppendOptions, Log, LogConfig,
+    OpenLogOptions, ReadOptions, Unthrottled, Verification,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_world::memory::MemoryDisk;

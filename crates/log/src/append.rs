@@ -158,7 +158,11 @@ impl AppendPolicy {
     }
 
     /// Checks the header and the CRC.
-    fn check_header(&self, batch: &BatchView<'_>, origin: AppendOrigin) -> Result<(), AppendRejection> {
+    fn check_header(
+        &self,
+        batch: &BatchView<'_>,
+        origin: AppendOrigin,
+    ) -> Result<(), AppendRejection> {
         let limits = BatchLimits { bytes_max: self.bytes_max() };
         if origin == AppendOrigin::Client {
             return check_batch(batch, &limits).map_err(|error| self.rejection(error));

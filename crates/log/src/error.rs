@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use ottla_wire::records::{BatchError, RecordError};
-use ottla_world::disk::{describe_error, is_out_of_descriptors, is_disk_full};
+use ottla_world::disk::{describe_error, is_disk_full, is_out_of_descriptors};
 
 use crate::append::AppendRejection;
 

@@ -29,25 +29,26 @@ mod names;
 pub mod producers;
 mod segment;
 
-pub use append::{AppendOrigin, AppendPolicy, RecordError, AppendRejection, ValidatedBatches};
+pub use append::{AppendOrigin, AppendPolicy, AppendRejection, RecordError, ValidatedBatches};
 pub use cleaner::{
-    CleanedSegments, CleanerMemory, CleanerStats, Compaction, DirtyStats, Unthrottled, IoThrottle,
+    CleanedSegments, CleanerMemory, CleanerStats, Compaction, DirtyStats, IoThrottle, Unthrottled,
 };
 pub use config::{BrokerCompression, CleanupPolicy, Durability, LogConfig};
 pub use directory::{
-    FutureLog, Inventory, DirectoryListing, LoadOptions, LoadedLogs, LogContents, LogDirectory,
+    DirectoryListing, FutureLog, Inventory, LoadOptions, LoadedLogs, LogContents, LogDirectory,
     OffsetsByPartition, can_move,
 };
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
-    AbortedTransaction, AppendInfo, ClosedSegment, RECOVERY_MARKER_FILE, FileSlice, FlushedTo, Isolation,
-    LeaderAppendOptions, Log, LogRead, Offsets, OpenLogOptions, PendingFlush, ProducersAt, ReadOptions,
-    RecoveryProgress, RemotePart, SegmentIndexes, SegmentSummary, SliceBatch, SliceBatches, TableHold,
-    TablePosition, TieringConfig, TimestampOffset, UnopenedLog,
+    AbortedTransaction, AppendInfo, ClosedSegment, FileSlice, FlushedTo, Isolation,
+    LeaderAppendOptions, Log, LogRead, Offsets, OpenLogOptions, PendingFlush, ProducersAt,
+    RECOVERY_MARKER_FILE, ReadOptions, RecoveryProgress, RemotePart, SegmentIndexes,
+    SegmentSummary, SliceBatch, SliceBatches, TableHold, TablePosition, TieringConfig,
+    TimestampOffset, UnopenedLog,
 };
 pub use names::parse_directory_name;
-pub use ottla_wal::{CommitOutcome, DurablePosition, Wal, WalSize, WalStats, Replay};
+pub use ottla_wal::{CommitOutcome, DurablePosition, Replay, Wal, WalSize, WalStats};
 pub use ottla_wire::records::TimestampType;
 pub use ottla_world::DescriptorCache;
 pub use producers::ActiveProducer;

@@ -45,11 +45,13 @@ pub const OTTLA_GROUP_CONFIGS_FEATURE: (&str, VersionRange) =
 
 /// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that an Ottla broker has tiered
 /// storage enabled.
-pub const TIERING_FEATURE: (&str, VersionRange) = ("ottla.tiering", VersionRange { min: 0, max: 1 });
+pub const TIERING_FEATURE: (&str, VersionRange) =
+    ("ottla.tiering", VersionRange { min: 0, max: 1 });
 
 /// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a broker has object storage
 /// for snapshots and diskless topics.
-pub const DISKLESS_FEATURE: (&str, VersionRange) = ("ottla.diskless", VersionRange { min: 0, max: 1 });
+pub const DISKLESS_FEATURE: (&str, VersionRange) =
+    ("ottla.diskless", VersionRange { min: 0, max: 1 });
 
 /// The initial feature levels for a new cluster, in the order Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [

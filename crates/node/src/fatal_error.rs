@@ -84,7 +84,8 @@ mod tests {
 
     #[test]
     fn hints_fit_their_reasons() {
-        let level = first_unsupported([("metadata.version", 1000)]).expect("an unsupported feature level");
+        let level =
+            first_unsupported([("metadata.version", 1000)]).expect("an unsupported feature level");
         for (error, hint) in [
             (FatalError::AllDirectories, "check the disks"),
             (FatalError::AclsWithoutAuthorizer, "authorizer.class.name="),

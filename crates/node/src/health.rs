@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ottla_broker::{Broker, CoordinatorSnapshots, AuthorizingController};
+use ottla_broker::{AuthorizingController, Broker, CoordinatorSnapshots};
 use ottla_coordinator_runtime::metrics::{MetricsWriter, render_page};
 use ottla_ids::NodeId;
 use ottla_supervision::JobMonitor;
 use ottla_supervision::panics::Scope;
 
-use crate::authentication::{ListenerAuthentication, AuthCounters};
+use crate::authentication::{AuthCounters, ListenerAuthentication};
 use crate::http::{HealthSource, MetricsFuture};
 use crate::network::NodeLimits;
 use crate::quorum::{QuorumHandle, metrics};

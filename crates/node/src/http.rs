@@ -137,7 +137,8 @@ mod tests {
     }
 
     async fn get(server: &MetricsServer, path: &str) -> String {
-        let mut stream = TcpStream::connect(server.0.address).await.expect("the server accepts the connection");
+        let mut stream =
+            TcpStream::connect(server.0.address).await.expect("the server accepts the connection");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut response = String::new();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::{ControllerChannel, AuthorizingController};
+use ottla_broker::{AuthorizingController, ControllerChannel};
 use ottla_connection::{Network, Security, Tcp};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;

@@ -32,7 +32,9 @@ use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
-use crate::network::{BoundListener, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions};
+use crate::network::{
+    BoundListener, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions,
+};
 use crate::remote_storage::{Bucket, ControllerTasks, Tiering};
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
@@ -388,7 +390,10 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<BoundListene
 /// operating system starts at a similar size and auto-tunes the buffer, which setting a size would
 /// disable.
 fn buffer_bytes(config: &ServerConfig, key: &str) -> Option<usize> {
-    config.is_configured(key).then(|| config.long(key)).and_then(|bytes| usize::try_from(bytes).ok())
+    config
+        .is_configured(key)
+        .then(|| config.long(key))
+        .and_then(|bytes| usize::try_from(bytes).ok())
 }
 
 /// Returns the advertised endpoints, replacing port 0 with the bound port.
@@ -403,7 +408,10 @@ fn advertised(endpoints: &[Endpoint], bound: &[BoundListener]) -> Vec<Endpoint> 
 }
 
 /// Formats each listener's address, plus its advertised address if that differs.
-fn listening<'a>(advertised: &[Endpoint], bound: impl Iterator<Item = &'a BoundListener>) -> Vec<String> {
+fn listening<'a>(
+    advertised: &[Endpoint],
+    bound: impl Iterator<Item = &'a BoundListener>,
+) -> Vec<String> {
     let line = |bound: &BoundListener| {
         let mut own = bound.endpoint.clone();
         own.port = bound.port;

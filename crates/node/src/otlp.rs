@@ -94,7 +94,11 @@ impl Collector {
     }
 
     /// Starts forwarding pushes from the queue.
-    pub(crate) fn forward(mut self, queue: &Arc<ExportQueue>, jobs: &JobMonitor) -> ForwarderHandle {
+    pub(crate) fn forward(
+        mut self,
+        queue: &Arc<ExportQueue>,
+        jobs: &JobMonitor,
+    ) -> ForwarderHandle {
         let job = jobs.job(&EXPORT);
         let mut task = JoinSet::new();
         let queue = Arc::clone(queue);
@@ -206,7 +210,8 @@ mod tests {
         let (bodies, mut received) = mpsc::channel(8);
         let response = move |body: Bytes| async move {
             bodies.send(body).await.expect("the test is still receiving");
-            StatusCode::from_u16(statuses.lock().next().expect("no more requests than expected")).expect("valid")
+            StatusCode::from_u16(statuses.lock().next().expect("no more requests than expected"))
+                .expect("valid")
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));

@@ -107,15 +107,15 @@ mod tests {
         };
         properties.write(&disk, root).expect("no disk error");
         assert_eq!(MetaProperties::read(&disk, root).expect("no disk error"), Some(properties));
-        let written =
-            read_file(&disk, Path::new("/meta.properties"), 1000).expect("no disk error");
+        let written = read_file(&disk, Path::new("/meta.properties"), 1000).expect("no disk error");
         assert!(String::from_utf8(written).expect("no disk error").contains("\nversion=1\n"));
         for (contents, expected) in
             [("version=2\n", "version"), ("node.id=x\n", "number"), ("x\n", "line")]
         {
             replace_file(&disk, Path::new("/meta.properties"), contents.as_bytes())
                 .expect("no disk error");
-            let error = MetaProperties::read(&disk, root).expect_err("the file is corrupt").to_string();
+            let error =
+                MetaProperties::read(&disk, root).expect_err("the file is corrupt").to_string();
             assert!(error.contains(expected), "{error}");
         }
         replace_file(&disk, Path::new("/meta.properties"), b"version=0\nbroker.id=7\n")

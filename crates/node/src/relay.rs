@@ -125,7 +125,8 @@ mod tests {
                 ..TopicRecord::default()
             });
             let provenance = Provenance { offset: number as i64, ..Provenance::EMPTY };
-            let change = replayer.apply_batch([&record], provenance).expect("the record applies cleanly");
+            let change =
+                replayer.apply_batch([&record], provenance).expect("the record applies cleanly");
             waiting.add(&Arc::new(replayer.image().clone()), &change.expect("no transaction"));
         }
         let mut created = 0;

@@ -14,7 +14,8 @@ use ottla_coordinator_runtime::{
 use ottla_metadata::config::broker::authorizer::AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, ServerConfig};
 use ottla_metadata::version::{
-    DISKLESS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES, TIERING_FEATURE, TRANSACTION_VERSION,
+    DISKLESS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES, TIERING_FEATURE,
+    TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::{
@@ -126,7 +127,8 @@ impl RunningBroker {
         let BrokerListeners { bound, advertised, inter_broker } = listeners;
         let collector = Collector::from_config(config)?;
         let wait_max = millis(config.long("initial.broker.registration.timeout.ms"));
-        let mut image = log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
+        let mut image =
+            log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
         let session_expiry =
             2 * millis(config.long("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
         if !membership.is_standalone {
@@ -142,7 +144,8 @@ impl RunningBroker {
             reject_tiered_topics(&image)?;
         }
         let storage_marks = tiering.is_some().then_some([&TIERING_FEATURE, &DISKLESS_FEATURE]);
-        let marks = [&OTTLA_GROUP_CONFIGS_FEATURE].into_iter().chain(storage_marks.into_iter().flatten());
+        let marks =
+            [&OTTLA_GROUP_CONFIGS_FEATURE].into_iter().chain(storage_marks.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),
@@ -208,7 +211,8 @@ impl RunningBroker {
         }
         metadata.subscribe(authentication.wrap_publish(publish)).await?;
         partitions.discard_unclaimed();
-        let started = broker.cleaner.start().and_then(|()| broker.copiers.start(copier_threads(config)));
+        let started =
+            broker.cleaner.start().and_then(|()| broker.copiers.start(copier_threads(config)));
         started.map_err(|error| StartError::new("cannot start the threads for logs", error))?;
         // With object storage, even a standalone node must report when leader recovery completes.
         let replication = (membership.may_have_peers || tiering.is_some()).then(|| {
@@ -259,7 +263,8 @@ impl RunningBroker {
         if self.controlled_shutdown {
             let wait_max = if self.is_standalone { DRAIN_TIMEOUT } else { HANDOVER_TIMEOUT };
             let handed_over = logs.registration.shut_down(wait_max);
-            log_while_waiting(|| "other brokers to lead this broker's partitions", handed_over).await;
+            log_while_waiting(|| "other brokers to lead this broker's partitions", handed_over)
+                .await;
         }
         logs.broker.stop_coordinators();
         network.stop(DRAIN_TIMEOUT).await;

@@ -472,7 +472,8 @@ mod tests {
         open(&disk, file).expect("a directory without logs is new");
         disk.create_dir_all(Path::new("/b/topic-0")).expect("a directory");
         disk.remove_file(Path::new("/b/meta.properties")).expect("removed");
-        let error = open(&disk, file).map(|_| ()).expect_err("the logs belong to an unknown cluster");
+        let error =
+            open(&disk, file).map(|_| ()).expect_err("the logs belong to an unknown cluster");
         assert!(error.detail.starts_with("No `meta.properties` found in /b"), "{error}");
         let hint = error.hint.expect("a command");
         assert!(

@@ -45,8 +45,10 @@ mod tests {
         };
         for (seconds, expected) in [(0, 0), (2, 1), (17, 5)] {
             let limit = Duration::from_secs(seconds);
-            let work =
-                log_while_waiting(missing, tokio::time::timeout(limit, std::future::pending::<()>()));
+            let work = log_while_waiting(
+                missing,
+                tokio::time::timeout(limit, std::future::pending::<()>()),
+            );
             assert!(work.await.is_err());
             assert_eq!(lines.get(), expected, "after {seconds} s");
         }

@@ -10,8 +10,8 @@
 //! - `listing`: List Blobs responses
 
 mod container;
+mod credentials;
 mod listing;
-mod login;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -22,8 +22,8 @@ use object_store::azure::{AzureAuthorizer, MicrosoftAzure, MicrosoftAzureBuilder
 use object_store::path::Path;
 
 pub(crate) use self::container::Container;
-use self::listing::Blobs;
 use self::credentials::Access;
+use self::listing::Blobs;
 use crate::StoreSettings;
 use crate::bucket::endpoint::percent_encoded;
 use crate::bucket::http::{self, Connections};

@@ -167,7 +167,9 @@ impl ObjectStore for Bucket {
         let path = self.path(key)?;
         let uploads = self.map_error(key, self.service.unfinished_uploads(&path).await)?;
         for upload in uploads {
-            ignore_not_found(self.map_error(key, self.client().abort_multipart(&path, &upload).await))?;
+            ignore_not_found(
+                self.map_error(key, self.client().abort_multipart(&path, &upload).await),
+            )?;
         }
         Ok(())
     }

@@ -15,8 +15,8 @@
 
 mod azure;
 mod bucket;
-mod folder;
 mod gcs;
+mod local_directory;
 mod memory;
 mod s3;
 mod settings;

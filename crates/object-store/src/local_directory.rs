@@ -128,7 +128,9 @@ impl Page {
     /// Adds the objects under `directory` in key order. `directory` is either empty or ends in `/`.
     fn fill(&mut self, directory: &str) -> io::Result<()> {
         let mut keys = Vec::new();
-        for entry in ignore_not_found(fs::read_dir(self.root.join(directory)))?.into_iter().flatten() {
+        for entry in
+            ignore_not_found(fs::read_dir(self.root.join(directory)))?.into_iter().flatten()
+        {
             let entry = entry?;
             let end = if entry.file_type()?.is_dir() { "/" } else { "" };
             let name = entry.file_name();

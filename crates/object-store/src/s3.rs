@@ -4,7 +4,7 @@
 //! - `credentials`: credential selection
 //! - `profile`: credentials from the shared credentials file
 
-mod login;
+mod credentials;
 mod profile;
 
 use async_trait::async_trait;

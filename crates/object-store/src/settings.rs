@@ -8,8 +8,8 @@ use std::sync::Arc;
 use crate::ObjectStore;
 use crate::azure::{self, Azure};
 use crate::bucket::Bucket;
-use crate::local_directory::LocalDirectory;
 use crate::gcs::Gcs;
+use crate::local_directory::LocalDirectory;
 use crate::s3::S3;
 
 /// The supported URL formats, for use in messages.
@@ -187,9 +187,9 @@ impl StoreSettings {
             Kind::S3 => Arc::new(Bucket::new(S3::open(authority, self)?, path)?),
             Kind::Gcs => Arc::new(Bucket::new(Gcs::open(authority, self)?, path)?),
             Kind::Azure => Arc::new(Bucket::new(Azure::open(authority, self)?, path)?),
-            Kind::LocalDirectory => {
-                Arc::new(LocalDirectory::new(PathBuf::from(format!("/{path}")).components().collect()))
-            }
+            Kind::LocalDirectory => Arc::new(LocalDirectory::new(
+                PathBuf::from(format!("/{path}")).components().collect(),
+            )),
         })
     }
 

@@ -17,10 +17,10 @@ use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::records::{BuildError, Compression, CompressionType};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::batch::{RecordContent, Millis, BatchOrder, SealedBatch};
+use super::batch::{BatchOrder, Millis, RecordContent, SealedBatch};
 use super::config::Partitioning;
 use super::delivery::{BatchCompletion, PendingDelivery};
-use super::partitioner::{PartitionerInput, Partitioner};
+use super::partitioner::{Partitioner, PartitionerInput};
 use super::sequences::ProducerIdentity;
 use queue::{PartitionQueue, SequenceProblem};
 
@@ -110,7 +110,11 @@ impl Accumulator {
     }
 
     /// Chooses a partition for a record that does not specify one. `random` returns random numbers.
-    pub(super) fn choose_partition(&mut self, input: &PartitionerInput<'_>, random: impl Fn() -> u64) -> i32 {
+    pub(super) fn choose_partition(
+        &mut self,
+        input: &PartitionerInput<'_>,
+        random: impl Fn() -> u64,
+    ) -> i32 {
         let queued = |partition: i32| {
             let key = TopicPartition::new(Arc::clone(input.topic), partition);
             self.queues.get(&key).map_or(0, |queue| queue.open.len() + queue.retries.len())
@@ -295,7 +299,8 @@ impl Accumulator {
         let queue = self.queues.get(&batch.partition);
         // If a gap is already known, the batch will be renumbered anyway.
         queue.is_some_and(|queue| {
-            queue.problem != Some(SequenceProblem::Gap) && !queue.has_outstanding_before(&batch.order)
+            queue.problem != Some(SequenceProblem::Gap)
+                && !queue.has_outstanding_before(&batch.order)
         })
     }
 

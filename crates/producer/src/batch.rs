@@ -10,7 +10,7 @@ use ottla_wire::records::{
 };
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::delivery::{BatchResult, BatchCompletion};
+use super::delivery::{BatchCompletion, BatchResult};
 use super::sequences::ProducerIdentity;
 
 /// Maximum initial capacity of a batch. Few batches grow larger, and some stay small.
@@ -91,7 +91,12 @@ impl OpenBatch {
     }
 
     /// Returns whether the record fits. Any record fits in an empty batch.
-    pub(super) fn has_room(&self, content: &RecordContent<'_>, ratio: f32, batch_size: usize) -> bool {
+    pub(super) fn has_room(
+        &self,
+        content: &RecordContent<'_>,
+        ratio: f32,
+        batch_size: usize,
+    ) -> bool {
         let next = self.builder.next_record_bytes(
             content.timestamp,
             content.key,
@@ -188,7 +193,8 @@ impl SealedBatch {
         batch_size: usize,
     ) -> Result<Vec<SealedBatch>, SplitError> {
         let whole = BatchBytes::first(&self.bytes)?;
-        let identity = ProducerIdentity { producer_id: whole.producer_id, epoch: whole.producer_epoch };
+        let identity =
+            ProducerIdentity { producer_id: whole.producer_id, epoch: whole.producer_epoch };
         let records = whole.records(self.uncompressed)?;
         let part_size = batch_size.min(self.uncompressed / 2);
         let mut parts: Vec<OpenBatch> = Vec::new();
@@ -262,7 +268,8 @@ mod tests {
         let mut open = OpenBatch::new(partition, Compression::new(kind), true, 5, None, 1024);
         for index in 0..values {
             let value = [index as u8; 100];
-            let content = RecordContent { timestamp: 9, key: None, value: Some(&value), headers: &[] };
+            let content =
+                RecordContent { timestamp: 9, key: None, value: Some(&value), headers: &[] };
             open.append(&content).expect("within the size limit");
         }
         open.seal(BatchOrder::new(3), numbers).expect("within the size limit")
@@ -276,7 +283,9 @@ mod tests {
             let parts = whole.split(Compression::new(kind), 400).expect("a batch");
             let numbers: Vec<_> =
                 parts.iter().map(|part| (part.count, part.base_sequence)).collect();
-            assert!(parts.is_sorted_by_key(|part| &part.order) && parts[2].order < BatchOrder::new(4));
+            assert!(
+                parts.is_sorted_by_key(|part| &part.order) && parts[2].order < BatchOrder::new(4)
+            );
             let expected = [(3, Some(10)), (3, Some(13)), (1, Some(16))];
             assert_eq!(numbers, expected, "{kind:?}");
             let mut values = Vec::new();
@@ -293,8 +302,11 @@ mod tests {
 
     #[test]
     fn renumbered_batches_have_a_valid_checksum() {
-        let mut whole =
-            batch(2, Some((ProducerIdentity { producer_id: 4, epoch: 1 }, 10)), CompressionType::None);
+        let mut whole = batch(
+            2,
+            Some((ProducerIdentity { producer_id: 4, epoch: 1 }, 10)),
+            CompressionType::None,
+        );
         whole.renumber(ProducerIdentity { producer_id: 4, epoch: 2 }, 0);
         let bytes = BatchBytes::first(&whole.bytes).expect("a batch");
         bytes.check_crc().expect("intact");

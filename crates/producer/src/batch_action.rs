@@ -57,7 +57,11 @@ pub(super) fn next_action(context: &BatchContext) -> BatchAction {
         // order.
         (ErrorCode::OutOfOrderSequenceNumber, Some(false)) => BatchAction::Retry,
         (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId, Some(_)) => {
-            if context.is_transactional { BatchAction::Fail } else { BatchAction::RetryWithNewEpoch }
+            if context.is_transactional {
+                BatchAction::Fail
+            } else {
+                BatchAction::RetryWithNewEpoch
+            }
         }
         (code, _) if code.is_retriable() => BatchAction::Retry,
         _ => BatchAction::Fail,

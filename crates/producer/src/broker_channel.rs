@@ -93,7 +93,9 @@ pub(super) async fn run(
                     ..PartitionResponses::default()
                 });
                 // The sender exits only after all batches have completed.
-                let _ = events.send(Event::ProduceCompleted(ProduceResult { node, batches, result })).await;
+                let _ = events
+                    .send(Event::ProduceCompleted(ProduceResult { node, batches, result }))
+                    .await;
                 continue;
             }
         };
@@ -104,7 +106,8 @@ pub(super) async fn run(
                 Ok(response) => Ok(by_partition(response, &topic_ids)),
                 Err(error) => Err(RequestError::sent(error)),
             };
-            let _ = events.send(Event::ProduceCompleted(ProduceResult { node, batches, result })).await;
+            let _ =
+                events.send(Event::ProduceCompleted(ProduceResult { node, batches, result })).await;
         });
     }
 }

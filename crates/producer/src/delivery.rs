@@ -43,7 +43,7 @@ impl BatchCompletion {
     }
 
     pub(super) fn fail(&self, error: Error) -> bool {
-        self.complete(BatchResult::Failed { error, of_records: Vec::new() })
+        self.complete(BatchResult::Failed { error, record_errors: Vec::new() })
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -228,7 +228,7 @@ mod tests {
         let appended = BatchResult::Appended { base_offset: 10, append_time: None };
         let index = || BatchResult::Failed {
             error: ErrorCode::InvalidRecord.into(),
-            of_records: Vec::new(),
+            record_errors: Vec::new(),
         };
         // Records 1 to 5 of a batch that is split into three parts of two records each.
         for failing in [None, Some(0), Some(1), Some(2)] {
@@ -265,7 +265,7 @@ mod tests {
         assert!(parts[0].complete(BatchResult::Appended { base_offset: 10, append_time: None }));
         assert!(parts[1].complete(BatchResult::Failed {
             error: ErrorCode::InvalidRecord.into(),
-            of_records: vec![(1, ErrorCode::InvalidTimestamp.into())],
+            record_errors: vec![(1, ErrorCode::InvalidTimestamp.into())],
         }));
         assert_eq!(second.await.expect("appended").offset, 11);
         let error = fourth.await.expect_err("should be rejected");

@@ -19,10 +19,10 @@
 mod accumulator;
 mod availability;
 mod batch;
+mod batch_action;
+mod broker_channel;
 mod config;
 mod delivery;
-mod judge;
-mod link;
 mod metrics;
 mod partitioner;
 mod producer;

@@ -118,7 +118,12 @@ impl Partitioner {
     }
 }
 
-fn pick_partition(input: &PartitionerInput<'_>, adaptive: bool, queued: impl Fn(i32) -> usize, random: u64) -> i32 {
+fn pick_partition(
+    input: &PartitionerInput<'_>,
+    adaptive: bool,
+    queued: impl Fn(i32) -> usize,
+    random: u64,
+) -> i32 {
     let available = (input.available)();
     if available.is_empty() {
         return (random % u64::from(input.partition_count.max(1).unsigned_abs())) as i32;
@@ -170,8 +175,12 @@ mod tests {
     fn records_without_keys_stay_on_a_partition_until_a_batch_is_full() {
         let topic: Arc<str> = "t".into();
         let mut partitioner = built_in(100);
-        let input =
-            PartitionerInput { topic: &topic, key: None, partition_count: 3, available: &|| vec![0, 1, 2] };
+        let input = PartitionerInput {
+            topic: &topic,
+            key: None,
+            partition_count: 3,
+            available: &|| vec![0, 1, 2],
+        };
         // bytes, batch complete, chance, chosen before
         let cases = [
             (60, false, 1, 1),
@@ -190,8 +199,12 @@ mod tests {
     #[test]
     fn long_queues_are_chosen_rarely_and_unavailable_partitions_never() {
         let topic: Arc<str> = "t".into();
-        let input =
-            PartitionerInput { topic: &topic, key: None, partition_count: 4, available: &|| vec![0, 1, 3] };
+        let input = PartitionerInput {
+            topic: &topic,
+            key: None,
+            partition_count: 4,
+            available: &|| vec![0, 1, 3],
+        };
         let mut drawn = [0; 4];
         for random in 0..70 {
             // Queues of 0, 3 and 2 batches get weights 4, 1 and 2 out of 7.

@@ -109,9 +109,11 @@ impl Producer {
         }
     }
 
-/// The former name of [`Self::with_cluster`].
-#[deprecated(note = "use `with_cluster`")]
-pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer { Self::with_cluster(cluster, config) }
+    /// The former name of [`Self::with_cluster`].
+    #[deprecated(note = "use `with_cluster`")]
+    pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer {
+        Self::with_cluster(cluster, config)
+    }
 
     /// Returns the cluster that this producer uses.
     pub fn cluster(&self) -> &Cluster {
@@ -328,7 +330,8 @@ pub fn over(cluster: Cluster, config: ProducerConfig) -> Producer { Self::with_c
             partition_count,
             available: &|| self.available_partitions(image, topic),
         };
-        let partition = accumulator.choose_partition(&input, || self.shared.cluster.random().next_u64());
+        let partition =
+            accumulator.choose_partition(&input, || self.shared.cluster.random().next_u64());
         Ok(Some(TopicPartition::new(Arc::clone(name), partition)))
     }
 

@@ -18,13 +18,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-use super::accumulator::{Accumulator, DrainResult, DrainContext};
+use super::accumulator::{Accumulator, DrainContext, DrainResult};
 use super::availability::Availability;
 use super::batch::{Millis, SealedBatch};
+use super::batch_action::{BatchAction, BatchContext, is_unwritten, next_action};
+use super::broker_channel::{self, ProduceJob, ProduceResult, RequestError, TransactionContext};
 use super::config::ProducerConfig;
 use super::delivery::BatchResult;
-use super::batch_action::{BatchContext, BatchAction, is_unwritten, next_action};
-use super::broker_channel::{self, RequestError, ProduceResult, ProduceJob, TransactionContext};
 use super::metrics;
 use super::sequences::ProducerIdentity;
 use super::transactions::{CompletedRequest, TransactionManager, exchange};
@@ -215,7 +215,11 @@ impl Sender {
 
     /// Advances the transaction: fails batches that must no longer be written, and sends the next
     /// coordinator request.
-    fn advance_transaction(&self, transactions: &mut TransactionManager, accumulator: &mut Accumulator) {
+    fn advance_transaction(
+        &self,
+        transactions: &mut TransactionManager,
+        accumulator: &mut Accumulator,
+    ) {
         if let Some(error) = accumulator.take_failure() {
             transactions.send_failed(&error);
         }
@@ -264,7 +268,13 @@ impl Sender {
                 let (jobs, queue) = mpsc::channel(self.shared.config.in_flight_max);
                 let cluster = self.shared.cluster.clone();
                 let acks = self.shared.config.acks;
-                tokio::spawn(broker_channel::run(cluster, node, acks, queue, self.event_sender.clone()));
+                tokio::spawn(broker_channel::run(
+                    cluster,
+                    node,
+                    acks,
+                    queue,
+                    self.event_sender.clone(),
+                ));
                 jobs
             });
             match jobs.try_send(job) {
@@ -332,7 +342,10 @@ impl Sender {
                         Some(response) => self.handle_partition_response(batch, response),
                         None => {
                             let error = ErrorCode::UnknownServerError.into();
-                            self.handle_request_error(batch, RequestError { error, was_sent: true });
+                            self.handle_request_error(
+                                batch,
+                                RequestError { error, was_sent: true },
+                            );
                         }
                     }
                 }
@@ -340,7 +353,11 @@ impl Sender {
         }
     }
 
-    fn handle_partition_response(&mut self, mut batch: SealedBatch, response: PartitionProduceResponse) {
+    fn handle_partition_response(
+        &mut self,
+        mut batch: SealedBatch,
+        response: PartitionProduceResponse,
+    ) {
         let code = ErrorCode::from_code(response.error_code);
         batch.attempts += 1;
         batch.may_be_written |= code.is_error() && !is_unwritten(code);
@@ -382,7 +399,7 @@ impl Sender {
                     .collect();
                 let error = Error::from(rejection);
                 self.abandon(&batch, &error);
-                batch.completion.complete(BatchResult::Failed { error, of_records: record_errors });
+                batch.completion.complete(BatchResult::Failed { error, record_errors });
             }
         }
     }
@@ -396,14 +413,20 @@ impl Sender {
     fn log_rejection(&self, node: i32, batches: &[SealedBatch], error: &Error) {
         let has_batches = !error.is_retriable() && self.shared.cluster.is_transient(error);
         // Log with decreasing frequency. Logging every attempt would produce one line per second.
-        if has_batches && batches.first().is_some_and(|batch| (batch.backoffs + 1).is_power_of_two()) {
+        if has_batches
+            && batches.first().is_some_and(|batch| (batch.backoffs + 1).is_power_of_two())
+        {
             tracing::warn!(node, %error, "authentication with the broker failed; records remain queued");
         }
     }
 
     /// Handles a batch whose request failed. Only requests that were sent count as attempts, so
     /// batches for an unreachable broker wait for `delivery.timeout.ms` regardless of `retries`.
-    fn handle_request_error(&mut self, mut batch: SealedBatch, RequestError { error, was_sent }: RequestError) {
+    fn handle_request_error(
+        &mut self,
+        mut batch: SealedBatch,
+        RequestError { error, was_sent }: RequestError,
+    ) {
         batch.may_be_written |= was_sent;
         batch.attempts += u32::from(was_sent);
         if self.shared.cluster.is_transient(&error) && (!was_sent || self.retries_left(&batch)) {
@@ -520,7 +543,10 @@ async fn producer_id(cluster: &Cluster) -> Result<ProducerIdentity, Error> {
         let result = cluster.send(&Target::Any, &request).await;
         let checked = result.and_then(|response| {
             ApiError::check(response.error_code, None)?;
-            Ok(ProducerIdentity { producer_id: response.producer_id, epoch: response.producer_epoch })
+            Ok(ProducerIdentity {
+                producer_id: response.producer_id,
+                epoch: response.producer_epoch,
+            })
         });
         match checked {
             Ok(identity) => return Ok(identity),

@@ -8,7 +8,7 @@ use ottla_client_core::{Error, TopicPartition};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::producer::{Producer, millis};
-use super::transactions::{TransactionalCall, TransactionManager};
+use super::transactions::{TransactionManager, TransactionalCall};
 
 /// Transactional methods, which require `transactional.id`.
 ///

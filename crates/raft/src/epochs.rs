@@ -115,7 +115,8 @@ impl Quorum {
         );
         let is_addressed =
             self.config.is_addressed(NodeId(request.voter_id), partition.voter_directory_id);
-        let accepted = if is_addressed { accepted } else { accepted.and(Err(ErrorCode::InvalidVoterKey)) };
+        let accepted =
+            if is_addressed { accepted } else { accepted.and(Err(ErrorCode::InvalidVoterKey)) };
         epoch_response!(
             begin_response::BeginQuorumEpochResponse,
             self.leader_info(listener),

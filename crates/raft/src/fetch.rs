@@ -200,7 +200,11 @@ impl Quorum {
             node_endpoints: endpoint.into_iter().collect(),
             ..FetchResponse::default()
         };
-        self.effects.push(Effect::Respond { token: fetch.token, response: response.into(), piece: payload });
+        self.effects.push(Effect::Respond {
+            token: fetch.token,
+            response: response.into(),
+            payload,
+        });
     }
 
     /// Responds with a chunk of a snapshot.

@@ -22,7 +22,7 @@ use crate::log_index::LogPosition;
 use crate::messages::{PARTITION, TOPIC, TOPIC_ID, only};
 use crate::quorum::{Poll, Quorum};
 use crate::replica::endpoints_into;
-use crate::state::{Follower, SnapshotDownload, EpochState};
+use crate::state::{EpochState, Follower, SnapshotDownload};
 
 /// How long the leader may hold a fetch when it has nothing new.
 const FETCH_WAIT_MS: i32 = 500;

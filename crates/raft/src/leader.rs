@@ -126,7 +126,10 @@ impl Leader {
                 None => None,
             };
             let known = known.or_else(|| self.observers.remove(&voter.key));
-            let progress = ReplicaProgress { key: voter.key, ..known.unwrap_or(ReplicaProgress::new(voter.key)) };
+            let progress = ReplicaProgress {
+                key: voter.key,
+                ..known.unwrap_or(ReplicaProgress::new(voter.key))
+            };
             self.voters.insert(voter.key.id, progress);
         }
         self.observers.extend(old.into_values().map(|progress| (progress.key, progress)));
@@ -134,7 +137,13 @@ impl Leader {
     }
 
     /// Records a fetch, which means that the replica has synced everything before `offset`.
-    pub fn record_fetch(&mut self, key: ReplicaKey, offset: i64, leader_end: i64, now: MonotonicMillis) {
+    pub fn record_fetch(
+        &mut self,
+        key: ReplicaKey,
+        offset: i64,
+        leader_end: i64,
+        now: MonotonicMillis,
+    ) {
         let progress = self.progress_mut(key);
         if offset >= leader_end {
             progress.caught_up_at = Some(now);
@@ -266,7 +275,11 @@ mod tests {
         let mut leader = Leader::new(key(1), 10, &voters(&[1, 2, 3]), 2000, MonotonicMillis::ZERO);
         assert_eq!(leader.on_synced(11), None);
         leader.record_fetch(key(2), 10, 11, MonotonicMillis::ZERO);
-        assert_eq!(leader.advance_high_watermark(), None, "a majority is at offset 10, but has no record from this epoch");
+        assert_eq!(
+            leader.advance_high_watermark(),
+            None,
+            "a majority is at offset 10, but has no record from this epoch"
+        );
         leader.record_fetch(key(2), 11, 11, MonotonicMillis::ZERO);
         assert_eq!(leader.advance_high_watermark(), Some(11));
         leader.record_fetch(key(2), 5, 11, MonotonicMillis::ZERO);
@@ -305,7 +318,11 @@ mod tests {
             Leader::new(key(1), 0, &voters(&[1, 2, 3, 4, 5]), 2000, MonotonicMillis::ZERO);
         leader.record_contact(key(2), MonotonicMillis(1000));
         leader.record_contact(key(2), MonotonicMillis(1001));
-        assert_eq!(leader.check_quorum_deadline, MonotonicMillis(3000), "two of five is not a majority");
+        assert_eq!(
+            leader.check_quorum_deadline,
+            MonotonicMillis(3000),
+            "two of five is not a majority"
+        );
         leader.record_contact(key(4), MonotonicMillis(1500));
         assert_eq!(leader.check_quorum_deadline, MonotonicMillis(4500));
         assert_eq!(

@@ -82,7 +82,7 @@ mod voter_set;
 
 pub use config::{QuorumConfig, Timeouts};
 pub use event::{
-    Destination, Effect, Event, QuorumError, InboundRequest, Leadership, Payload, SendError, Token,
+    Destination, Effect, Event, InboundRequest, Leadership, Payload, QuorumError, SendError, Token,
 };
 pub use log_index::{IndexError, LogIndex, LogPosition};
 pub use quorum::{AppendPosition, Quorum, Role, SERVED_APIS};

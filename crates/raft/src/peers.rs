@@ -31,7 +31,12 @@ impl Peer {
 
 impl Peers {
     pub fn new(request_timeout_ms: i64, retry_backoff_ms: i64) -> Self {
-        Self { peers: BTreeMap::new(), request_timeout_ms, retry_backoff_ms, last_correlation_id: 0 }
+        Self {
+            peers: BTreeMap::new(),
+            request_timeout_ms,
+            retry_backoff_ms,
+            last_correlation_id: 0,
+        }
     }
 
     /// Returns when the next request may be sent to a node, or `None` if the node is ready.
@@ -63,7 +68,7 @@ impl Peers {
         self.last_correlation_id += 1;
         let correlation_id = self.last_correlation_id;
         let until = now + self.request_timeout_ms;
-        self.peers.insert(id, Peer::Waiting { correlation: correlation_id, api, until });
+        self.peers.insert(id, Peer::Waiting { correlation_id, api, until });
         correlation_id
     }
 

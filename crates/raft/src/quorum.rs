@@ -9,13 +9,15 @@ use ottla_wire::ApiKey;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 
 use crate::config::QuorumConfig;
-use crate::event::{Destination, Effect, Event, QuorumError, InboundRequest, Leadership, SendError};
+use crate::event::{
+    Destination, Effect, Event, InboundRequest, Leadership, QuorumError, SendError,
+};
 use crate::jitter::Jitter;
 use crate::log_index::{LogIndex, LogPosition};
 use crate::peers::Peers;
 use crate::quorum_state::ElectionState;
 use crate::replica::Endpoints;
-use crate::state::{Prospective, EpochState};
+use crate::state::{EpochState, Prospective};
 use crate::voter_search::VoterSearch;
 
 /// The APIs that the driver routes from the controller listeners to the quorum.
@@ -141,7 +143,9 @@ impl Quorum {
         match event {
             Event::Tick => {}
             Event::Request(request) => self.on_request(request),
-            Event::Response { correlation_id, outcome } => self.on_response(correlation_id, outcome),
+            Event::Response { correlation_id, outcome } => {
+                self.on_response(correlation_id, outcome)
+            }
             Event::Append(batches) => self.schedule_append(batches),
             Event::SnapshotWritten { id, bytes } => self.log.add_snapshot(id, bytes),
             Event::LogStartMoved(offset) => self.log.remove_before(offset),
@@ -313,7 +317,7 @@ impl Quorum {
     ) -> u64 {
         let request = request(self);
         let correlation_id = self.peers.on_sent(to.id, request.api_key(), self.now);
-        self.effects.push(Effect::Send { correlation: correlation_id, to, request });
+        self.effects.push(Effect::Send { correlation_id, to, request });
         correlation_id
     }
 
@@ -335,7 +339,7 @@ impl Quorum {
                 let (response, payload) = self.on_fetch_snapshot(body, version, &listener);
                 let token = request.token;
                 let response = response.into();
-                return self.effects.push(Effect::Respond { token, response, piece: payload });
+                return self.effects.push(Effect::Respond { token, response, payload });
             }
             RequestBody::AddRaftVoter(body) => return self.on_add_voter(body, request.token),
             RequestBody::RemoveRaftVoter(body) => return self.on_remove_voter(body, request.token),
@@ -345,7 +349,7 @@ impl Quorum {
     }
 
     pub(crate) fn respond(&mut self, token: crate::Token, response: impl Into<ResponseBody>) {
-        self.effects.push(Effect::Respond { token, response: response.into(), piece: None });
+        self.effects.push(Effect::Respond { token, response: response.into(), payload: None });
     }
 
     fn on_response(&mut self, correlation_id: u64, outcome: Result<ResponseBody, SendError>) {
@@ -370,7 +374,9 @@ impl Quorum {
             Ok(ResponseBody::RemoveRaftVoter(body)) => {
                 self.on_voter_change_response(body.error_code)
             }
-            Ok(ResponseBody::ApiVersions(body)) => self.on_new_voter_versions(correlation_id, Ok(body)),
+            Ok(ResponseBody::ApiVersions(body)) => {
+                self.on_new_voter_versions(correlation_id, Ok(body))
+            }
             Ok(_) => false,
         };
         if !is_success {
@@ -395,11 +401,14 @@ impl Quorum {
                 self.become_candidate();
                 true
             }
-            (_, EpochState::Follower(follower), SendError::ConnectionRefused) if follower.leader == peer => {
+            (_, EpochState::Follower(follower), SendError::ConnectionRefused)
+                if follower.leader == peer =>
+            {
                 if let Some(wait_ms) = self.config.timeouts.dead_leader_ms {
                     let voters = self.log.voters();
                     let local_id = self.config.replica.id;
-                    let until = self.now + voters.election_delay_ms(local_id, peer, wait_ms, &mut self.jitter);
+                    let until = self.now
+                        + voters.election_delay_ms(local_id, peer, wait_ms, &mut self.jitter);
                     follower.fetch_deadline = follower.fetch_deadline.min(until);
                     follower.has_fetched = false;
                 }

@@ -11,7 +11,7 @@ use crate::leader::Leader;
 use crate::quorum::{Poll, Quorum};
 use crate::quorum_state::ElectionState;
 use crate::replica::{Endpoints, ReplicaKey};
-use crate::state::{Follower, Prospective, EpochState, Votes};
+use crate::state::{EpochState, Follower, Prospective, Votes};
 
 /// Backoff before retrying voters that rejected a pre-vote.
 const RETRY_BACKOFF_MS: i64 = 200;
@@ -33,7 +33,9 @@ impl Quorum {
                 unacknowledged: self.other_voter_ids(),
                 ends_at: self.election_deadline(),
             },
-            _ if election.voted.is_some_and(|voted| voted.matches(own)) && self.can_be_candidate() => {
+            _ if election.voted.is_some_and(|voted| voted.matches(own))
+                && self.can_be_candidate() =>
+            {
                 EpochState::Candidate {
                     votes: Votes::new(self.log.voters(), own),
                     ends_at: self.election_deadline(),
@@ -91,8 +93,12 @@ impl Quorum {
             EpochState::Unattached { election_at, .. } if *election_at < MonotonicMillis::MAX => {
                 *election_at
             }
-            EpochState::Candidate { ends_at, .. } | EpochState::Resigned { ends_at, .. } => *ends_at,
-            EpochState::Prospective(prospective) if !prospective.votes.is_lost() => prospective.ends_at,
+            EpochState::Candidate { ends_at, .. } | EpochState::Resigned { ends_at, .. } => {
+                *ends_at
+            }
+            EpochState::Prospective(prospective) if !prospective.votes.is_lost() => {
+                prospective.ends_at
+            }
             _ => self.election_deadline(),
         };
         self.transition_to(epoch, EpochState::Unattached { leader, voted, election_at });
@@ -255,7 +261,12 @@ impl Quorum {
         }
     }
 
-    fn follower(&self, leader: NodeId, endpoints: Endpoints, voted: Option<ReplicaKey>) -> EpochState {
+    fn follower(
+        &self,
+        leader: NodeId,
+        endpoints: Endpoints,
+        voted: Option<ReplicaKey>,
+    ) -> EpochState {
         EpochState::Follower(Follower {
             leader,
             endpoints,

@@ -118,7 +118,12 @@ impl Quorum {
         Ok(is_granted)
     }
 
-    fn can_grant_vote(&self, candidate: ReplicaKey, is_up_to_date: bool, is_pre_vote: bool) -> bool {
+    fn can_grant_vote(
+        &self,
+        candidate: ReplicaKey,
+        is_up_to_date: bool,
+        is_pre_vote: bool,
+    ) -> bool {
         let (leader, voted) = match &self.state {
             EpochState::Unattached { leader, voted, .. } => (*leader, *voted),
             EpochState::Prospective(prospective) => (prospective.leader, prospective.voted),

@@ -56,7 +56,11 @@ impl Quorum {
         }
     }
 
-    fn begin_adding(&mut self, request: &AddRaftVoterRequest, token: Token) -> Result<(), VoterChangeError> {
+    fn begin_adding(
+        &mut self,
+        request: &AddRaftVoterRequest,
+        token: Token,
+    ) -> Result<(), VoterChangeError> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.check_leader_request(self.epoch).map_err(|code| (code, None))?;
         let new_voter =
@@ -94,7 +98,7 @@ impl Quorum {
         let correlation_id = self.send(to, |_| versions.into());
         let waits_for_commit = request.ack_when_committed;
         self.set_voter_change(VoterChange {
-            kind: ChangeKind::Add { newcomer: new_voter, endpoints, waits_for_commit, correlation: correlation_id },
+            kind: ChangeKind::Add { new_voter, endpoints, waits_for_commit, correlation_id },
             token: Some(token),
             until: self.now + self.config.timeouts.request_ms,
             offset: None,
@@ -186,7 +190,10 @@ impl Quorum {
         }
     }
 
-    fn checked_removal(&self, request: &RemoveRaftVoterRequest) -> Result<VoterSet, VoterChangeError> {
+    fn checked_removal(
+        &self,
+        request: &RemoveRaftVoterRequest,
+    ) -> Result<VoterSet, VoterChangeError> {
         self.check_cluster(request.cluster_id.as_deref())?;
         self.check_leader_request(self.epoch).map_err(|code| (code, None))?;
         let voter =
@@ -197,8 +204,10 @@ impl Quorum {
         }
         let voters = self.changeable_voters("removing")?;
         voters.without(voter).ok_or_else(|| {
-            let message =
-                format!("Cannot remove voter {voter} from the set of voters {}", format_voters(voters));
+            let message = format!(
+                "Cannot remove voter {voter} from the set of voters {}",
+                format_voters(voters)
+            );
             (ErrorCode::VoterNotFound, Some(message))
         })
     }

@@ -203,7 +203,10 @@ mod tests {
         for _ in 0..100 {
             let mut slot = |id| voters.election_delay_ms(id, NodeId(2), 300, &mut jitter);
             assert!((30..60).contains(&slot(NodeId(1))) && (180..210).contains(&slot(NodeId(5))));
-            assert!((0..300).contains(&slot(NodeId(9))), "a non-voter also gets a delay within range");
+            assert!(
+                (0..300).contains(&slot(NodeId(9))),
+                "a non-voter also gets a delay within range"
+            );
         }
     }
 

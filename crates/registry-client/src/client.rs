@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Address, ConfigError, RegistryClientConfig};
-use crate::details::{SchemaResponse, SchemaDetails};
+use crate::details::{SchemaDetails, SchemaResponse};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
@@ -219,14 +219,16 @@ impl RegistryClient {
         self.post_schema(subject, schema, normalize, &path).await
     }
 
-/// The former name of [`Self::look_up`].
-#[deprecated(note = "use `look_up`")]
-pub async fn looked_up(
+    /// The former name of [`Self::look_up`].
+    #[deprecated(note = "use `look_up`")]
+    pub async fn looked_up(
         &self,
         subject: &str,
         schema: &Schema,
         normalize: bool,
-    ) -> Result<Arc<SchemaDetails>, ClientError> { self.look_up(subject, schema, normalize).await }
+    ) -> Result<Arc<SchemaDetails>, ClientError> {
+        self.look_up(subject, schema, normalize).await
+    }
 
     async fn post_schema(
         &self,
@@ -239,7 +241,8 @@ pub async fn looked_up(
         if let Some(known) = self.cache.lock().sent.get(&key) {
             return Ok(Arc::clone(known));
         }
-        let response: SchemaResponse = self.send(Method::POST, path, serde_json::to_vec(schema)?).await?;
+        let response: SchemaResponse =
+            self.send(Method::POST, path, serde_json::to_vec(schema)?).await?;
         let details = Arc::new(response.into_submitted(schema)?);
         self.cache.lock().sent.insert(key, Arc::clone(&details));
         Ok(details)
@@ -309,7 +312,11 @@ pub async fn looked_up(
         Ok(self.latest_version(subject, properties).await?.details)
     }
 
-    async fn latest_version(&self, subject: &str, properties: &Properties) -> Result<Version, ClientError> {
+    async fn latest_version(
+        &self,
+        subject: &str,
+        properties: &Properties,
+    ) -> Result<Version, ClientError> {
         let is_fresh =
             |at: &Instant| self.config.latest_ttl.is_none_or(|limit| at.elapsed() < limit);
         let key = (subject.to_owned(), properties.clone());
@@ -515,7 +522,9 @@ fn read<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, Clien
         return Ok(serde_json::from_slice(body)?);
     }
     Err(match serde_json::from_slice(body) {
-        Ok(ErrorResponse { error_code, message }) => ClientError::Refused { code: error_code, message },
+        Ok(ErrorResponse { error_code, message }) => {
+            ClientError::Refused { code: error_code, message }
+        }
         Err(_) => {
             let message = String::from_utf8_lossy(body).trim().to_owned();
             ClientError::Refused { code: status.as_u16().into(), message }

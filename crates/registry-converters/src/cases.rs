@@ -110,7 +110,8 @@ fn read<F: Format>(line: &Json, schema: &ParsedSchema, data: &[u8]) -> (String, 
         .to_connect_schema(schema, &path, version)
         .expect("the schema converts")
         .expect("the value is present");
-    let value = format.read(schema, &path, Some(&connect_schema), data).expect("the data is readable");
+    let value =
+        format.read(schema, &path, Some(&connect_schema), data).expect("the data is readable");
     // Serialize a null value to get only the schema.
     let optional = Schema { optional: true, ..(*connect_schema).clone() };
     let bytes =

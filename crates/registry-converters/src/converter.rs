@@ -182,7 +182,8 @@ impl<F: Format> RegistryConverter<F> {
         let found = Mutex::new(Instant::now());
         let topic = topic.to_owned();
         let connect = schema.cloned();
-        let writer = Writer { topic, connect, schema: resolved.map_err(failed)?, looked_up_at: found };
+        let writer =
+            Writer { topic, connect, schema: resolved.map_err(failed)?, looked_up_at: found };
         let mut writers = self.writers.lock();
         writers.retain(|one| !one.is_for(&writer.topic, schema));
         if writers.len() == SCHEMAS_MAX {
@@ -394,7 +395,8 @@ mod tests {
                 let mut stream = stream.expect("a connection");
                 let request_line = request(&mut stream);
                 seen.lock().push(request_line.clone());
-                let is_rejected = request_line.starts_with("post ") && std::mem::take(&mut is_unavailable);
+                let is_rejected =
+                    request_line.starts_with("post ") && std::mem::take(&mut is_unavailable);
                 let (status, body) = if is_rejected {
                     (500, r#"{"error_code":50001,"message":"no broker"}"#)
                 } else if request_line.contains("/associations/") {

@@ -14,11 +14,11 @@ mod avro_encoder;
 mod cases;
 mod converter;
 mod json_schema;
-mod known;
 #[cfg(test)]
 mod leaves;
 mod options;
 mod protobuf;
+mod struct_cache;
 
 use ottla_connect_api::convert::ConverterPlugin;
 

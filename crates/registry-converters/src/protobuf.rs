@@ -5,9 +5,9 @@
 //! - [`to_connect_schema`]: converts Protobuf schemas to Connect schemas
 //! - [`write`], [`read`]: convert values
 
-mod describe;
+mod from_connect;
 mod read;
-mod understand;
+mod to_connect;
 mod write;
 
 use std::sync::Arc;
@@ -250,7 +250,8 @@ mod tests {
         let format = Protobuf::new(&Properties::new());
         let legacy = format.to_legacy_schema_text(Some(&schema)).expect("a schema");
         assert!(legacy.contains("map<string, int32> counts = 9;"), "{legacy}");
-        let (text, read) = round_trip(&SchemaAndValue { schema: Some(schema), value: input.clone() });
+        let (text, read) =
+            round_trip(&SchemaAndValue { schema: Some(schema), value: input.clone() });
         // The schemas gain field numbers, so compare the string forms, which show only values.
         assert_eq!(read.to_string(), input.to_string(), "{text}");
         assert!(text.contains("package com.acme;") && text.contains("message Order"), "{text}");

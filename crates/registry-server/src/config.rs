@@ -166,10 +166,10 @@ fn uses_inter_instance_https(settings: &Values, listeners: &[String]) -> Result<
 fn client(
     values: &BTreeMap<String, String>,
 ) -> Result<(ClientConfig, impl Iterator<Item = String>), StartError> {
-    let client_settings = values
-        .iter()
-        .filter(|(key, _)| KEYS.iter().all(|own| own.name != **key))
-        .filter_map(|(key, value)| Some((key.strip_prefix(KAFKASTORE_PREFIX)?.to_owned(), value.clone())));
+    let client_settings =
+        values.iter().filter(|(key, _)| KEYS.iter().all(|own| own.name != **key)).filter_map(
+            |(key, value)| Some((key.strip_prefix(KAFKASTORE_PREFIX)?.to_owned(), value.clone())),
+        );
     let mut values: BTreeMap<String, String> = client_settings.collect();
     let servers = values.entry("bootstrap.servers".to_owned());
     let servers = servers.or_insert_with(|| "localhost:9092".to_owned());
@@ -215,7 +215,10 @@ mod tests {
         assert_eq!(config.listeners, ["0.0.0.0:8081"]);
         assert_eq!(config.client.bootstrap_servers, ["a:9092", "b:9092"]);
         assert_eq!(config.compatibility_level, Level::Full);
-        assert_eq!((config.host_name.as_deref(), config.is_leader_eligible), (Some("registry-1"), false));
+        assert_eq!(
+            (config.host_name.as_deref(), config.is_leader_eligible),
+            (Some("registry-1"), false)
+        );
         assert_eq!(config.group_session_timeout, Duration::from_secs(6));
         assert_eq!(
             warnings,

@@ -8,12 +8,12 @@
 //! - `schemas`, `subjects`, `tags`, `settings`, `associations`, `server_metadata`: the endpoints
 //! - `entity`: the JSON representation of schemas
 
+mod access;
 mod associations;
-mod call;
 mod entity;
 mod forward;
-mod front;
 mod reply;
+mod request_context;
 mod schemas;
 mod server_metadata;
 mod settings;
@@ -146,7 +146,8 @@ impl RegistryServer {
 /// Returns the identity to advertise to other instances. As in Confluent Schema Registry, it
 /// defaults to the last listener that uses the inter-instance protocol.
 fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> Identity {
-    let matches = |one: &&(Address, HttpListener)| one.0.is_secure == config.uses_inter_instance_https;
+    let matches =
+        |one: &&(Address, HttpListener)| one.0.is_secure == config.uses_inter_instance_https;
     let listener = listeners.iter().rfind(matches).or(listeners.last());
     let host = config
         .host_name

@@ -23,7 +23,8 @@ pub(crate) async fn prepare(
         StartError::new(format!("cannot create or read the topic {topic} at {servers}"), error)
             .hint("check kafkastore.bootstrap.servers, and that a broker runs there")
     };
-    let replicas = ottla_state_topic::cap_replication_factor(admin, config.replication_factor).await;
+    let replicas =
+        ottla_state_topic::cap_replication_factor(admin, config.replication_factor).await;
     let new = NewTopic {
         name: topic.clone(),
         partitions: Some(1),

@@ -83,7 +83,8 @@ impl State {
 #[test]
 fn strong_association_creates_and_deletes_its_schema() {
     let mut state = State(Registry::default());
-    let both = || vec![association("key", None, Some(INT)), association("value", None, Some("\"long\""))];
+    let both =
+        || vec![association("key", None, Some(INT)), association("value", None, Some("\"long\""))];
     let made = state.associate(topic_request("orders", both()), true);
     assert_eq!(made, Ok(vec![":.lkc:orders-key".to_owned(), ":.lkc:orders-value".to_owned()]));
     assert_eq!(state.subjects(), [":.lkc:orders-key", ":.lkc:orders-value"]);
@@ -106,14 +107,21 @@ fn weak_association_borrows_a_subject() {
     let weak = |subject: &str| vec![association("value", Some(subject), None)];
     assert_eq!(state.associate(topic_request("a", weak("shared")), true), Err(40907));
     state.register("shared", INT);
-    assert_eq!(state.associate(topic_request("a", weak("shared")), true), Ok(vec!["shared".to_owned()]));
+    assert_eq!(
+        state.associate(topic_request("a", weak("shared")), true),
+        Ok(vec!["shared".to_owned()])
+    );
     assert_eq!(
         state.associate(topic_request("b", weak("shared")), false),
         Ok(vec!["shared".to_owned()])
     );
     assert_eq!(state.associate(topic_request("b", weak(":.lkc:b-value")), true), Err(42212));
     let strong = vec![association("key", None, Some(INT))];
-    assert_eq!(state.associate(topic_request("a", strong), true), Err(42212), "the two kinds cannot be mixed");
+    assert_eq!(
+        state.associate(topic_request("a", strong), true),
+        Err(42212),
+        "the two kinds cannot be mixed"
+    );
     assert_eq!(state.dissociate("a", false), Ok(()));
     assert_eq!(state.subjects(), ["shared"]);
 }
@@ -122,14 +130,20 @@ fn weak_association_borrows_a_subject() {
 fn requests_that_contradict_themselves_are_rejected() {
     let mut state = State(Registry::default());
     state.register("s", INT);
-    let weak_with_schema =
-        AssociationRequest { lifecycle: Some(Lifecycle::Weak), ..association("value", None, Some(INT)) };
-    let unfrozen = AssociationRequest { frozen: Some(false), ..association("value", None, Some(INT)) };
+    let weak_with_schema = AssociationRequest {
+        lifecycle: Some(Lifecycle::Weak),
+        ..association("value", None, Some(INT))
+    };
+    let unfrozen =
+        AssociationRequest { frozen: Some(false), ..association("value", None, Some(INT)) };
     for (associations, reason) in [
         (vec![], "none"),
         (vec![association("other", None, Some(INT))], "another type"),
         (vec![association("value", None, None)], "no subject"),
-        (vec![association("value", Some("s"), None), association("value", Some("s"), None)], "twice"),
+        (
+            vec![association("value", Some("s"), None), association("value", Some("s"), None)],
+            "twice",
+        ),
         (vec![weak_with_schema], "weak, with a schema"),
         (vec![unfrozen], "strong, and not frozen"),
     ] {

@@ -123,7 +123,9 @@ fn differences(case: &Value, directory: &Path, policy: Policy) -> Result<Differe
 fn text_of(schema: &Value, directory: &Path) -> Option<String> {
     match schema.as_str() {
         None => Some(schema.to_string()),
-        Some(file) if file.ends_with(".proto") => std::fs::read_to_string(directory.join(file)).ok(),
+        Some(file) if file.ends_with(".proto") => {
+            std::fs::read_to_string(directory.join(file)).ok()
+        }
         Some(text) => Some(text.to_owned()),
     }
 }

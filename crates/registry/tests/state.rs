@@ -562,7 +562,8 @@ fn execute(registry: &mut Registry, request: Request) -> Result<Response, u32> {
 fn apply(registry: &mut Registry, entries: &[Entry]) {
     for entry in entries {
         let (key, value) = entry.encode();
-        let read = Entry::decode(&key, value.as_deref()).expect("valid").expect("a known record type");
+        let read =
+            Entry::decode(&key, value.as_deref()).expect("valid").expect("a known record type");
         assert_eq!(read, *entry);
         registry.apply_entry(&read);
     }
@@ -685,7 +686,8 @@ fn tombstone_keys(registry: &mut Registry, request: Request) -> Vec<String> {
         written.extend(registry.keys_of(entry).into_iter().map(|key| (key, value.clone())));
     }
     for (key, value) in &written {
-        let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("a known record type");
+        let entry =
+            Entry::decode(key, value.as_deref()).expect("readable").expect("a known record type");
         registry.apply_written(key, &entry, 8);
     }
     let tombstone_keys = written.into_iter().filter(|(_, value)| value.is_none());
@@ -920,7 +922,8 @@ fn unreadable_records_keep_their_ids_and_versions() {
     let mut restarted = Registry::default();
     restarted.apply_unread(key(3).as_bytes(), Some(b"?"));
     for (key, value) in &topic {
-        let entry = Entry::decode(key, value.as_deref()).expect("readable").expect("a known record type");
+        let entry =
+            Entry::decode(key, value.as_deref()).expect("readable").expect("a known record type");
         restarted.apply_written(key, &entry, 1);
     }
     assert_eq!(run(&mut restarted, register("s", "\"long\"")), "409");
@@ -1006,7 +1009,9 @@ fn old_avro_schemas_may_have_names_that_are_rejected_today() {
         &mut registry,
         &[(&key("s"), Some(&value("s", 1, &old))), (&key("t"), Some(&value("t", 2, &space)))],
     );
-    let found = registry.lookup(&Subject::parse("s"), avro(&old), false).expect("the lookup should succeed");
+    let found = registry
+        .lookup(&Subject::parse("s"), avro(&old), false)
+        .expect("the lookup should succeed");
     assert_eq!((found.0, found.1.id), (1, 1));
     assert_eq!(run(&mut registry, register("s", &old)), "1/1");
     assert_eq!(run(&mut registry, register("u", &old)), "42201");

@@ -16,7 +16,11 @@ fn check_case(kind: SchemaType, rows: &[(&str, &str, bool, bool)]) {
         };
         for (reader, writer, expected) in [(new, old, forth), (old, new, back)] {
             let found = reads(reader, writer);
-            assert_eq!(found.is_empty(), *expected, "reader: {reader}\nwriter: {writer}\n{found:?}");
+            assert_eq!(
+                found.is_empty(),
+                *expected,
+                "reader: {reader}\nwriter: {writer}\n{found:?}"
+            );
         }
     }
 }

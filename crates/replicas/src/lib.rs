@@ -36,12 +36,12 @@ mod waiters;
 pub mod fixture;
 
 pub use cleaner::{Cleaner, CleanerReport};
-pub use fetchers::{BrokerConnections, BrokerListener, BrokerConnectionError, FetcherConfig};
+pub use fetchers::{BrokerConnectionError, BrokerConnections, BrokerListener, FetcherConfig};
 pub use object_storage::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTopicReport};
 pub use partition::{
-    AppendOptions, PartitionAppendError, Counters, Counts, DeleteRecordsOutcome, Fetch, FetchResult, FutureUsage, IsrDecision,
-    IsrProposal, OffsetQuery, Partition, PartitionRequest, ReadableFollower, SettingsSource,
-    Tier, TopicSettings, Traffic, LogUsage, timestamp,
+    AppendOptions, Counters, Counts, DeleteRecordsOutcome, Fetch, FetchResult, FutureUsage,
+    IsrDecision, IsrProposal, LogUsage, OffsetQuery, Partition, PartitionAppendError,
+    PartitionRequest, ReadableFollower, SettingsSource, Tier, TopicSettings, Traffic, timestamp,
 };
 pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{
@@ -49,4 +49,4 @@ pub use replica_manager::{
     OpenDirectory, Placement, ReplicaManager, ReplicaManagerParts, TopicReplicas,
     assignment_request,
 };
-pub use waiters::{Registration, WakeCondition, Waiter, Waiters};
+pub use waiters::{Registration, Waiter, Waiters, WakeCondition};

@@ -188,7 +188,10 @@ mod tests {
         let first = Arc::new(Waiters::default());
         let second = Arc::new(Waiters::default());
         let waiter = Waiter::for_bytes(100);
-        let _registration = (first.register(&waiter, WakeCondition::Bytes), second.register(&waiter, WakeCondition::Bytes));
+        let _registration = (
+            first.register(&waiter, WakeCondition::Bytes),
+            second.register(&waiter, WakeCondition::Bytes),
+        );
         first.readable(60);
         assert!(!is_awake(&waiter));
         second.readable(40);

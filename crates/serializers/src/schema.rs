@@ -15,7 +15,7 @@ use ottla_registry_client::{Guid, RegistryClient, RuleSet, Schema, SchemaDetails
 
 use crate::config::SerializerConfig;
 use crate::error::Error;
-use crate::settings::{SchemaChoice, IdLocation, ReaderSettings, WriterSettings, strict_key};
+use crate::settings::{IdLocation, ReaderSettings, SchemaChoice, WriterSettings, strict_key};
 
 /// Fetches the schemas that `schema` references, and parses it.
 ///
@@ -109,7 +109,8 @@ impl WriterSettings {
         };
         // The registered schema differs from the caller's only in formatting, if at all, so there
         // is no need to parse it again.
-        let is_this = config.auto_register || self.choice == SchemaChoice::Default && !config.use_latest;
+        let is_this =
+            config.auto_register || self.choice == SchemaChoice::Default && !config.use_latest;
         if is_this {
             return WriterSchema::new(&details, parsed, &self.rules);
         }
@@ -145,7 +146,8 @@ impl WriterSettings {
     /// Returns how often the writer schema is looked up again, or `None` if it is never refreshed.
     #[must_use]
     pub fn refresh_interval(&self, registry: &RegistryClient) -> Option<Duration> {
-        let follows = matches!(self.choice, SchemaChoice::WithMetadata(_)) && !self.config.auto_register;
+        let follows =
+            matches!(self.choice, SchemaChoice::WithMetadata(_)) && !self.config.auto_register;
         let default = self.config.refresh_interval(registry);
         if follows { registry.latest_ttl() } else { default }
     }

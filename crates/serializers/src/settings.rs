@@ -44,10 +44,6 @@ pub enum IdLocation {
     Header,
 }
 
-/// The former name of [`IdLocation`].
-#[deprecated(note = "use `IdLocation`")]
-pub use self::IdLocation as IdPlace;
-
 /// Selects the writer schema when automatic registration is disabled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SchemaChoice {
@@ -300,7 +296,10 @@ mod tests {
         assert_eq!(location(""), Ok(IdLocation::Prefix));
         let class = "io.confluent.kafka.serializers.schema.id.HeaderSchemaIdSerializer";
         assert_eq!(location(&format!("key.schema.id.serializer={class}")), Ok(IdLocation::Header));
-        assert_eq!(location(&format!("value.schema.id.serializer={class}")), Ok(IdLocation::Prefix));
+        assert_eq!(
+            location(&format!("value.schema.id.serializer={class}")),
+            Ok(IdLocation::Prefix)
+        );
         assert!(location("key.schema.id.serializer=com.acme.Own").is_err());
     }
 

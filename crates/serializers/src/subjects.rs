@@ -150,8 +150,10 @@ mod tests {
                 .collect();
             SubjectNames::from_properties(Field::Value, &pairs)
         };
-        let associated =
-            |cluster: &str, rule| SubjectNames { cluster: Some(cluster.to_owned()), fallback: rule };
+        let associated = |cluster: &str, rule| SubjectNames {
+            cluster: Some(cluster.to_owned()),
+            fallback: rule,
+        };
         let topic = Some(SubjectNameStrategy::TopicName);
         assert_eq!(read(""), Ok(associated("-", topic)));
         let package = "value.subject.name.strategy=io.confluent.kafka.serializers.subject";

@@ -17,7 +17,7 @@ use super::cold_snapshots::ColdCheck;
 use super::config::Config;
 use super::partition::SharePartition;
 use super::record::{Change, Record};
-use super::request::{PartitionKey, ShareStateError, Request, Response};
+use super::request::{PartitionKey, Request, Response, ShareStateError};
 
 /// Stores the state of the share partitions that map to one `__share_group_state` partition.
 #[derive(Clone, Debug)]

@@ -11,8 +11,8 @@ use ottla_wire::messages::{
 
 use super::coordinator::ShareCoordinator;
 use super::partition::SharePartition;
-use super::request::{PartitionKey, ShareStateError, Response};
-use super::writes::{StateUpdate, NEGATIVE_LEADER_EPOCH, NEGATIVE_PARTITION, outcome};
+use super::request::{PartitionKey, Response, ShareStateError};
+use super::writes::{NEGATIVE_LEADER_EPOCH, NEGATIVE_PARTITION, StateUpdate, outcome};
 
 const UNINITIALIZED: &str = "Read operation on uninitialized share partition not allowed.";
 

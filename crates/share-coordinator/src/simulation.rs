@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_sim::{Crash, SimRng, SeedGuard, MachineHarness, seeds};
+use ottla_sim::{Crash, MachineHarness, SeedGuard, SimRng, seeds};
 use ottla_state_machine::Token;
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::write_share_group_state_request::StateBatch;
@@ -110,7 +110,10 @@ impl World {
 
     fn check(&mut self, pending: PendingRequest, response: Response) {
         match (pending, response) {
-            (PendingRequest::Initialize { share, state_epoch }, Response::Initialized(response)) => {
+            (
+                PendingRequest::Initialize { share, state_epoch },
+                Response::Initialized(response),
+            ) => {
                 assert_eq!(response.error_code, ErrorCode::None.code());
                 let leader_epoch = self.shares[share].leader_epoch;
                 self.shares[share] =
@@ -289,14 +292,22 @@ impl World {
             self.begin(share);
             self.read(share);
             let fenced_below = self.shares[share].fenced_below;
-            assert_eq!(fenced_below, self.shares[share].leader_epoch, "the latest leader should have read the state");
+            assert_eq!(
+                fenced_below, self.shares[share].leader_epoch,
+                "the latest leader should have read the state"
+            );
         }
         let (running, loaded) = self.harness.running_and_replayed();
         for (key, known) in &running.partitions {
             let loaded = &loaded.partitions[key];
             assert_eq!(known.batches, loaded.batches);
             let position = |partition: &super::partition::SharePartition| {
-                (partition.state_epoch, partition.leader_epoch, partition.start_offset, partition.delivery_complete_count)
+                (
+                    partition.state_epoch,
+                    partition.leader_epoch,
+                    partition.start_offset,
+                    partition.delivery_complete_count,
+                )
             };
             assert_eq!(position(known), position(loaded));
             let reached = (known.start_offset, known.delivery_complete_count);

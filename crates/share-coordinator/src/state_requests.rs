@@ -75,7 +75,7 @@ macro_rules! state_request {
             type Part = $request_module::PartitionData;
             type Outcome = $response_module::PartitionResult;
 
-            const FAILURE: &'static str = $failure;
+            const ERROR_PREFIX: &'static str = $failure;
 
             fn into_parts(self) -> (String, Vec<(Uuid, Self::Part)>) {
                 let parts = self.topics.into_iter().flat_map(|topic| {
@@ -110,18 +110,18 @@ macro_rules! state_request {
                 PartitionKey { topic_id, group_id: group_id.to_owned(), partition: part.partition }
             }
 
-            fn question($key: PartitionKey, $part: Self::Part) -> Request {
+            fn coordinator_request($key: PartitionKey, $part: Self::Part) -> Request {
                 $question
             }
 
-            fn answer(response: Response) -> Option<Self::Outcome> {
+            fn extract_outcome(response: Response) -> Option<Self::Outcome> {
                 match response {
                     Response::$answer(outcome) => Some(outcome),
                     _ => None,
                 }
             }
 
-            fn refused(partition: i32, code: ErrorCode, message: String) -> Self::Outcome {
+            fn error_outcome(partition: i32, code: ErrorCode, message: String) -> Self::Outcome {
                 Self::Outcome {
                     partition,
                     error_code: code.code(),

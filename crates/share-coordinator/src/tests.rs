@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
-use ottla_sim::{Subject, MachineHarness};
+use ottla_sim::{MachineHarness, Subject};
 use ottla_state_machine::{Runner, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::codec::Message;
@@ -96,7 +96,8 @@ fn replayed<R: StateRequest>(
         runner.appended(end);
         replies = runner.committed(end);
     }
-    let outcome = R::extract_outcome(replies.remove(0).response).expect("a response of the matching type");
+    let outcome =
+        R::extract_outcome(replies.remove(0).response).expect("a response of the matching type");
     let response = R::response(vec![(*topic_id, outcome)]);
     (response.encode_to_bytes(version).expect("a response"), step.records)
 }
@@ -142,7 +143,9 @@ fn responses_and_records_match_kafka_byte_for_byte() {
     let mut loaded =
         Runner::new(ShareCoordinator::new(config, metadata(&[Uuid::from_bytes(topic)], 1)), 10);
     for (offset, (key, value)) in golden.iter().enumerate() {
-        let record = Record::decode(key, value.as_ref()).expect("the record should decode").expect("a known record type");
+        let record = Record::decode(key, value.as_ref())
+            .expect("the record should decode")
+            .expect("a known record type");
         loaded.replay(offset as i64, &record);
     }
     assert_eq!(loaded.machine().partitions, runner.machine().partitions);

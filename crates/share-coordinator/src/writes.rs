@@ -21,7 +21,7 @@ use super::batches::{StateBatch, StateBatches};
 use super::coordinator::ShareCoordinator;
 use super::partition::SharePartition;
 use super::record::{Change, Record};
-use super::request::{PartitionKey, ShareStateError, Response};
+use super::request::{PartitionKey, Response, ShareStateError};
 
 pub(super) const NEGATIVE_PARTITION: &str = "The partition id cannot be a negative number.";
 pub(super) const NEGATIVE_LEADER_EPOCH: &str = "The leader epoch cannot be a negative number.";
@@ -72,7 +72,11 @@ impl ShareCoordinator {
         decision
     }
 
-    fn check_initialize(&self, key: &PartitionKey, state_epoch: i32) -> Result<(), ShareStateError> {
+    fn check_initialize(
+        &self,
+        key: &PartitionKey,
+        state_epoch: i32,
+    ) -> Result<(), ShareStateError> {
         if key.partition < 0 {
             return Err(ShareStateError::invalid(NEGATIVE_PARTITION));
         }

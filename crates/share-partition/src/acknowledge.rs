@@ -95,7 +95,11 @@ impl SharePartition {
         Ok(waits.then_some(write))
     }
 
-    fn check(&self, member: &str, acknowledgement: &Acknowledgement) -> Result<(), AcknowledgeError> {
+    fn check(
+        &self,
+        member: &str,
+        acknowledgement: &Acknowledgement,
+    ) -> Result<(), AcknowledgeError> {
         let Acknowledgement { first_offset, last_offset, kind } = *acknowledgement;
         let first = first_offset.max(self.window.start());
         if last_offset < first {
@@ -106,10 +110,16 @@ impl SharePartition {
         }
         if last_offset >= self.window.end() {
             let is_all_past = first_offset >= self.window.end();
-            return Err(if is_all_past { AcknowledgeError::PastAcquired } else { AcknowledgeError::EndPastAcquired });
+            return Err(if is_all_past {
+                AcknowledgeError::PastAcquired
+            } else {
+                AcknowledgeError::EndPastAcquired
+            });
         }
         for (_, run) in self.window.between(first, last_offset) {
-            let RecordState::Acquired(lock) = &run.state else { return Err(AcknowledgeError::NotAcquired) };
+            let RecordState::Acquired(lock) = &run.state else {
+                return Err(AcknowledgeError::NotAcquired);
+            };
             if *lock.member != *member {
                 return Err(AcknowledgeError::NotOwner);
             }
@@ -118,18 +128,15 @@ impl SharePartition {
             }
         }
         match kind {
-            AcknowledgeType::Renew if !self.limits.may_renew => Err(AcknowledgeError::RenewalDisabled),
+            AcknowledgeType::Renew if !self.limits.may_renew => {
+                Err(AcknowledgeError::RenewalDisabled)
+            }
             _ => Ok(()),
         }
     }
 
     /// Applies one acknowledgment. Returns true if it must be persisted.
-    fn apply(
-        &mut self,
-        acknowledgement: &Acknowledgement,
-        write: u64,
-        now: MonotonicTime,
-    ) -> bool {
+    fn apply(&mut self, acknowledgement: &Acknowledgement, write: u64, now: MonotonicTime) -> bool {
         let Acknowledgement { first_offset, last_offset, kind } = *acknowledgement;
         let first = first_offset.max(self.window.start());
         if last_offset < first {

@@ -8,7 +8,7 @@ use crate::limits::Limits;
 use crate::order::BlockedOffsets;
 use crate::share_partition::SharePartition;
 use crate::storage::release_run;
-use crate::window::{Lock, Run, RecordState};
+use crate::window::{Lock, RecordState, Run};
 
 /// Lowest delivery count at which records can be treated as possible poison records and delivered
 /// in smaller ranges.
@@ -73,8 +73,15 @@ impl SharePartition {
         let limits = self.limits;
         let blocked = self.blocked_offsets();
         let left = request.records_max;
-        let mut acquired =
-            AcquireProgress { request, limits, now, blocked, left, redelivery_left: None, ranges: Vec::new() };
+        let mut acquired = AcquireProgress {
+            request,
+            limits,
+            now,
+            blocked,
+            left,
+            redelivery_left: None,
+            ranges: Vec::new(),
+        };
         let mut next = request.fetch_offset;
         for batch in batches {
             // A full window cannot grow, but offsets already in it can be acquired again.
@@ -112,7 +119,12 @@ impl SharePartition {
 
     /// Acquires the available records in a batch. Returns false if the member should get no more
     /// records.
-    fn acquire_batch(&mut self, first: i64, batch: &LogBatch, acquired: &mut AcquireProgress<'_>) -> bool {
+    fn acquire_batch(
+        &mut self,
+        first: i64,
+        batch: &LogBatch,
+        acquired: &mut AcquireProgress<'_>,
+    ) -> bool {
         let mut next = first;
         while let Some((first, last, run)) = self.next_free(next, &acquired.blocked)
             && first <= batch.last_offset
@@ -144,7 +156,9 @@ impl SharePartition {
             self.window.update(first, last, |run| acquired.lock_run(run));
             acquired.add_range(first, last, deliveries + 1);
             acquired.redelivery_left = part.map(|part| part - (last - first + 1));
-            if acquired.redelivery_left == Some(0) || (acquired.request.is_exact && acquired.left <= 0) {
+            if acquired.redelivery_left == Some(0)
+                || (acquired.request.is_exact && acquired.left <= 0)
+            {
                 return false;
             }
         }
@@ -153,7 +167,11 @@ impl SharePartition {
 
     /// Returns the first offset, last offset and run of the next acquirable range at or after
     /// `next`.
-    pub(crate) fn next_free(&self, mut next: i64, blocked: &BlockedOffsets) -> Option<(i64, i64, &Run)> {
+    pub(crate) fn next_free(
+        &self,
+        mut next: i64,
+        blocked: &BlockedOffsets,
+    ) -> Option<(i64, i64, &Run)> {
         while let Some((first, run)) = self.window.ready_from(next)
             && first < blocked.from
         {

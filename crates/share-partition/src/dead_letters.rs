@@ -33,7 +33,8 @@ impl SharePartition {
             let RecordState::Archiving(cause) = run.state else { return None };
             let last_offset = run.last;
             let delivery_count = run.deliveries;
-            let undeliverable = UndeliverableRange { first_offset, last_offset, delivery_count, cause };
+            let undeliverable =
+                UndeliverableRange { first_offset, last_offset, delivery_count, cause };
             self.is_stored(first_offset, run).then_some(undeliverable)
         })
     }
@@ -46,7 +47,10 @@ impl SharePartition {
             return;
         }
         self.window.update(first, undeliverable.last_offset, |run| {
-            assert!(matches!(run.state, RecordState::Archiving(_)), "only `archive` moves records out of the archiving state");
+            assert!(
+                matches!(run.state, RecordState::Archiving(_)),
+                "only `archive` moves records out of the archiving state"
+            );
             run.state = RecordState::Archived;
             run.is_unsaved = true;
         });

@@ -39,10 +39,10 @@ pub mod storage;
 mod stored_bounds;
 mod window;
 
-pub use acknowledge::{AcknowledgeType, Acknowledgement, AcknowledgeError};
-pub use acquire::{AcquiredRange, AcquireRequest, LogBatch};
+pub use acknowledge::{AcknowledgeError, AcknowledgeType, Acknowledgement};
+pub use acquire::{AcquireRequest, AcquiredRange, LogBatch};
 pub use dead_letters::{DeadLetterCause, UndeliverableRange};
 pub use limits::Limits;
 pub use order::{Key, NeededKeys};
 pub use share_partition::{RangeBackoff, SharePartition};
-pub use storage::{NO_START_OFFSET, StateBatch, StoredState, StoredWindow, StateWrite};
+pub use storage::{NO_START_OFFSET, StateBatch, StateWrite, StoredState, StoredWindow};

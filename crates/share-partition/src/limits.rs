@@ -60,11 +60,20 @@ impl Limits {
 
     /// Returns the outcome for a record that the group gives up on.
     pub(crate) fn undeliverable(&self, cause: DeadLetterCause) -> DeliveryOutcome {
-        if self.has_dead_letters { DeliveryOutcome::Archiving(cause) } else { DeliveryOutcome::Archived }
+        if self.has_dead_letters {
+            DeliveryOutcome::Archiving(cause)
+        } else {
+            DeliveryOutcome::Archived
+        }
     }
 
     /// Returns the new state of records whose delivery ends at `now`.
-    pub(crate) fn state_after(&self, ending: DeliveryOutcome, deliveries: i16, now: MonotonicTime) -> RecordState {
+    pub(crate) fn state_after(
+        &self,
+        ending: DeliveryOutcome,
+        deliveries: i16,
+        now: MonotonicTime,
+    ) -> RecordState {
         match ending {
             DeliveryOutcome::Available => {
                 let backoff = self.backoff_after(deliveries);

@@ -152,7 +152,11 @@ mod tests {
         fn new(keys: &str) -> Self {
             let limits = Limits { is_ordered: true, ..Limits::default() };
             let mut partition = SharePartition::load(StoredWindow::default(), limits);
-            assert_eq!(partition.fetch_offset(), None, "no record should be delivered before its key is known");
+            assert_eq!(
+                partition.fetch_offset(),
+                None,
+                "no record should be delivered before its key is known"
+            );
             let known = (0..).zip(keys.bytes()).filter_map(|(offset, key)| match key {
                 b'-' => None,
                 b'?' => Some((offset, Key::Unknown)),
@@ -178,8 +182,11 @@ mod tests {
         }
 
         fn acknowledge(&mut self, offset: i64, kind: AcknowledgeType) {
-            let acknowledgement = Acknowledgement { first_offset: offset, last_offset: offset, kind };
-            self.0.acknowledge("m", &[acknowledgement], MonotonicTime::ZERO).expect("the member holds the records");
+            let acknowledgement =
+                Acknowledgement { first_offset: offset, last_offset: offset, kind };
+            self.0
+                .acknowledge("m", &[acknowledgement], MonotonicTime::ZERO)
+                .expect("the member holds the records");
             assert_eq!(self.acquire(), [], "the next record waits for the write");
             let write = self.0.take_write().expect("a change");
             self.0.complete_write(write.number, true, MonotonicTime::ZERO);

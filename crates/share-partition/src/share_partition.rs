@@ -117,7 +117,11 @@ impl SharePartition {
         let runs = self.window.between(self.window.start(), self.window.end());
         let backoffs = runs.filter_map(|(first_offset, run)| {
             let RecordState::Available { from: Some(from) } = run.state else { return None };
-            Some(RangeBackoff { first_offset, last_offset: run.last, left: from.0.checked_sub(now.0)? })
+            Some(RangeBackoff {
+                first_offset,
+                last_offset: run.last,
+                left: from.0.checked_sub(now.0)?,
+            })
         });
         backoffs.collect()
     }

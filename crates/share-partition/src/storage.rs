@@ -7,7 +7,7 @@ use crate::limits::Limits;
 use crate::order::Keys;
 use crate::share_partition::SharePartition;
 use crate::stored_bounds::StoredBounds;
-use crate::window::{PendingAcknowledgement, Run, RecordState, Window};
+use crate::window::{PendingAcknowledgement, RecordState, Run, Window};
 
 /// The stored start offset of a share partition whose leader has not chosen one yet.
 pub const NO_START_OFFSET: i64 = -1;
@@ -316,8 +316,13 @@ mod tests {
         for is_stored in [false, true] {
             let write = partition.take_write().expect("a change");
             assert_eq!((write.start_offset, write.delivered), (0, 1));
-            let [undeliverable] = write.batches[..] else { panic!("expected exactly one batch, got {write:?}") };
-            assert_eq!((undeliverable.state, undeliverable.delivery_count), (StoredState::Archived, 1));
+            let [undeliverable] = write.batches[..] else {
+                panic!("expected exactly one batch, got {write:?}")
+            };
+            assert_eq!(
+                (undeliverable.state, undeliverable.delivery_count),
+                (StoredState::Archived, 1)
+            );
             assert_eq!((partition.start_offset(), partition.take_write()), (0, None));
             assert!(partition.complete_write(write.number, is_stored, expiry));
         }

@@ -6,7 +6,7 @@
 //! name restarts its epochs. However, writes never lower the start offset or remove a batch after
 //! it, so any state outside these bounds must have been replaced.
 
-use crate::storage::{NO_START_OFFSET, StoredWindow, StateWrite};
+use crate::storage::{NO_START_OFFSET, StateWrite, StoredWindow};
 
 /// Bounds on the persisted state. They are not exact, because a write that failed may still have
 /// been applied.
@@ -26,8 +26,12 @@ pub(crate) struct StoredBounds {
 
 impl StoredBounds {
     /// The bounds of a share partition without a stored start offset.
-    pub const EMPTY: Self =
-        Self { start_min: NO_START_OFFSET, start_max: NO_START_OFFSET, end: NO_START_OFFSET, progress: NO_START_OFFSET };
+    pub const EMPTY: Self = Self {
+        start_min: NO_START_OFFSET,
+        start_max: NO_START_OFFSET,
+        end: NO_START_OFFSET,
+        progress: NO_START_OFFSET,
+    };
 
     /// The bounds for a freshly loaded state.
     pub fn loaded(start_offset: i64, end: i64, progress: i64) -> Self {

@@ -36,8 +36,13 @@ pub struct ProducerState {
 
 impl ProducerState {
     /// A new producer.
-    pub const UNKNOWN: ProducerState =
-        ProducerState { epoch: ProducerEpoch(0), next_sequence: 0, open: None, last: None, last_timestamp_ms: 0 };
+    pub const UNKNOWN: ProducerState = ProducerState {
+        epoch: ProducerEpoch(0),
+        next_sequence: 0,
+        open: None,
+        last: None,
+        last_timestamp_ms: 0,
+    };
 
     /// Returns whether the log may have expired this producer. There is some slack, because the
     /// cleaner may have removed the producer's latest records, which are a few milliseconds newer
@@ -45,7 +50,8 @@ impl ProducerState {
     pub fn has_expired(&self, now_ms: i64, expiration_ms: i64) -> bool {
         const SLACK_MS: i64 = 10;
         self.open.is_none()
-            && now_ms.saturating_sub(self.last_timestamp_ms) >= expiration_ms.saturating_sub(SLACK_MS)
+            && now_ms.saturating_sub(self.last_timestamp_ms)
+                >= expiration_ms.saturating_sub(SLACK_MS)
     }
 }
 

@@ -11,7 +11,7 @@ use ottla_world::Disk;
 
 use crate::batches::read_all;
 use crate::check::{self, Guarantees};
-use crate::simulation::{ShutdownKind, Interruption, Partition, Simulation};
+use crate::simulation::{Interruption, Partition, ShutdownKind, Simulation};
 
 pub(crate) const DIRECTORY: &str = "/data";
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
@@ -139,9 +139,10 @@ impl Simulation {
         match checked {
             Ok(_) => Ok(()),
             Err(_) if self.disk.is_stopped() => Err(Interruption::Fault),
-            Err(violation) => {
-                Err(Interruption::Violation(format!("{}: {violation}", self.partitions[index].name)))
-            }
+            Err(violation) => Err(Interruption::Violation(format!(
+                "{}: {violation}",
+                self.partitions[index].name
+            ))),
         }
     }
 

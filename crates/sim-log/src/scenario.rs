@@ -1,7 +1,5 @@
 //! Derives the disk, partition and write-ahead log (WAL) settings from a seed.
-use ottla_log::{
-    BrokerCompression, CleanupPolicy, Durability, WalSize, LogConfig, TimestampType,
-};
+use ottla_log::{BrokerCompression, CleanupPolicy, Durability, LogConfig, TimestampType, WalSize};
 use ottla_sim::SimRng;
 
 /// Start time of the simulated clock.
@@ -43,8 +41,7 @@ impl Scenario {
             wal = WalSize { files, file_bytes };
             for config in &mut partitions {
                 // Topics can override the durability.
-                config.durability =
-                    rng.pick(&[durability, durability, durability, Durability::Os]);
+                config.durability = rng.pick(&[durability, durability, durability, Durability::Os]);
             }
         }
         Scenario {

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_log::{RECOVERY_MARKER_FILE, Durability, Log, LogConfig, LogDirectory, OffsetsByPartition};
+use ottla_log::{
+    Durability, Log, LogConfig, LogDirectory, OffsetsByPartition, RECOVERY_MARKER_FILE,
+};
 use ottla_sim::SimRng;
 use ottla_wire::TopicPartition;
 use ottla_world::Disk;
@@ -97,7 +99,8 @@ impl Simulation {
         let rng = SimRng::new(seed);
         let scenario = Scenario::new(&rng, durability);
         let disk = MemoryDisk::new(seed.rotate_left(17));
-        let disk = if scenario.ordered_directory_ops { disk.with_ordered_directory_ops() } else { disk };
+        let disk =
+            if scenario.ordered_directory_ops { disk.with_ordered_directory_ops() } else { disk };
         let partitions = (0..)
             .zip(&scenario.partitions)
             .map(|(number, config)| Partition {

@@ -1,7 +1,7 @@
 //! Runs a few hundred seeds of the disk simulation. `cargo xtask sim --seeds 100000` runs more.
 use ottla_log::Durability;
 use ottla_sim_log::run_seed;
-use ottla_sim_log::seeds::{Seeds, SeedResults, run_seeds};
+use ottla_sim_log::seeds::{SeedResults, Seeds, run_seeds};
 
 fn run(durability: Durability, name: &str) -> SeedResults {
     let seeds = Seeds { first: 0, count: 300, durability, threads: 2, findings_max: 5 };

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
-    AppendOrigin, CleanerMemory, CleanupPolicy, Unthrottled, LeaderAppendOptions, Log, LogConfig, OpenLogOptions,
-    Verification,
+    AppendOrigin, CleanerMemory, CleanupPolicy, LeaderAppendOptions, Log, LogConfig,
+    OpenLogOptions, Unthrottled, Verification,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchViews};
 use ottla_world::memory::{ManualClock, MemoryDisk};
@@ -58,8 +58,10 @@ impl TestLog {
             verification: Verification::NotRequired,
         };
         let records = builder.build().expect("no faults are injected").freeze();
-        let appended =
-            self.log.append(records, AppendOrigin::Client, options).expect("no faults are injected");
+        let appended = self
+            .log
+            .append(records, AppendOrigin::Client, options)
+            .expect("no faults are injected");
         self.log.update_high_watermark(self.log.log_end_offset()).expect("no faults are injected");
         appended.bytes
     }
@@ -120,7 +122,11 @@ fn record_stays_for_segment_age_and_retention() {
         fixture.clock.advance(Duration::from_secs(3600));
     }
     assert_eq!(gone_after_ms, Some(17 * DAY_MS));
-    assert_eq!(fixture.log.log_start_offset(), 240, "ten days of records should be deleted together");
+    assert_eq!(
+        fixture.log.log_start_offset(),
+        240,
+        "ten days of records should be deleted together"
+    );
 }
 
 #[test]
@@ -130,10 +136,16 @@ fn retention_keeps_one_day_of_hourly_segments() {
     // A record that arrives exactly one hour after a segment's first record still goes into that
     // segment.
     assert!((23..=25).contains(&fixture.log.segment_count()), "{}", fixture.log.segment_count());
-    let oldest =
-        fixture.log.offset_for_timestamp(0).expect("no faults are injected").expect("no faults are injected");
+    let oldest = fixture
+        .log
+        .offset_for_timestamp(0)
+        .expect("no faults are injected")
+        .expect("no faults are injected");
     let age_ms = fixture.clock.now_ms() - oldest.timestamp;
-    assert!((DAY_MS..=DAY_MS + 2 * HOUR_MS).contains(&age_ms), "the oldest record is {age_ms} ms old");
+    assert!(
+        (DAY_MS..=DAY_MS + 2 * HOUR_MS).contains(&age_ms),
+        "the oldest record is {age_ms} ms old"
+    );
     assert_eq!(oldest.offset, fixture.log.log_start_offset());
     // `file.delete.delay.ms` is one minute, so the files are removed in the next round.
     assert!(fixture.files(".deleted") <= 5, "{}", fixture.files(".deleted"));
@@ -179,7 +191,11 @@ fn compacted_week_keeps_last_value_of_each_key() {
     fixture.run_for(7 * DAY_MS);
     let cleaned_to = fixture.cleaned_to.expect("the cleaner should run within a week");
     assert!(fixture.log.log_end_offset() - cleaned_to <= 3 * 13, "cleaned to {cleaned_to}");
-    assert_eq!(fixture.log.log_start_offset(), 0, "compaction should not move the log start offset");
+    assert_eq!(
+        fixture.log.log_start_offset(),
+        0,
+        "compaction should not move the log start offset"
+    );
     let mut before = Vec::new();
     let mut next = 0;
     while next < fixture.log.log_end_offset() {
@@ -210,7 +226,11 @@ fn compacted_week_keeps_last_value_of_each_key() {
     before.sort();
     let found = before.len();
     before.dedup();
-    assert_eq!((found, before.len()), (20, 20), "each of the twenty keys should appear exactly once");
+    assert_eq!(
+        (found, before.len()),
+        (20, 20),
+        "each of the twenty keys should appear exactly once"
+    );
 }
 
 /// KIP-1161: `cleanup.policy=` neither deletes nor compacts; DeleteRecords still works.

@@ -115,7 +115,9 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
             return token;
         }
         let step = self.runner.submit(token, request, self.now);
-        self.apply_step(step.unwrap_or_else(|_| panic!("{PARKED_MAX} responses are already pending")));
+        self.apply_step(
+            step.unwrap_or_else(|_| panic!("{PARKED_MAX} responses are already pending")),
+        );
         while self.runner.next_deadline().is_some_and(|at| at <= self.now) {
             self.tick();
         }
@@ -281,7 +283,10 @@ impl<S: Subject<Machine: Machine<Record: Clone>>> MachineHarness<S> {
 
     fn deliver(&mut self, replies: Vec<Answer<ResponseOf<S>>>) {
         for Answer { token, response } in replies {
-            assert!(self.responses.insert(token, response).is_none(), "duplicate response for {token:?}");
+            assert!(
+                self.responses.insert(token, response).is_none(),
+                "duplicate response for {token:?}"
+            );
         }
     }
 }
@@ -351,7 +356,10 @@ mod tests {
         harness.commit_appends(1);
         assert_eq!((harness.take_response(first), harness.take_response(second)), (Some(3), None));
         harness.commit_all();
-        assert_eq!((harness.take_response(second), harness.take_response(read)), (Some(6), Some(6)));
+        assert_eq!(
+            (harness.take_response(second), harness.take_response(read)),
+            (Some(6), Some(6))
+        );
     }
 
     #[test]
@@ -365,7 +373,11 @@ mod tests {
             harness.change_leader(kept);
             assert_eq!(harness.machine().0, sum, "{kept} kept");
             harness.commit_all();
-            assert_eq!(harness.take_response(lost), None, "the next leader should not respond to earlier requests");
+            assert_eq!(
+                harness.take_response(lost),
+                None,
+                "the next leader should not respond to earlier requests"
+            );
         }
     }
 

@@ -8,10 +8,10 @@
 //! - [`harness`]: the machine with its log, clock and responses
 //! - [`rng`]: seeded random choices
 //! - [`seeds`]: selecting seeds, and printing them on failure
-pub mod dice;
+pub mod harness;
+pub mod rng;
 pub mod seeds;
-pub mod trial;
 
+pub use harness::{Crash, MachineHarness, RecordOf, Subject};
 pub use rng::SimRng;
 pub use seeds::{SeedGuard, seed, seeds};
-pub use harness::{Crash, RecordOf, Subject, MachineHarness};

@@ -108,8 +108,9 @@ impl Arguments {
                 "-f" | "--file" => parsed.source = InputSource::File(value()?),
                 "-o" | "--output" => {
                     let format = value()?;
-                    parsed.format = Format::from_name(&format)
-                        .ok_or_else(|| usage_error(format!("{format} is not table, json or csv")))?;
+                    parsed.format = Format::from_name(&format).ok_or_else(|| {
+                        usage_error(format!("{format} is not table, json or csv"))
+                    })?;
                 }
                 "-d" | "--define" => parsed.variables.push(pair(value()?)?),
                 "--property" => parsed.properties.push(pair(value()?)?),
@@ -138,7 +139,9 @@ impl Arguments {
                     parsed.url = url.trim_end_matches('/').to_owned();
                 }
                 other => {
-                    return Err(usage_error(format!("only one server address is allowed: {other}")));
+                    return Err(usage_error(format!(
+                        "only one server address is allowed: {other}"
+                    )));
                 }
             }
         }

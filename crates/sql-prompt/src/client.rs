@@ -152,9 +152,11 @@ pub(crate) async fn request_json(
     match json {
         Ok(json) if lines.status < 300 => Ok(json),
         Ok(json) => Err(error_from_response(&json)),
-        Err(_) => {
-            Err(RequestError(format!("error: the server answered {}: {}", lines.status, text.trim())))
-        }
+        Err(_) => Err(RequestError(format!(
+            "error: the server answered {}: {}",
+            lines.status,
+            text.trim()
+        ))),
     }
 }
 

@@ -121,8 +121,9 @@ fn candidates(names: &[String], line: &str, position: usize) -> (usize, Vec<Pair
     }
     let is_lower = prefix.chars().all(|character| !character.is_uppercase());
     let known = KEYWORDS.iter().copied().chain(names.iter().map(String::as_str));
-    let has_prefix =
-        |word: &&str| word.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix));
+    let has_prefix = |word: &&str| {
+        word.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix))
+    };
     let mut found: Vec<String> = known
         .filter(has_prefix)
         .map(|word| if is_lower { word.to_lowercase() } else { word.to_owned() })

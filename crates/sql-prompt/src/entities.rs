@@ -230,8 +230,11 @@ pub(crate) fn format_entity(entity: &Json) -> String {
                     .iter()
                     .map(|argument| member(argument, "type"))
                     .collect();
-                text +=
-                    &format!("  ({}) -> {}\n", arguments.join(", "), member(overload, "returnType"));
+                text += &format!(
+                    "  ({}) -> {}\n",
+                    arguments.join(", "),
+                    member(overload, "returnType")
+                );
             }
             text
         }

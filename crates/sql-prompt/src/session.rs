@@ -11,7 +11,7 @@ use ottla_sql::parser::statement_ranges;
 use ottla_sql::parser::syntax::Statement;
 
 use crate::arguments::Arguments;
-use crate::client::{RequestError, ResponseLines, Server, request_json, open, error_from_response};
+use crate::client::{RequestError, ResponseLines, Server, error_from_response, open, request_json};
 use crate::entities;
 use crate::output::{Format, RowPrinter, column_names, print};
 
@@ -111,8 +111,8 @@ impl Session {
         if self.script_depth == SCRIPT_DEPTH_MAX {
             return Err(script_error("scripts are nested too deeply"));
         }
-        let text =
-            ottla_tool_options::files::text(file).map_err(|error| script_error(&error.to_string()))?;
+        let text = ottla_tool_options::files::text(file)
+            .map_err(|error| script_error(&error.to_string()))?;
         self.script_depth += 1;
         let mut outcome = Ok(());
         for (start, end) in statement_ranges(&text) {
@@ -132,15 +132,21 @@ impl Session {
         let variables = self.variables.clone().into_iter().collect();
         // If parsing fails here, send the statement anyway, because the server reports a better
         // error.
-        let parsed = ottla_sql::parser::parse_script(statement, &variables, &mut Default::default());
+        let parsed =
+            ottla_sql::parser::parse_script(statement, &variables, &mut Default::default());
         match parsed.ok().and_then(|mut parsed| parsed.pop()) {
             Some(Command::Request(Request::Print(_), _)) => self.print_topic(statement).await,
             Some(Command::Request(..)) | None if !is_query(statement) => self.send(statement).await,
             Some(Command::Statement(parsed)) => match parsed.statement {
                 Statement::Select(_) => self.query(statement).await,
                 Statement::Set(key, value) => {
-                    request_json(&self.server, Method::GET, &format!("/is_valid_property/{key}"), None)
-                        .await?;
+                    request_json(
+                        &self.server,
+                        Method::GET,
+                        &format!("/is_valid_property/{key}"),
+                        None,
+                    )
+                    .await?;
                     print(&format!("{key} is now set to {value}.\n"));
                     self.properties.insert(key, value);
                     Ok(())
@@ -197,7 +203,8 @@ impl Session {
             return Ok(lines);
         }
         let text = lines.text().await?;
-        Err(Json::parse_exact(&text).map_or_else(|_| RequestError(text), |json| error_from_response(&json)))
+        Err(Json::parse_exact(&text)
+            .map_or_else(|_| RequestError(text), |json| error_from_response(&json)))
     }
 
     async fn print_topic(&mut self, statement: &str) -> Result<(), RequestError> {
@@ -247,7 +254,9 @@ impl Session {
             let Some(line) = line else { break };
             let Some(object) = object(&line) else { continue };
             let Ok(json) = Json::parse_exact(object) else {
-                return Err(RequestError(format!("error: cannot decode the server's response: {line}")));
+                return Err(RequestError(format!(
+                    "error: cannot decode the server's response: {line}"
+                )));
             };
             if let Some(header) = json.get("header") {
                 let schema = header.get("schema").and_then(Json::as_str).unwrap_or_default();
@@ -390,7 +399,8 @@ mod tests {
             .expect("written");
 
         let (url, bodies) = server(7);
-        let arguments = Arguments::parse(&[url]).unwrap_or_else(|_| panic!("expected valid arguments"));
+        let arguments =
+            Arguments::parse(&[url]).unwrap_or_else(|_| panic!("expected valid arguments"));
         let mut session = Session::new(&arguments);
         let run = format!("RUN SCRIPT '{}'; DROP STREAM c;", file("outer.sql"));
         session.run(&run, false).await.expect("accepted");

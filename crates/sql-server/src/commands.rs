@@ -84,7 +84,8 @@ impl Command {
         ]);
         if let (Json::Object(members), Some(planned)) = (&mut value, &self.planned) {
             members.push(("after".to_owned(), number(planned.read_offset)));
-            members.extend(planned.target_offset.map(|offset| ("decides".to_owned(), number(offset))));
+            members
+                .extend(planned.target_offset.map(|offset| ("decides".to_owned(), number(offset))));
             members.extend(planned.plan.iter().map(|plan| ("plan".to_owned(), plan.to_json())));
         }
         (text(&self.id).to_string(), value.to_string())

@@ -176,8 +176,9 @@ impl SqlConfig {
         }
         config.queries_file =
             text("ksql.queries.file").filter(|file| !file.is_empty()).map(PathBuf::from);
-        let settings =
-            values.iter().map(|(key, value)| (strip_streams_prefix(key).to_owned(), value.trim().to_owned()));
+        let settings = values
+            .iter()
+            .map(|(key, value)| (strip_streams_prefix(key).to_owned(), value.trim().to_owned()));
         config.settings.extend(settings);
         OverridePolicy::from_settings(&config.settings).map_err(|error| config_error(&error))?;
         for read in [TopicFilter::read_only, TopicFilter::hidden] {
@@ -204,8 +205,8 @@ impl SqlConfig {
             *open = format!("{open},{UNAUTHENTICATED_PATHS}");
         }
         let is_secure = self.listeners.iter().any(|listener| listener.starts_with("https://"));
-        let (http, mut notices) =
-            confluent::read(&values, keys::all(), is_secure).map_err(|error| config_error(&error))?;
+        let (http, mut notices) = confluent::read(&values, keys::all(), is_secure)
+            .map_err(|error| config_error(&error))?;
         notices.retain(|notice| match notice {
             Notice::Unknown { key, .. } => !is_external_setting(key),
             Notice::NoEffect { .. } => true,

@@ -107,7 +107,11 @@ impl Extension {
         store.set_fuel(FUEL).map_err(|error| error.to_string())?;
         let linker = Linker::new(self.module.engine());
         let instance = linker.instantiate_and_start(&mut store, &self.module);
-        Ok(ModuleInstance { instance: instance.map_err(|error| error.to_string())?, store, calls: 0 })
+        Ok(ModuleInstance {
+            instance: instance.map_err(|error| error.to_string())?,
+            store,
+            calls: 0,
+        })
     }
 
     fn call(&self, function: &Declaration, arguments: &[Datum]) -> Result<Datum, String> {

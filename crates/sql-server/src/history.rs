@@ -29,7 +29,11 @@ impl HistoryEntry {
             statement: String::new(),
             properties: BTreeMap::new(),
             topics: BTreeMap::new(),
-            planned: Some(CommandPlan { plan: Ok(plan), read_offset, target_offset: Some(self.offset) }),
+            planned: Some(CommandPlan {
+                plan: Ok(plan),
+                read_offset,
+                target_offset: Some(self.offset),
+            }),
         }
     }
 }
@@ -68,7 +72,8 @@ impl History {
     /// Adds the next record.
     pub fn add(&mut self, offset: i64, command: Command) -> RecordEffect {
         self.next_offset = offset + 1;
-        if let Some(CommandPlan { plan: Err(reason), read_offset, target_offset }) = &command.planned
+        if let Some(CommandPlan { plan: Err(reason), read_offset, target_offset }) =
+            &command.planned
             && *read_offset == self.end
         {
             let entry_offset = target_offset.unwrap_or(offset);
@@ -77,7 +82,9 @@ impl History {
             }
         }
         let plan = match &command.planned {
-            Some(CommandPlan { read_offset, .. }) if *read_offset != self.end => return RecordEffect::Stale,
+            Some(CommandPlan { read_offset, .. }) if *read_offset != self.end => {
+                return RecordEffect::Stale;
+            }
             Some(CommandPlan { plan, target_offset: Some(decided), .. }) => {
                 self.end = offset + 1;
                 let entry = self.entries.iter_mut().find(|entry| entry.offset == *decided);

@@ -252,7 +252,11 @@ impl Schemas for FailFastRegistry {
 }
 
 /// Plans a command.
-pub(crate) fn plan_command(metastore: &Metastore, entry: &HistoryEntry, evidence: &Evidence) -> PlanDecision {
+pub(crate) fn plan_command(
+    metastore: &Metastore,
+    entry: &HistoryEntry,
+    evidence: &Evidence,
+) -> PlanDecision {
     if evidence.outcomes.rejected.contains(&entry.offset) {
         let reason = "The statement was refused: a later one found its name free.";
         return PlanDecision::New(PlanDecision::rejected_plan(reason));
@@ -375,8 +379,14 @@ mod tests {
     }
 
     /// Executes a statement as every server does, and returns its query ID.
-    fn execute(metastore: &mut Metastore, entry: &HistoryEntry, evidence: &Evidence) -> Option<String> {
-        let PlanDecision::New(plan) = plan_command(metastore, entry, evidence) else { panic!("expected a new plan") };
+    fn execute(
+        metastore: &mut Metastore,
+        entry: &HistoryEntry,
+        evidence: &Evidence,
+    ) -> Option<String> {
+        let PlanDecision::New(plan) = plan_command(metastore, entry, evidence) else {
+            panic!("expected a new plan")
+        };
         let parsed = metastore.engine.parse(&entry.command.statement).expect("a statement");
         metastore.engine.execute_plan(&parsed[0], &plan).expect("executed");
         plan.query.map(|query| query.id)
@@ -384,8 +394,10 @@ mod tests {
 
     /// A service with the stream `a`.
     fn with_stream() -> Metastore {
-        let engine =
-            Engine::new(Arc::new(RejectingRegistry(MemorySchemas::default())), FunctionContext::default());
+        let engine = Engine::new(
+            Arc::new(RejectingRegistry(MemorySchemas::default())),
+            FunctionContext::default(),
+        );
         let mut metastore =
             Metastore { engine, statements: Default::default(), waiting: Default::default() };
         let source =
@@ -416,12 +428,15 @@ mod tests {
         let traces = ["_confluent-ksql-default_query_CSAS_B_0-x-changelog", "other"];
         let traces = QueryTraces(traces.map(str::to_owned).into());
         let evidence = Evidence { traces, ..Evidence::default() };
-        let PlanDecision::Provisional(plan, wait) = plan_command(&metastore, &query, &evidence) else {
+        let PlanDecision::Provisional(plan, wait) = plan_command(&metastore, &query, &evidence)
+        else {
             panic!("expected the statement to wait")
         };
         assert_eq!(plan.query.expect("a query").id, "CSAS_B_0");
         assert!(wait.cause.ends_with("incompatible") && wait.outage.is_none(), "{wait:?}");
-        let PlanDecision::New(plan) = plan_command(&metastore, &query, &nothing) else { panic!("the statement should not wait") };
+        let PlanDecision::New(plan) = plan_command(&metastore, &query, &nothing) else {
+            panic!("the statement should not wait")
+        };
         assert!(plan.rejection.is_some_and(|refusal| refusal.ends_with("incompatible")));
     }
 

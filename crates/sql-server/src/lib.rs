@@ -26,17 +26,17 @@
 //! - [`error`]: errors and their HTTP responses
 mod commands;
 pub mod config;
-mod earlier;
 pub mod error;
 mod extensions;
 mod history;
 pub mod http;
 mod json;
 pub mod keys;
+mod legacy;
 mod limits;
 mod lines;
-mod neighbours;
 mod overrides;
+mod peers;
 mod persistent;
 mod processing_log;
 mod schemas;

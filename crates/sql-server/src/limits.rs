@@ -73,7 +73,9 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: P
         let resources: Vec<_> = topics.into_iter().map(resource).collect();
         let options = DescribeConfigsOptions {
             include_synonyms: true,
-            keys: Some([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX, TIMESTAMP_TYPE].map(str::to_owned).into()),
+            keys: Some(
+                [MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX, TIMESTAMP_TYPE].map(str::to_owned).into(),
+            ),
             ..DescribeConfigsOptions::default()
         };
         let described = match admin.describe_configs(&resources, &options).await {
@@ -84,7 +86,8 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: P
             }
         };
         let set = |limits: &TopicLimits, value: &dyn Fn(&str) -> i64| {
-            let bytes_max = if producer_limits.is_compressed { i64::MAX } else { value(MAX_MESSAGE_BYTES) };
+            let bytes_max =
+                if producer_limits.is_compressed { i64::MAX } else { value(MAX_MESSAGE_BYTES) };
             limits.set(bytes_max.min(producer_limits.bytes_max), value(TIMESTAMP_AFTER_MAX));
         };
         let mut by_topic = cache.by_topic.lock();
@@ -161,11 +164,25 @@ mod tests {
 
     #[test]
     fn new_topics_have_the_limits_of_their_broker() {
-        let entries = [entry(MAX_MESSAGE_BYTES, Some(50), 70), entry(TIMESTAMP_AFTER_MAX, None, 90)];
-        assert_eq!([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| effective_limit(&entries, key)), [50, 90]);
-        assert_eq!([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| default_limit(&entries, key)), [70, 90]);
-        let time = ConfigEntry { value: Some("LogAppendTime".to_owned()), ..entry(TIMESTAMP_TYPE, None, 0) };
-        let entries = [entry(MAX_MESSAGE_BYTES, None, 70), entry(TIMESTAMP_AFTER_MAX, None, 90), time];
-        assert_eq!([MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| effective_limit(&entries, key)), [70, i64::MAX]);
+        let entries =
+            [entry(MAX_MESSAGE_BYTES, Some(50), 70), entry(TIMESTAMP_AFTER_MAX, None, 90)];
+        assert_eq!(
+            [MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| effective_limit(&entries, key)),
+            [50, 90]
+        );
+        assert_eq!(
+            [MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| default_limit(&entries, key)),
+            [70, 90]
+        );
+        let time = ConfigEntry {
+            value: Some("LogAppendTime".to_owned()),
+            ..entry(TIMESTAMP_TYPE, None, 0)
+        };
+        let entries =
+            [entry(MAX_MESSAGE_BYTES, None, 70), entry(TIMESTAMP_AFTER_MAX, None, 90), time];
+        assert_eq!(
+            [MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX].map(|key| effective_limit(&entries, key)),
+            [70, i64::MAX]
+        );
     }
 }

@@ -109,7 +109,9 @@ impl OverridePolicy {
             names.map(str::to_owned).collect::<Vec<_>>()
         };
         match text(MODE).to_lowercase().as_str() {
-            "" | "denylist" => Ok(Self::Denylist(list(DENIED).iter().map(|key| normalize(key)).collect())),
+            "" | "denylist" => {
+                Ok(Self::Denylist(list(DENIED).iter().map(|key| normalize(key)).collect()))
+            }
             "allowlist" => {
                 let allowed = list(ALLOWED);
                 if let Some(pattern) = allowed.iter().find(|name| name.contains(['*', '?'])) {
@@ -117,7 +119,9 @@ impl OverridePolicy {
                         "{ALLOWED} accepts only names, but {pattern} is a pattern"
                     ));
                 }
-                Ok(Self::Allowlist(allowed.iter().map(|key| strip_streams_prefix(key).to_owned()).collect()))
+                Ok(Self::Allowlist(
+                    allowed.iter().map(|key| strip_streams_prefix(key).to_owned()).collect(),
+                ))
             }
             other => Err(format!("{MODE} must be denylist or allowlist, not {other}")),
         }

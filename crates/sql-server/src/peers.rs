@@ -110,14 +110,16 @@ async fn send_periodically(server: Weak<Server>, path: &'static str, interval: D
         tokio::time::sleep(interval.max(Duration::from_millis(1))).await;
         let Some(server) = server.upgrade() else { return };
         let local_address = server.config.setting("application.server");
-        let others: Vec<String> = hosts(&server).into_iter().filter(|host| host != local_address).collect();
+        let others: Vec<String> =
+            hosts(&server).into_iter().filter(|host| host != local_address).collect();
         if others.is_empty() {
             continue;
         }
         let message = match path {
-            "lag" => {
-                object([("ksqlHost", text(local_address)), ("hostStoreLags", host_store_lags(&server).await)])
-            }
+            "lag" => object([
+                ("ksqlHost", text(local_address)),
+                ("hostStoreLags", host_store_lags(&server).await),
+            ]),
             _ => object([
                 ("hostInfo", text(local_address)),
                 ("timestamp", number(server.admin.cluster().now_ms())),

@@ -214,7 +214,10 @@ impl QueryHandle {
         let mut backoff = self.backoff.0;
         let mut last = None;
         loop {
-            if matches!(*desired_states.borrow_and_update(), DesiredState::Stop | DesiredState::Terminate) {
+            if matches!(
+                *desired_states.borrow_and_update(),
+                DesiredState::Stop | DesiredState::Terminate
+            ) {
                 return;
             }
             if self.is_placeholder {
@@ -369,7 +372,11 @@ fn causes(error: &Error) -> Vec<&Error> {
 
 /// Cleans up after queries that were terminated while this server was down: deletes their local
 /// state stores and anything that other servers failed to delete.
-pub(crate) async fn clean_up(admin: Admin, queries: Arc<Queries>, terminated: Vec<Arc<QueryHandle>>) {
+pub(crate) async fn clean_up(
+    admin: Admin,
+    queries: Arc<Queries>,
+    terminated: Vec<Arc<QueryHandle>>,
+) {
     let traces = match QueryTraces::load(&admin).await {
         Ok(traces) => traces,
         Err(error) => {

@@ -9,7 +9,7 @@ use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Admin, Producer, ProducerRecord};
 use ottla_sql::engine::processing_log_topic;
 use ottla_sql::json::Json;
-use ottla_sql::processing_errors::{ProcessingError, ErrorReporter, UNKNOWN};
+use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, UNKNOWN};
 use tokio::sync::mpsc;
 
 use crate::config::SqlConfig;
@@ -43,7 +43,8 @@ pub(crate) fn start(
     let (sender, mut problems) = mpsc::channel::<ProcessingError>(QUEUE_CAPACITY);
     let dropped = Arc::new(AtomicU64::new(0));
     let lost = Arc::clone(&dropped);
-    let is_written = keys::is_enabled(&config.settings, "ksql.logging.processing.topic.auto.create");
+    let is_written =
+        keys::is_enabled(&config.settings, "ksql.logging.processing.topic.auto.create");
     let topic = topic(config);
     let includes_rows = keys::is_enabled(&config.settings, "ksql.logging.processing.rows.include");
     tokio::spawn(async move {
@@ -52,7 +53,8 @@ pub(crate) fn start(
             tracing::warn!(
                 query = message.query,
                 topic = location.and_then(|location| location.topic.as_deref()),
-                partition = location.map(|location| location.partition).filter(|one| *one != UNKNOWN),
+                partition =
+                    location.map(|location| location.partition).filter(|one| *one != UNKNOWN),
                 offset = location.map(|location| location.offset),
                 "{}: {}",
                 match message.raw_value {
@@ -129,7 +131,10 @@ fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
 }
 
 /// Creates the topic if auto-creation is enabled.
-pub(crate) async fn create_topic(config: &SqlConfig, admin: &Admin) -> Result<(), ottla_client::Error> {
+pub(crate) async fn create_topic(
+    config: &SqlConfig,
+    admin: &Admin,
+) -> Result<(), ottla_client::Error> {
     if !keys::is_enabled(&config.settings, "ksql.logging.processing.topic.auto.create") {
         return Ok(());
     }

@@ -11,7 +11,7 @@ use ottla_registry_client::{
     ClientError, ConfigError, Guid, RegistryClient, RegistryClientConfig, Schema, SchemaDetails,
     SchemaId,
 };
-use ottla_sql::schemas::{SchemaRestrictions, RegisteredSchema, Schemas};
+use ottla_sql::schemas::{RegisteredSchema, SchemaRestrictions, Schemas};
 use tokio::runtime::Handle;
 
 use crate::config::SqlConfig;
@@ -110,7 +110,8 @@ async fn with_dependencies(
         let missed = rules.missed(found.rule_set.as_ref(), work);
         missed.first().map(ToString::to_string)
     };
-    let restrictions = SchemaRestrictions { writes: restriction(Work::Write), reads: restriction(Work::Read) };
+    let restrictions =
+        SchemaRestrictions { writes: restriction(Work::Write), reads: restriction(Work::Read) };
     Ok(RegisteredSchema { id, kind, text, dependencies, restrictions })
 }
 

@@ -21,14 +21,14 @@ use tokio::task::JoinHandle;
 
 use crate::commands::{Command, CommandLog};
 use crate::config::{SqlConfig, strip_streams_prefix};
-use crate::legacy::WaitReason;
 use crate::error::StartError;
 use crate::extensions;
 use crate::history::History;
 use crate::keys;
+use crate::legacy::WaitReason;
 use crate::limits;
-use crate::peers::{self, Peers};
 use crate::overrides;
+use crate::peers::{self, Peers};
 use crate::persistent::{PartitioningCheck, Queries, QueryHandle};
 use crate::processing_log;
 use crate::schemas;
@@ -96,7 +96,11 @@ impl ServiceState {
         running.terminate();
     }
 
-    fn for_each_query(&self, id: Option<&str>, change: impl Fn(&QueryHandle)) -> Result<(), String> {
+    fn for_each_query(
+        &self,
+        id: Option<&str>,
+        change: impl Fn(&QueryHandle),
+    ) -> Result<(), String> {
         let queries = self.queries.lock();
         match id {
             None => queries.values().for_each(|running| change(running)),
@@ -150,7 +154,8 @@ impl Server {
     /// Replays the command topic and starts the queries that have not been terminated.
     pub async fn start(config: &SqlConfig) -> Result<Arc<Self>, StartError> {
         let mut started_server = None;
-        let starting = tokio::time::timeout(config.start_timeout, Self::load(config, &mut started_server));
+        let starting =
+            tokio::time::timeout(config.start_timeout, Self::load(config, &mut started_server));
         let started = starting.await.unwrap_or_else(|_| {
             let limit = config.start_timeout.as_millis();
             Err(StartError::new(
@@ -202,7 +207,8 @@ impl Server {
         let now = Arc::clone(&engine.function_context.now);
         engine.reporter = Some(processing_log::start(config, producer.clone(), now));
         engine.limits = Some(limits::start(admin.clone(), config.producer_limits()));
-        let initial_metastore = Metastore { engine, statements: BTreeMap::new(), waiting: BTreeMap::new() };
+        let initial_metastore =
+            Metastore { engine, statements: BTreeMap::new(), waiting: BTreeMap::new() };
         let server = Arc::new(Self {
             config: config.clone(),
             http: HttpClient::new(config.client_tls.clone()),
@@ -236,7 +242,8 @@ impl Server {
         }
         let waits = server.replay(&mut history, &mut consumer).await.map_err(failed)?;
         drop(history);
-        let mut background_tasks = vec![tokio::spawn(Arc::clone(&server).follow_with_retries(consumer))];
+        let mut background_tasks =
+            vec![tokio::spawn(Arc::clone(&server).follow_with_retries(consumer))];
         if waits {
             background_tasks.push(tokio::spawn(Arc::clone(&server).plan_pending()));
         }
@@ -296,7 +303,8 @@ impl Server {
 
     /// Waits until terminated queries have stopped writing to a topic on every server.
     pub async fn wait_for_writers(&self, topic: &str) {
-        let terminating: Vec<_> = self.state.terminating.lock().values().filter_map(Weak::upgrade).collect();
+        let terminating: Vec<_> =
+            self.state.terminating.lock().values().filter_map(Weak::upgrade).collect();
         for running in terminating.iter().filter(|running| running.query.sink_topic == topic) {
             running.wait_until_stopped().await;
         }
@@ -323,7 +331,11 @@ impl Server {
     }
 
     /// Waits for a command to be applied. Returns `None` on timeout.
-    pub async fn wait_until_applied(&self, offset: i64, timeout: Duration) -> Option<CommandOutcome> {
+    pub async fn wait_until_applied(
+        &self,
+        offset: i64,
+        timeout: Duration,
+    ) -> Option<CommandOutcome> {
         let mut applied = self.applied.subscribe();
         let executed = applied.wait_for(|applied| *applied > offset);
         tokio::time::timeout(timeout, executed).await.ok()?.ok()?;
@@ -481,7 +493,9 @@ impl Server {
                     });
                 }
             }
-            StatementOutcome::Done | StatementOutcome::Insert(_) | StatementOutcome::Explained(_) => {}
+            StatementOutcome::Done
+            | StatementOutcome::Insert(_)
+            | StatementOutcome::Explained(_) => {}
         }
         done(match (&parsed.statement, existed) {
             (Statement::Drop { name, .. }, Some(source)) => {
@@ -513,7 +527,8 @@ impl Server {
                 QueryHandle::placeholder(query, statement, error)
             }
         };
-        let terminating = state.terminating.lock().remove(&id).and_then(|terminating| terminating.upgrade());
+        let terminating =
+            state.terminating.lock().remove(&id).and_then(|terminating| terminating.upgrade());
         let replaced = state.queries.lock().insert(id, Arc::clone(&running));
         if let Some(replaced) = &replaced {
             replaced.stop();

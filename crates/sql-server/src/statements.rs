@@ -35,7 +35,7 @@ use ottla_sql::schemas::DryRunSchemas;
 use ottla_sql::{Engine, StatementOutcome};
 
 use crate::error::{
-    BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, ApiError, SERVER_ERROR, StartError,
+    ApiError, BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, SERVER_ERROR, StartError,
 };
 use crate::json::{object, text};
 use crate::keys;
@@ -158,9 +158,12 @@ async fn dry_run(
             }
             let owned_server = session.apply_to(&mut dry_run_engine);
             access::check_deletable(&dry_run_engine, &statement.statement).map_err(to_error)?;
-            let outcome = dry_run_engine.execute(statement).map_err(|error| to_error(error.message));
+            let outcome =
+                dry_run_engine.execute(statement).map_err(|error| to_error(error.message));
             if let (Statement::Create(create), Ok(_)) = (&statement.statement, &outcome) {
-                dry_run_engine.materialize(&create.name).map_err(|error| to_error(error.message))?;
+                dry_run_engine
+                    .materialize(&create.name)
+                    .map_err(|error| to_error(error.message))?;
             }
             if let Ok(StatementOutcome::Query(query)) = &outcome {
                 dry_run_engine.check_partitions(query).map_err(|error| to_error(error.message))?;
@@ -230,7 +233,9 @@ async fn execute(
             }
             _ => Some(handle_request(server, request, session, statement).await?),
         },
-        other => return Err(ApiError::for_statement("The statement is not supported", other.text())),
+        other => {
+            return Err(ApiError::for_statement("The statement is not supported", other.text()));
+        }
     };
     Ok(entity.map(|entity| with_statement(entity, command.text())))
 }

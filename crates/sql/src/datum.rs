@@ -159,7 +159,9 @@ impl Ord for Datum {
             (Self::Struct(left), Self::Struct(right)) => {
                 left.iter().map(|(_, field)| field).cmp(right.iter().map(|(_, field)| field))
             }
-            _ if self.type_order() != other.type_order() => self.type_order().cmp(&other.type_order()),
+            _ if self.type_order() != other.type_order() => {
+                self.type_order().cmp(&other.type_order())
+            }
             (Self::Null, Self::Null) => Ordering::Equal,
             _ => match (self.as_i64(), other.as_i64()) {
                 (Some(left), Some(right)) => left.cmp(&right),

@@ -18,7 +18,6 @@
 //! - `statement_plan`: the stored plan
 
 mod create;
-mod named_topics;
 mod partitions;
 mod planning;
 mod properties;
@@ -27,6 +26,7 @@ mod queries;
 mod running;
 mod select;
 mod statement_plan;
+mod topic_filter;
 mod values;
 mod versions;
 
@@ -39,7 +39,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 use crate::catalog::Catalog;
 use crate::error::{Error, Result, refuse};
 use crate::expression::Settings;
-use crate::functions::{FunctionRegistry, FunctionContext};
+use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::limits::LimitsLookup;
 use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
@@ -47,14 +47,14 @@ pub use crate::plan::PlanVersion;
 use crate::plan::QueryShape;
 use crate::processing_errors::ErrorReporter;
 use crate::schemas::Schemas;
-use crate::time::{UTC, server_zone, parse_server_zone};
+use crate::time::{UTC, parse_server_zone, server_zone};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
-pub use topic_filter::{TopicFilter, processing_log_topic};
 pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, InputTopic};
 pub use statement_plan::{PlannedSchemas, QueryPlan, StatementPlan};
+pub use topic_filter::{TopicFilter, processing_log_topic};
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
@@ -247,9 +247,9 @@ impl Engine {
             Statement::InsertSelect { target, location, properties, query } => {
                 self.insert_select(target, *location, properties, query)
             }
-            Statement::InsertValues { target, columns, values } => {
-                self.build_insert_record(target, columns, values, &self.settings).map(StatementOutcome::Insert)
-            }
+            Statement::InsertValues { target, columns, values } => self
+                .build_insert_record(target, columns, values, &self.settings)
+                .map(StatementOutcome::Insert),
             Statement::Drop { kind, name, if_exists, deletes_topic } => {
                 self.drop(*kind, name, *if_exists, *deletes_topic)
             }
@@ -288,7 +288,9 @@ impl Engine {
             Statement::Select(_) => {
                 refuse!("SELECT queries are not run by this engine: use CREATE STREAM … AS SELECT")
             }
-            Statement::Explain(explained) => self.explain(explained).map(StatementOutcome::Explained),
+            Statement::Explain(explained) => {
+                self.explain(explained).map(StatementOutcome::Explained)
+            }
             Statement::ExplainQuery(id) => match self.running.get(id) {
                 Some(query) => Ok(StatementOutcome::Explained(query.explanation.clone())),
                 None => refuse!(

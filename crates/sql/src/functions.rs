@@ -14,7 +14,6 @@
 pub mod aggregate;
 mod aggregates;
 mod arguments;
-mod choice;
 pub(crate) mod collections;
 mod descriptions;
 mod distinct;
@@ -22,6 +21,7 @@ mod documents;
 mod masks;
 mod moments;
 mod numbers;
+mod overloads;
 mod ranked;
 mod rows;
 pub mod signature;
@@ -40,10 +40,10 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 use aggregate::AggregateFunction;
-pub(crate) use arguments::{double_arg, array_arg, integer_arg, string_arg};
+pub(crate) use arguments::{array_arg, double_arg, integer_arg, string_arg};
+pub use descriptions::description;
 pub(crate) use overloads::choose_overload;
 use overloads::resolve;
-pub use descriptions::description;
 use signature::{ParamType, Signature};
 
 /// Result of a function call at runtime. The error message is intended for the processing log.
@@ -284,7 +284,11 @@ impl FunctionRegistry {
 
     /// Resolves a table function for the given argument types. The return type is the type of one
     /// output row.
-    pub fn resolve_table_function(&self, name: &str, arguments: &[Option<SqlType>]) -> Result<ResolvedFunction> {
+    pub fn resolve_table_function(
+        &self,
+        name: &str,
+        arguments: &[Option<SqlType>],
+    ) -> Result<ResolvedFunction> {
         let overloads = self.table.get(name).ok_or_else(|| self.unknown_function_error(name))?;
         resolve(name, overloads, arguments)
     }

@@ -25,7 +25,7 @@ pub mod json;
 pub mod limits;
 pub mod parser;
 pub mod plan;
-pub mod problems;
+pub mod processing_errors;
 pub mod row;
 pub mod schemas;
 mod stack;

@@ -3,6 +3,7 @@
 //! Error messages start with the line and column of the unexpected token, relative to the entire
 //! input.
 
+mod cursor;
 mod expression;
 mod lexer;
 mod print;
@@ -12,18 +13,19 @@ mod script;
 mod statement;
 pub mod syntax;
 mod types;
-mod words;
 
 use std::collections::HashMap;
 
 use crate::error::{Error, Result};
 use crate::types::SqlType;
+use cursor::Parser;
 use lexer::TokenKind;
 pub use print::quoted;
-pub use script::{check_size, parse_script, parse_script_verbatim, statement_heads, statement_ranges};
+pub use script::{
+    check_size, parse_script, parse_script_verbatim, statement_heads, statement_ranges,
+};
 pub use statement::{STATEMENTS, property};
 use syntax::Parsed;
-use cursor::Parser;
 
 /// Maximum number of bytes that variable substitution may insert. Without a limit, each `DEFINE`
 /// could double a variable's size.

@@ -128,7 +128,8 @@ pub(crate) fn with_error_reporting(
     let location_columns = LocationColumns::new(columns);
     typed.with_eval(move |scope: Scope<'_>| {
         let report = |message: &str| {
-            let index = scope.locator.map_or_else(|| location_columns.read(scope.row), |index| index());
+            let index =
+                scope.locator.map_or_else(|| location_columns.read(scope.row), |index| index());
             let query = query.clone();
             let message = message.to_owned();
             reporter(ProcessingError { query, message, location: index, raw_value: None });

@@ -84,8 +84,9 @@ pub(crate) fn find(schemas: &dyn Schemas, id: SchemaId) -> Result<RegisteredSche
         SchemaId::Id(id) => schemas.try_by_id(id.cast_unsigned()),
         SchemaId::Guid(guid) => schemas.try_by_guid(guid),
     };
-    let found =
-        found.map_err(|reason| format!("{OUTAGE}: {reason}"))?.ok_or_else(|| missing_schema_error(id))?;
+    let found = found
+        .map_err(|reason| format!("{OUTAGE}: {reason}"))?
+        .ok_or_else(|| missing_schema_error(id))?;
     match &found.restrictions.reads {
         Some(reason) => Err(reason.clone()),
         None => Ok(found),

@@ -223,7 +223,7 @@ pub fn to_instant(local: i64, zone: &TimeZone) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse_timestamp, format_time, format_timestamp, to_instant, parse_zone};
+    use super::{format_time, format_timestamp, parse_timestamp, parse_zone, to_instant};
 
     #[test]
     fn partial_timestamps_begin_their_period() {

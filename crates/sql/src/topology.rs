@@ -15,7 +15,7 @@ mod sink;
 mod source;
 mod state;
 mod table_store;
-mod used;
+mod used_columns;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -34,8 +34,8 @@ use crate::error::refuse;
 use crate::expression::{Settings, TypedExpr};
 use crate::limits::QueryLimits;
 use crate::parser::syntax::SourceKind;
-use crate::plan::{Columns, Relation, TableFunctionCall, Step, evaluate_or_null};
-use crate::processing_errors::{LocationColumns, ErrorReporter, with_error_reporting};
+use crate::plan::{Columns, Relation, Step, TableFunctionCall, evaluate_or_null};
+use crate::processing_errors::{ErrorReporter, LocationColumns, with_error_reporting};
 use crate::row::RowValue;
 use crate::schemas::Schemas;
 use crate::stored::RowSerde;
@@ -157,7 +157,8 @@ fn key_value(columns: RowValue) -> Option<Value> {
 fn predicate(condition: &TypedExpr) -> Predicate {
     let condition = condition.clone();
     Arc::new(move |_, value| {
-        Ok(RowValue::columns(value).is_some_and(|row| evaluate_or_null(&condition, row) == Datum::Boolean(true)))
+        Ok(RowValue::columns(value)
+            .is_some_and(|row| evaluate_or_null(&condition, row) == Datum::Boolean(true)))
     })
 }
 
@@ -189,8 +190,15 @@ impl TopologyBuilder<'_> {
     }
 
     /// Wraps several expressions over `columns` so that their errors are reported.
-    fn all_with_error_reporting(&self, expressions: &[TypedExpr], columns: &Columns) -> Vec<TypedExpr> {
-        expressions.iter().map(|expression| self.with_error_reporting(expression, columns)).collect()
+    fn all_with_error_reporting(
+        &self,
+        expressions: &[TypedExpr],
+        columns: &Columns,
+    ) -> Vec<TypedExpr> {
+        expressions
+            .iter()
+            .map(|expression| self.with_error_reporting(expression, columns))
+            .collect()
     }
 
     /// Returns the columns that the expressions read. Includes the partition and offset columns if
@@ -216,7 +224,9 @@ impl TopologyBuilder<'_> {
             Step::Source(source) if relation.kind == SourceKind::Stream => {
                 self.records(source, used).map(StreamOrTable::Stream)
             }
-            Step::Source(source) => self.source(source, used, TableUse::Rows).map(StreamOrTable::Table),
+            Step::Source(source) => {
+                self.source(source, used, TableUse::Rows).map(StreamOrTable::Table)
+            }
             Step::Filter(input, condition) => {
                 let used = used.union(self.used_by(input, [condition]).indexes());
                 let condition = self.with_error_reporting(condition, &input.columns);
@@ -231,7 +241,8 @@ impl TopologyBuilder<'_> {
                 })
             }
             Step::Rekey(input, keys) => {
-                let stream = self.stream(input, &used.union(UsedColumns::from_expressions(keys).indexes()))?;
+                let stream =
+                    self.stream(input, &used.union(UsedColumns::from_expressions(keys).indexes()))?;
                 self.number_step("key");
                 let keys = self.all_with_error_reporting(keys, &input.columns);
                 Ok(StreamOrTable::Stream(Flow::new(rekeyed(&stream, keys)?)))
@@ -243,10 +254,15 @@ impl TopologyBuilder<'_> {
                     self.repartition(input, used, name, &relation.partitioning, *has_priority)?;
                 Ok(StreamOrTable::Stream(Flow::new(stream)))
             }
-            Step::Repartition { .. } => self.table(relation, used, TableUse::Rows).map(StreamOrTable::Table),
+            Step::Repartition { .. } => {
+                self.table(relation, used, TableUse::Rows).map(StreamOrTable::Table)
+            }
             Step::TableFunctions(input, calls) => {
                 let arguments = calls.iter().flat_map(|call| &call.arguments);
-                let stream = self.stream(input, &used.union(UsedColumns::from_expressions(arguments).indexes()))?;
+                let stream = self.stream(
+                    input,
+                    &used.union(UsedColumns::from_expressions(arguments).indexes()),
+                )?;
                 let reported = |call: &TableFunctionCall| TableFunctionCall {
                     arguments: self.all_with_error_reporting(&call.arguments, &input.columns),
                     body: call.body.clone(),
@@ -272,7 +288,12 @@ impl TopologyBuilder<'_> {
     }
 
     /// Builds a table with a state store that suits the step that reads it.
-    fn table(&self, relation: &Relation, used: &UsedColumns, table_use: TableUse<'_>) -> Result<Table> {
+    fn table(
+        &self,
+        relation: &Relation,
+        used: &UsedColumns,
+        table_use: TableUse<'_>,
+    ) -> Result<Table> {
         match &*relation.step {
             Step::Source(source) => self.source(source, used, table_use),
             Step::Repartition { input, name, has_priority } => {

@@ -35,7 +35,8 @@ fn codec_for(kind: SchemaType, versions: &[&str], declared: Option<SqlType>) -> 
         None => {
             let latest = schemas.latest(SUBJECT).expect("a schema");
             let inferred = registered::infer(&format, &latest, false, false, PlanVersion::LATEST);
-            let row_type = registered::uppercase_fields(SqlType::Struct(inferred.expect("columns")));
+            let row_type =
+                registered::uppercase_fields(SqlType::Struct(inferred.expect("columns")));
             let SqlType::Struct(columns) = row_type else { panic!("expected a struct") };
             columns
         }

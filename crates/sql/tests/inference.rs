@@ -58,7 +58,8 @@ impl Topic {
 
     /// Reads data into the inferred columns, with uppercase names as in a stream.
     fn read(&self, data: &[u8]) -> Result<Row, String> {
-        let row_type = registered::uppercase_fields(SqlType::Struct(self.infer(PlanVersion::LATEST)?));
+        let row_type =
+            registered::uppercase_fields(SqlType::Struct(self.infer(PlanVersion::LATEST)?));
         let SqlType::Struct(columns) = row_type else { panic!("expected a struct") };
         let index: &[u8] = if self.format.kind == FormatKind::Protobuf { &[0] } else { &[] };
         self.codec(&columns).read(&add_framing(1, &[index, data].concat()))

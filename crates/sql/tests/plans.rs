@@ -222,7 +222,8 @@ fn times_stay_in_the_zone_that_a_query_was_planned_in() {
     for (stored, time) in [(by_rule, noon - 2 * HOUR), (named, noon - 2 * HOUR), (again, noon)] {
         let mut engine = engine(Arc::new(MemorySchemas::default()));
         engine.set_zone("America/New_York").expect("a zone");
-        let mut queries: Vec<_> = stored.iter().map(|stored| execute_plan(&mut engine, stored)).collect();
+        let mut queries: Vec<_> =
+            stored.iter().map(|stored| execute_plan(&mut engine, stored)).collect();
         let query = query(queries.remove(1));
         let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
         let record = (None, Some(r#"{"AT": "2026-07-01 12"}"#.into()));
@@ -284,7 +285,8 @@ fn queries_from_earlier_releases_skip_newer_checks() {
     let error =
         engine.clone().plan(&parse(&engine, wild)).expect_err("a conditional table function");
     assert!(error.error.message.contains("conditional arguments"), "{}", error.error);
-    let again = engine.clone().plan_legacy(&parse(&engine, wild)).expect("an earlier release ran it");
+    let again =
+        engine.clone().plan_legacy(&parse(&engine, wild)).expect("an earlier release ran it");
     let executed = engine.execute_plan(&parse(&engine, wild), &again).expect("a query");
     assert_eq!(query(executed).id, "CSAS_B_0");
     assert_eq!(columns(&engine, "B"), ["X"]);
@@ -440,7 +442,9 @@ fn replaced_sources_keep_their_topic_and_their_first_columns() {
     assert!(error.ends_with("missing or reordered: [`X` INTEGER])"), "{error}");
     let moved = replace("id INT KEY, x INT", "KAFKA_TOPIC='orders', VALUE_FORMAT='JSON'");
     assert!(
-        moved.expect("a different topic should be rejected").contains("has topic = KsqlTopic{kafkaTopicName='clicks'")
+        moved
+            .expect("a different topic should be rejected")
+            .contains("has topic = KsqlTopic{kafkaTopicName='clicks'")
     );
 }
 

@@ -13,7 +13,7 @@ use ottla_sql::engine::{PersistentQuery, TopicSize};
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::limits::TopicLimits;
 use ottla_sql::processing_errors::ProcessingError;
-use ottla_sql::schemas::{MemorySchemas, SchemaRestrictions, RegisteredSchema, Schemas};
+use ottla_sql::schemas::{MemorySchemas, RegisteredSchema, SchemaRestrictions, Schemas};
 use ottla_sql::{Engine, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 use ottla_streams_core::task::ProducerRecord;
@@ -83,7 +83,10 @@ fn rejection(statement: &str) -> (ErrorKind, String) {
 type TestRecord = (Option<Bytes>, Option<Bytes>, i64);
 
 /// Returns the records that a query writes.
-fn output(query: &PersistentQuery, inputs: impl IntoIterator<Item = (String, TestRecord)>) -> Vec<TestRecord> {
+fn output(
+    query: &PersistentQuery,
+    inputs: impl IntoIterator<Item = (String, TestRecord)>,
+) -> Vec<TestRecord> {
     let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
     for (topic, (key, value, timestamp)) in inputs {
         driver.pipe_input(&topic, (key, value), timestamp, Vec::new()).expect("a record");
@@ -240,7 +243,9 @@ fn explained_statements_show_their_steps_and_start_nothing() {
     let statement = "EXPLAIN CREATE TABLE t WITH (VALUE_FORMAT='AVRO') AS SELECT user_id, COUNT(*) AS n FROM clicks
                      WHERE page LIKE '/%' GROUP BY user_id;";
     let parsed = engine.parse(statement).expect("a statement");
-    let Ok(StatementOutcome::Explained(text)) = engine.execute(&parsed[0]) else { panic!("expected an explanation") };
+    let Ok(StatementOutcome::Explained(text)) = engine.execute(&parsed[0]) else {
+        panic!("expected an explanation")
+    };
     for part in ["COUNT(*) N", "\naggregate: table of", "\n  filter: stream of", "Sub-topology: 1"]
     {
         assert!(text.contains(part), "{part} is missing:\n{text}");
@@ -260,9 +265,7 @@ fn sources_that_queries_need_are_not_dropped() {
         let parsed = engine.parse(statement).expect("a statement");
         engine.execute(&parsed[0]).err().map(|error| error.message)
     };
-    assert!(
-        error("DROP STREAM clicks;").expect("an error").contains("read from this source: [S]")
-    );
+    assert!(error("DROP STREAM clicks;").expect("an error").contains("read from this source: [S]"));
     assert!(error("DROP STREAM s;").expect("an error").contains("[INSERTQUERY_1]"));
     assert_eq!(error("TERMINATE INSERTQUERY_1;"), None);
     assert_eq!(error("DROP STREAM s;"), None);
@@ -309,7 +312,8 @@ fn topics_are_joined_partition_by_partition() {
     let by_key = "CREATE STREAM keyed (id INT KEY, page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
                   CREATE STREAM a AS SELECT k.id, name FROM keyed k JOIN users u ON k.id = u.id;";
     let query = run(&mut engine, by_key).expect("a query");
-    let expected_error = engine.check_partitions(&query).expect_err("the partition counts differ").message;
+    let expected_error =
+        engine.check_partitions(&query).expect_err("the partition counts differ").message;
     assert_eq!(
         expected_error,
         "Can't join `KEYED` with `USERS` since the number of partitions don't match. `KEYED` partitions = 1; `USERS` \
@@ -544,7 +548,10 @@ struct Protected(MemorySchemas);
 impl Protected {
     fn with_restrictions(schema: RegisteredSchema) -> RegisteredSchema {
         let reason = || Some("no executor".to_owned());
-        RegisteredSchema { restrictions: SchemaRestrictions { writes: reason(), reads: reason() }, ..schema }
+        RegisteredSchema {
+            restrictions: SchemaRestrictions { writes: reason(), reads: reason() },
+            ..schema
+        }
     }
 }
 
@@ -575,7 +582,8 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
         let statement =
             format!("CREATE STREAM s WITH (VALUE_FORMAT='{format}') AS SELECT * FROM plain;");
         let parsed = engine.parse(&statement).expect("valid").remove(0);
-        let expected_error = engine.execute(&parsed).map(|_| ()).expect_err("the output would not be encrypted");
+        let expected_error =
+            engine.execute(&parsed).map(|_| ()).expect_err("the output would not be encrypted");
         assert!(expected_error.message.contains("no executor"), "{format}: {expected_error}");
 
         let statements = format!(
@@ -584,7 +592,8 @@ fn schemas_with_unsupported_rules_are_neither_written_nor_read() {
         );
         let query = run(&mut engine, &statements).expect("a query");
         let insert = engine.parse("INSERT INTO r SELECT * FROM plain;").expect("valid").remove(0);
-        let expected_error = engine.execute(&insert).map(|_| ()).expect_err("the output would not be encrypted");
+        let expected_error =
+            engine.execute(&insert).map(|_| ()).expect_err("the output would not be encrypted");
         assert!(expected_error.message.contains("no executor"), "{format}: {expected_error}");
         let value = Bytes::from_static(b"\0\0\0\0\x01{\"A\":1}");
         assert!(output(&query, [("t".to_owned(), (None, Some(value), 0))]).is_empty(), "{format}");

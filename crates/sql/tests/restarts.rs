@@ -103,7 +103,8 @@ fn queries_continue_during_a_registry_outage() {
     let cluster = Cluster::start();
     let registry = cluster.registry(1, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
-    let mut sql = TestServer::new(&cluster, cluster.config("away_", &format!("http://{address}"), "away"));
+    let mut sql =
+        TestServer::new(&cluster, cluster.config("away_", &format!("http://{address}"), "away"));
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='away', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE STREAM b WITH (VALUE_FORMAT='AVRO') AS SELECT * FROM a;
@@ -137,7 +138,8 @@ fn records_with_a_new_schema_wait_for_the_registry() {
     let cluster = Cluster::start();
     let registry = cluster.registry(3, "127.0.0.1:0");
     let address = registry.addresses[0].to_string();
-    let mut sql = TestServer::new(&cluster, cluster.config("new_", &format!("http://{address}"), "new"));
+    let mut sql =
+        TestServer::new(&cluster, cluster.config("new_", &format!("http://{address}"), "new"));
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='new', VALUE_FORMAT='AVRO', PARTITIONS=1);
          CREATE TABLE c AS SELECT x, SUM(v) AS total FROM a GROUP BY x;",
@@ -295,7 +297,11 @@ impl<'c> LegacyService<'c> {
         let statements: Vec<_> =
             statements.iter().map(|text| text.replace("TOPIC", &topic)).collect();
         create_topics(cluster, service);
-        write_legacy_commands(cluster, service, &statements.iter().map(String::as_str).collect::<Vec<_>>());
+        write_legacy_commands(
+            cluster,
+            service,
+            &statements.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
         let stores: Vec<_> = have_run
             .iter()
             .map(|id| NewTopic {
@@ -375,14 +381,15 @@ fn rejected_commands_of_earlier_releases_stay_rejected() {
     // different columns.
     let registry = cluster.registry(4, "127.0.0.1:0");
     let address = Some(format!("http://{}", registry.addresses[0]));
-    let mut sql = LegacyService { cluster: &cluster, service: "columns_", registry: address }.upgrade(
-        &[
-            "CREATE STREAM a (x INT KEY, w INT) WITH (TOPIC, VALUE_FORMAT='AVRO');",
-            "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='AVRO');",
-            "CREATE STREAM b AS SELECT x, v FROM a;",
-        ],
-        &["CSAS_B_0"],
-    );
+    let mut sql = LegacyService { cluster: &cluster, service: "columns_", registry: address }
+        .upgrade(
+            &[
+                "CREATE STREAM a (x INT KEY, w INT) WITH (TOPIC, VALUE_FORMAT='AVRO');",
+                "CREATE STREAM a (x INT KEY, v INT) WITH (TOPIC, VALUE_FORMAT='AVRO');",
+                "CREATE STREAM b AS SELECT x, v FROM a;",
+            ],
+            &["CSAS_B_0"],
+        );
     assert_eq!(sql.queries(), running(&["CSAS_B_0"]));
     sql.stop();
     cluster.runtime.block_on(registry.stop());
@@ -435,7 +442,13 @@ fn queries_keep_their_ids_after_a_statement_that_never_ran() {
 }
 
 /// Writes a command as a fully caught-up server running a later release would.
-fn write_newer_command(cluster: &Cluster, service: &str, offset: usize, statement: &str, plan: &str) {
+fn write_newer_command(
+    cluster: &Cluster,
+    service: &str,
+    offset: usize,
+    statement: &str,
+    plan: &str,
+) {
     let text = Json::String(statement.to_owned());
     let value = format!(r#"{{"statement":{text},"after":{offset},"plan":{plan}}}"#);
     let record = ProducerRecord::new(command_topic(service), value).with_key("\"stream/X/create\"");
@@ -457,14 +470,21 @@ fn commands_from_a_newer_release_are_not_interpreted() {
     ];
     let cluster = Cluster::start();
     for (service, unknown) in ["later1_", "later2_"].into_iter().zip(unknown) {
-        let mut sql = TestServer::new(&cluster, cluster.config(service, "http://127.0.0.1:9", service));
+        let mut sql =
+            TestServer::new(&cluster, cluster.config(service, "http://127.0.0.1:9", service));
         sql.run(&format!(
             "CREATE STREAM a (x INT) WITH (KAFKA_TOPIC='{service}', VALUE_FORMAT='JSON', PARTITIONS=1);
              CREATE STREAM b AS SELECT * FROM a;
              CREATE STREAM c AS SELECT * FROM a;"
         ));
         assert_eq!(sql.queries(), running(&["CSAS_B_1", "CSAS_C_2"]));
-        write_newer_command(&cluster, service, 3, "CREATE STREAM z (x INTERVAL) WITH (…);", &unknown);
+        write_newer_command(
+            &cluster,
+            service,
+            3,
+            "CREATE STREAM z (x INTERVAL) WITH (…);",
+            &unknown,
+        );
         let query = r#""query":{"id":"CSAS_D_4","reads":["A"],"writes":"D"}"#;
         let source = format!(r#""source":{{"name":"D",{},{SOURCE}}}"#, column("INTEGER"));
         let plan = format!(r#"{{"version":1,{source},{query}}}"#);
@@ -476,7 +496,9 @@ fn commands_from_a_newer_release_are_not_interpreted() {
                 assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
                 std::thread::park_timeout(POLL_INTERVAL);
             }
-            let [(_, None), (_, Some(cause))] = &sql.queries()[..] else { panic!("expected a failure cause") };
+            let [(_, None), (_, Some(cause))] = &sql.queries()[..] else {
+                panic!("expected a failure cause")
+            };
             assert!(cause.contains("later release"), "{cause}");
             let error = sql.rejection("CREATE STREAM e AS SELECT * FROM a;");
             assert!(error.contains("later release"), "{error}");
@@ -497,7 +519,8 @@ fn query_waits_for_its_predecessor_with_the_same_id() {
     const JOIN: &str = "INSERT INTO j WITH (QUERY_ID='i') SELECT a.x AS x, a.v AS v, b.v AS w FROM a JOIN b WITHIN 1 MINUTE
                         ON a.x = b.x;";
     let cluster = Cluster::start();
-    let mut sql = TestServer::new(&cluster, cluster.config("waits_", "http://127.0.0.1:9", "waits"));
+    let mut sql =
+        TestServer::new(&cluster, cluster.config("waits_", "http://127.0.0.1:9", "waits"));
     sql.run(&format!(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='waits_a', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE STREAM b (x INT KEY, v INT) WITH (KAFKA_TOPIC='waits_b', VALUE_FORMAT='JSON', PARTITIONS=1);
@@ -608,7 +631,11 @@ fn delayed_drop_keeps_a_topic_that_is_now_in_use() {
     wait_for_stream(&sql, "A");
     // The server is waiting for the registry and has not yet seen that another server created B.
     let waits = "CREATE STREAM w (k INT KEY) WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='AVRO');";
-    write_legacy_commands(&cluster, "late_", &[waits, &format!("CREATE STREAM b (x INT) {with_clause};")]);
+    write_legacy_commands(
+        &cluster,
+        "late_",
+        &[waits, &format!("CREATE STREAM b (x INT) {with_clause};")],
+    );
     let response = sql.run("DROP STREAM a DELETE TOPIC;").to_string();
     assert!(response.contains("QUEUED"), "{response}");
     wait_for_stream(&sql, "B");

@@ -415,7 +415,8 @@ mod tests {
         assert_eq!(refused.map(|_| ()), Err(NotTaken::TurnedAway("five")));
         assert_eq!(runner.machine().total, 0);
         for (number, by) in [(2, 1), (3, 2)] {
-            let step = runner.submit_if(Token(number), Ask::Add(by), NOW, refuse).expect("accepted");
+            let step =
+                runner.submit_if(Token(number), Ask::Add(by), NOW, refuse).expect("accepted");
             assert_eq!(step.records, [by]);
             runner.appended(by);
         }

@@ -15,4 +15,4 @@ mod follower;
 mod topic;
 
 pub use follower::{ApplyFn, Follower};
-pub use topic::{Positions, StateTopic, configs, create, is_deleted, cap_replication_factor};
+pub use topic::{Positions, StateTopic, cap_replication_factor, configs, create, is_deleted};

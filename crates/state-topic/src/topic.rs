@@ -215,7 +215,10 @@ impl StateTopic {
     ///
     /// # Errors
     /// Fails if the cluster is unreachable.
-    pub fn end_offsets_from_cached_leaders(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
+    pub fn end_offsets_from_cached_leaders(
+        &self,
+        isolation: IsolationLevel,
+    ) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
             let latest = self.partitions.iter().map(|one| (one.clone(), OffsetSpec::Latest));
             let ends = self.admin.list_offsets(&latest.collect::<Vec<_>>(), isolation).await?;
@@ -228,7 +231,10 @@ impl StateTopic {
     ///
     /// # Errors
     /// Fails if the cluster is unreachable or the topic was recreated.
-    pub fn end_offsets(&self, isolation: IsolationLevel) -> BoxFuture<'_, Result<Positions, Error>> {
+    pub fn end_offsets(
+        &self,
+        isolation: IsolationLevel,
+    ) -> BoxFuture<'_, Result<Positions, Error>> {
         Box::pin(async move {
             let image = self.admin.cluster().metadata_from_several(&[&self.name]).await?;
             self.check_id(&image)?;

@@ -4,7 +4,7 @@ mod copartition;
 mod describe;
 mod groups;
 mod java_tree;
-mod neighbours;
+mod neighbors;
 mod partitions;
 mod start;
 mod stores;

@@ -25,8 +25,12 @@ async fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let outcome = match words[..] {
-        ["feed", "judged", ..] => feed::write_reference_input(&Settings::new(&arguments)).await.map_err(failed),
-        ["feed", topic, ..] => feed::write_plain_input(topic, &Settings::new(&arguments)).await.map_err(failed),
+        ["feed", "judged", ..] => {
+            feed::write_reference_input(&Settings::new(&arguments)).await.map_err(failed)
+        }
+        ["feed", topic, ..] => {
+            feed::write_plain_input(topic, &Settings::new(&arguments)).await.map_err(failed)
+        }
         ["describe", name, ..] => {
             topology(name, &config(&arguments)).map(|topology| print!("{}", topology.describe()))
         }

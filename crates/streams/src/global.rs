@@ -312,7 +312,8 @@ impl<'a> GlobalThread<'a> {
 
     /// Polls once and applies the records to the stores.
     async fn step(&mut self) -> Result<()> {
-        let mut records = self.reader.retry(async |consumer| consumer.poll(POLL_TIMEOUT).await).await?;
+        let mut records =
+            self.reader.retry(async |consumer| consumer.poll(POLL_TIMEOUT).await).await?;
         let recreated = self.reset_recreated_topics()?;
         // These records were fetched from an offset that belonged to the old topic.
         records.retain(|record| !recreated.contains_key(&record.topic));
@@ -402,7 +403,9 @@ fn open_state(
     loop {
         let state = match TaskState::open(&directory.subdirectory(DIRECTORY), &on_disk) {
             Ok(state) => state,
-            Err(OpenError::Locked) => return Err(streams_error("the global state directory is locked")),
+            Err(OpenError::Locked) => {
+                return Err(streams_error("the global state directory is locked"));
+            }
             Err(OpenError::Corrupt(error)) => {
                 tracing::warn!(%error, "local state of global stores is damaged; deleting and restoring it");
                 delete()?;

@@ -54,12 +54,16 @@ fn group_topology(topology: &Topology, config: &StreamsConfig) -> Result<GroupTo
     let subtopology_topics = topology.topics(config)?;
     let replication_factor = config.number_or_default("replication.factor")?;
     let context = TopologyContext {
-        repartitions: subtopology_topics.iter().flat_map(|subtopology| subtopology.repartitions.keys()).collect(),
+        repartitions: subtopology_topics
+            .iter()
+            .flat_map(|subtopology| subtopology.repartitions.keys())
+            .collect(),
         configs: topology.internal_topic_configs(config)?,
         copartitioned: topology.copartition_groups(config),
         replication_factor: i16::try_from(replication_factor).unwrap_or(-1),
     };
-    let mut subtopologies: Vec<_> = subtopology_topics.iter().map(|subtopology| context.subtopology(subtopology)).collect();
+    let mut subtopologies: Vec<_> =
+        subtopology_topics.iter().map(|subtopology| context.subtopology(subtopology)).collect();
     // Sorted as strings, so 10 comes before 2.
     subtopologies.sort_by(|one, other| one.subtopology_id.cmp(&other.subtopology_id));
     Ok(GroupTopology { subtopologies, ..GroupTopology::default() })
@@ -75,8 +79,11 @@ struct TopologyContext<'a> {
 
 impl TopologyContext<'_> {
     fn subtopology(&self, subtopology: &SubtopologyTopics) -> Subtopology {
-        let sources: Vec<&Arc<str>> =
-            subtopology.sources.iter().filter(|topic| !subtopology.repartitions.contains_key(*topic)).collect();
+        let sources: Vec<&Arc<str>> = subtopology
+            .sources
+            .iter()
+            .filter(|topic| !subtopology.repartitions.contains_key(*topic))
+            .collect();
         let repartitions: Vec<&Arc<str>> = subtopology.repartitions.keys().collect();
         let sinks = subtopology.sinks.iter().filter(|topic| self.repartitions.contains(topic));
         let changelogs: BTreeSet<_> = subtopology.changelogs.iter().map(|one| &one.topic).collect();

@@ -123,7 +123,8 @@ pub(crate) fn instances(application: &Application) -> Result<Vec<StreamsMetadata
         let reads = |subtopology: &&SubtopologyTopics| {
             partitions.iter().any(|partition| subtopology.sources.contains(&partition.topic))
         };
-        let stores = subtopologies.iter().filter(reads).flat_map(|subtopology| &subtopology.changelogs);
+        let stores =
+            subtopologies.iter().filter(reads).flat_map(|subtopology| &subtopology.changelogs);
         stores.map(|changelog| changelog.store.to_string()).collect()
     };
     let global = application.topology.global_stores();
@@ -156,11 +157,12 @@ pub(crate) fn instances(application: &Application) -> Result<Vec<StreamsMetadata
 /// the external topics.
 fn source_topic(application: &Application, store: &str) -> Result<Arc<str>> {
     let subtopologies = application.topology.topics(&application.config)?;
-    let owner = subtopologies
-        .iter()
-        .find(|subtopology| subtopology.changelogs.iter().any(|changelog| *changelog.store == *store));
+    let owner = subtopologies.iter().find(|subtopology| {
+        subtopology.changelogs.iter().any(|changelog| *changelog.store == *store)
+    });
     let first = |subtopology: &SubtopologyTopics| {
-        let others = subtopology.sources.iter().find(|topic| !subtopology.repartitions.contains_key(*topic));
+        let others =
+            subtopology.sources.iter().find(|topic| !subtopology.repartitions.contains_key(*topic));
         others.or(subtopology.sources.first()).cloned()
     };
     owner.and_then(first).ok_or_else(|| {

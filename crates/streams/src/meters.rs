@@ -105,7 +105,8 @@ fn read_updater(thread: &ThreadHandle, is_paused: bool, now: i64, metrics: &mut 
     let tags = [("thread-id", thread.name().replace("-StreamThread-", "-StateUpdater-"))];
     let mut add = |name: &str, value| metrics.push(Metric::number(UPDATER, name, &tags, value));
     let roles = thread.tasks.lock().roles();
-    for (name, role) in [("active-restoring", TaskRole::Restoring), ("standby-updating", TaskRole::Standby)]
+    for (name, role) in
+        [("active-restoring", TaskRole::Restoring), ("standby-updating", TaskRole::Standby)]
     {
         let tasks = number(roles.values().filter(|value| **value == role).count() as u64);
         let (working, paused) = if is_paused { (0.0, tasks) } else { (tasks, 0.0) };

@@ -94,7 +94,9 @@ impl Settings {
         let exactly_once = exactly_once(config);
         let milliseconds = |key: &str| {
             let number = config.number_or_default(key)?;
-            u64::try_from(number).map(Duration::from_millis).map_err(|_| below_minimum_error(key, number, 0))
+            u64::try_from(number)
+                .map(Duration::from_millis)
+                .map_err(|_| below_minimum_error(key, number, 0))
         };
         let count = |key: &str, least: i64| {
             let number = config.number_or_default(key)?;
@@ -268,8 +270,8 @@ fn consumer(
     // The offsets are committed with the output, never by the consumer itself.
     values.remove("enable.auto.commit");
     values.insert("group.id".to_owned(), config.application_id().to_owned());
-    let read =
-        ConsumerConfig::from_properties(&values).map_err(|error| config_error(error.to_string()))?;
+    let read = ConsumerConfig::from_properties(&values)
+        .map_err(|error| config_error(error.to_string()))?;
     warnings.add(&read.warnings);
     let mut read = read.config;
     read.auto_commit = None;
@@ -299,8 +301,8 @@ fn producer(
     if exactly_once {
         values.remove("enable.idempotence");
     }
-    let read =
-        ProducerConfig::from_properties(&values).map_err(|error| config_error(error.to_string()))?;
+    let read = ProducerConfig::from_properties(&values)
+        .map_err(|error| config_error(error.to_string()))?;
     warnings.add(&read.warnings);
     let create_topics = creates.is_none_or(|creates| !creates.eq_ignore_ascii_case("false"));
     Ok(ProducerConfig { create_topics, ..read.config })
@@ -356,9 +358,11 @@ mod tests {
             ("rack.aware.assignment.strategy", "none"),
         ];
         assert!(read(&broker_settings).expect("valid").warnings.is_empty());
-        let settings = read(&[&broker_settings[..], &[("group.protocol", "STREAMS")]].concat()).expect("valid");
+        let settings = read(&[&broker_settings[..], &[("group.protocol", "STREAMS")]].concat())
+            .expect("valid");
         assert!(settings.has_streams_group);
-        let named = broker_settings.map(|(key, _)| settings.warnings.iter().any(|text| text.contains(key)));
+        let named =
+            broker_settings.map(|(key, _)| settings.warnings.iter().any(|text| text.contains(key)));
         assert_eq!(named, [true, true, true, false], "{:?}", settings.warnings);
     }
 

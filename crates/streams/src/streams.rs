@@ -79,9 +79,11 @@ impl KafkaStreams {
         *self.application.sources.lock() = sources;
     }
 
-/// The former name of [`Self::continue_from`].
-#[deprecated(note = "use `continue_from`")]
-pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
+    /// The former name of [`Self::continue_from`].
+    #[deprecated(note = "use `continue_from`")]
+    pub fn go_on_after(&self, earlier: &Self) {
+        self.continue_from(earlier)
+    }
 
     /// Starts the threads. Fails if the instance was already started or closed.
     pub fn start(&self) -> Result<()> {
@@ -277,9 +279,11 @@ pub fn go_on_after(&self, earlier: &Self) { self.continue_from(earlier) }
         self.application.retriable_error().filter(|_| self.state() == State::Rebalancing)
     }
 
-/// The former name of [`Self::retriable_error`].
-#[deprecated(note = "use `retriable_error`")]
-pub fn hindrance(&self) -> Option<Error> { self.retriable_error() }
+    /// The former name of [`Self::retriable_error`].
+    #[deprecated(note = "use `retriable_error`")]
+    pub fn hindrance(&self) -> Option<Error> {
+        self.retriable_error()
+    }
 
     /// Waits until the instance reaches `state`. If it shuts down first, returns the error that
     /// stopped it.

@@ -107,7 +107,8 @@ impl TaskAssignor {
             })
             .collect();
         let error_codes = members.iter().map(|member| member.subscription.error_code);
-        let shuts_down_all = error_codes.into_iter().any(|code| code == error_code::SHUTDOWN_REQUESTED);
+        let shuts_down_all =
+            error_codes.into_iter().any(|code| code == error_code::SHUTDOWN_REQUESTED);
         let clients = ClientState::of_members(members);
         if shuts_down_all {
             return Ok(assignor::refuse(&clients, error_code::SHUTDOWN_REQUESTED));
@@ -182,7 +183,8 @@ impl TaskAssignor {
             topics::prepare(&application.admin, &subtopologies, &application.settings).await?;
         if let Some(end_offsets) = self.changelog_end_offsets(&tasks).await {
             for task in tasks.tasks.values_mut() {
-                let end_offsets = task.changelogs.iter().map(|changelog| end_offsets.get(changelog).copied());
+                let end_offsets =
+                    task.changelogs.iter().map(|changelog| end_offsets.get(changelog).copied());
                 task.end_offset_sum = end_offsets.sum();
             }
         }
@@ -190,7 +192,10 @@ impl TaskAssignor {
     }
 
     /// Returns the end offsets of all changelogs, or `None` if they cannot be fetched.
-    async fn changelog_end_offsets(&self, tasks: &GroupedTasks) -> Option<BTreeMap<Partition, i64>> {
+    async fn changelog_end_offsets(
+        &self,
+        tasks: &GroupedTasks,
+    ) -> Option<BTreeMap<Partition, i64>> {
         let changelogs = tasks.tasks.values().flat_map(|task| &task.changelogs);
         let queries: Vec<_> = changelogs
             .map(|(topic, partition)| {

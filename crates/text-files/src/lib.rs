@@ -11,10 +11,10 @@
 //! - `error`: parse errors with their position
 
 mod encoding;
+mod error;
 mod json;
-mod mistake;
 pub mod properties;
 
 pub use encoding::decode;
-pub use json::{JsonPieces, json_as_utf8};
 pub use error::Mistake;
+pub use json::{JsonPieces, json_as_utf8};

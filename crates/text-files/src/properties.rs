@@ -125,7 +125,8 @@ fn unicode(rest: &[PositionedChar]) -> Option<(char, usize)> {
 }
 
 fn code_unit(rest: &[PositionedChar]) -> Option<u16> {
-    let escape: String = rest.get(..ESCAPE_LEN)?.iter().map(|positioned| positioned.character).collect();
+    let escape: String =
+        rest.get(..ESCAPE_LEN)?.iter().map(|positioned| positioned.character).collect();
     let digits = escape.strip_prefix("\\u")?;
     // `from_str_radix` would also accept a sign.
     let is_hexadecimal = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -133,7 +134,8 @@ fn code_unit(rest: &[PositionedChar]) -> Option<u16> {
 }
 
 fn malformed(rest: &[PositionedChar]) -> Mistake {
-    let escape: String = rest.iter().take(ESCAPE_LEN).map(|positioned| positioned.character).collect();
+    let escape: String =
+        rest.iter().take(ESCAPE_LEN).map(|positioned| positioned.character).collect();
     Mistake {
         line: rest[0].line,
         column: rest[0].column,

@@ -13,10 +13,10 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 
 use crate::error::{Error, Result};
-use crate::metadata::{SegmentChange, SegmentEntry, LAST_EPOCH, PartitionId, SegmentState, Writer};
+use crate::metadata::{LAST_EPOCH, PartitionId, SegmentChange, SegmentEntry, SegmentState, Writer};
 use crate::objects::SegmentKeys;
-use crate::traits::Activity;
 use crate::storage::RemoteStorage;
+use crate::traits::Activity;
 
 /// Maximum duration of a copy, from its first event to its last request.
 pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(60 * 60);
@@ -80,7 +80,11 @@ impl Deleter {
 
     /// Performs the deletion steps that are currently due. With `skip_if_finished`, the segment is
     /// kept if its copy finishes first.
-    pub(crate) async fn delete(&mut self, entry: &SegmentEntry, skip_if_finished: bool) -> Result<()> {
+    pub(crate) async fn delete(
+        &mut self,
+        entry: &SegmentEntry,
+        skip_if_finished: bool,
+    ) -> Result<()> {
         let is_settled = self.storage.now_ms() >= last_write_ms(entry);
         if !is_settled && !self.has_objects(entry) {
             return Ok(());

@@ -11,8 +11,8 @@ use ottla_object_store::{Object, ObjectStore, list_all};
 use ottla_wire::Uuid;
 
 use crate::error::{Error, Result};
-use crate::metadata::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState};
-use crate::objects::{SegmentKeys, Manifest, parse_segment_metadata};
+use crate::metadata::{PartitionId, RemoteSegment, SegmentChange, SegmentEvent, SegmentState};
+use crate::objects::{Manifest, SegmentKeys, parse_segment_metadata};
 
 /// A partition's objects, grouped into segments.
 #[derive(Debug, Default)]
@@ -58,7 +58,9 @@ impl FoundSegments {
         let prefix = partition.key_prefix();
         let mut by_segment: BTreeMap<(i64, Uuid), Vec<Object>> = BTreeMap::new();
         for object in list_all(store, &prefix).await? {
-            if let Some(segment) = object.key.strip_prefix(&prefix).and_then(SegmentKeys::parse_segment) {
+            if let Some(segment) =
+                object.key.strip_prefix(&prefix).and_then(SegmentKeys::parse_segment)
+            {
                 by_segment.entry(segment).or_default().push(object);
             }
         }

@@ -9,8 +9,8 @@ use crate::error::{Error, Result};
 use crate::lineage::Lineage;
 use crate::metadata::{PartitionId, RemoteSegment};
 use crate::objects::SegmentKeys;
-use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
+use crate::traits::LockedLog;
 
 /// Offsets reported by a leader that returned `OFFSET_MOVED_TO_TIERED_STORAGE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,12 +83,15 @@ impl RemoteStorage {
 
     /// Sets the highest remote offset. The leader epochs that determine it are read under the same
     /// lock.
-    pub(crate) fn init_remote_offset(&self, partition: &PartitionId, log: &impl LockedLog) -> Result<()> {
+    pub(crate) fn init_remote_offset(
+        &self,
+        partition: &PartitionId,
+        log: &impl LockedLog,
+    ) -> Result<()> {
         with_tiered(log, |log| {
             let lineage = Lineage::from_log(log);
-            let highest = self
-                .catalog()
-                .with_index(partition, |index| lineage.highest_remote_offset(index));
+            let highest =
+                self.catalog().with_index(partition, |index| lineage.highest_remote_offset(index));
             log.set_highest_remote_offset(highest);
             Ok(())
         })
@@ -116,7 +119,8 @@ impl RemoteStorage {
             with_epoch.max_by_key(|(epoch, _)| *epoch).map(|(_, segment)| Arc::clone(segment))
         });
         let Some(segment) = found else { return Ok(()) };
-        let epochs = self.download_remote_part(partition, &segment, lineage.log_start).await?.leader_epochs;
+        let epochs =
+            self.download_remote_part(partition, &segment, lineage.log_start).await?.leader_epochs;
         with_tiered(log, |log| {
             if log.lacks_remote_epochs() && log.local_log_start_offset() == lineage.local_start {
                 log.restore_remote_epochs(&epochs)?;

@@ -19,9 +19,9 @@
 //! - `discovery`: discovers segments by listing the bucket, for a restore
 //! - `unlisted`: reconciles the bucket with `__remote_log_metadata`
 mod deletion;
+mod discovery;
 mod error;
 mod follower;
-mod found;
 #[doc(hidden)]
 pub mod fuzzing;
 mod leader;
@@ -29,18 +29,19 @@ mod lineage;
 mod metadata;
 mod objects;
 mod reader;
-mod seams;
 mod storage;
+mod traits;
 mod unlisted;
 
 pub use deletion::Deleter;
+pub use discovery::{FoundSegment, FoundSegments};
 pub use error::{Error, MetadataError, Result};
 pub use follower::LeaderStart;
-pub use discovery::{FoundSegment, FoundSegments};
 pub use leader::{CopyOutcome, Leader, TieringStatus};
 pub use metadata::{
-    Catalog, SegmentChange, SegmentEvent, METADATA_TOPIC, PartitionId, RemoteSegment, SegmentState, Writer,
+    Catalog, METADATA_TOPIC, PartitionId, RemoteSegment, SegmentChange, SegmentEvent, SegmentState,
+    Writer,
 };
 pub use reader::{INDEX_CACHE_BYTES_MAX, RemoteRecords};
+pub use storage::{RemoteStorage, TieredStorageParts};
 pub use traits::{Activity, LockedLog, MetadataLog, Observer};
-pub use storage::{TieredStorageParts, RemoteStorage};

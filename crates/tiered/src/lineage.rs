@@ -60,8 +60,10 @@ impl Lineage {
             let offsets = offset.max(segment.start_offset)..self.shared_end(segment);
             (!offsets.is_empty()).then(|| SegmentRange { segment: Arc::clone(segment), offsets })
         };
-        let holding =
-            index.finished_at(offset).filter_map(segment_range).max_by_key(|segment_range| segment_range.offsets.end);
+        let holding = index
+            .finished_at(offset)
+            .filter_map(segment_range)
+            .max_by_key(|segment_range| segment_range.offsets.end);
         holding.or_else(|| index.finished_after(offset).find_map(segment_range))
     }
 
@@ -72,7 +74,9 @@ impl Lineage {
         offset: i64,
     ) -> impl Iterator<Item = SegmentRange> + 'a {
         let first = self.range_from(index, offset);
-        std::iter::successors(first, move |segment_range| self.range_from(index, segment_range.offsets.end))
+        std::iter::successors(first, move |segment_range| {
+            self.range_from(index, segment_range.offsets.end)
+        })
     }
 
     /// Returns the ranges of remote-only offsets that no finished segment covers, in ascending
@@ -118,7 +122,9 @@ impl Lineage {
     /// deleted segments.
     pub(crate) fn first_readable(&self, index: &SegmentIndex) -> i64 {
         let first = self.range_from(index, self.log_start);
-        first.map_or(self.local_start, |segment_range| segment_range.offsets.start.min(self.local_start))
+        first.map_or(self.local_start, |segment_range| {
+            segment_range.offsets.start.min(self.local_start)
+        })
     }
 
     /// Returns true if the log start offset has passed all of a segment's records in this log, and

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::error::{Error, MetadataError, Result};
-use crate::metadata::{Catalog, SegmentChange, SegmentEvent, PartitionId, Writer};
+use crate::metadata::{Catalog, PartitionId, SegmentChange, SegmentEvent, Writer};
 use crate::reader::IndexCache;
 use crate::traits::{LockedLog, MetadataLog, Observer};
 
@@ -149,7 +149,9 @@ pub(crate) fn with_tiered<T>(
     outcome.flatten().unwrap_or(Err(Error::Cancelled))
 }
 
-async fn with_metadata_timeout(wait: impl Future<Output = std::result::Result<(), MetadataError>>) -> Result<()> {
+async fn with_metadata_timeout(
+    wait: impl Future<Output = std::result::Result<(), MetadataError>>,
+) -> Result<()> {
     let late = |_| MetadataError(format!("no response within {} s", METADATA_TIMEOUT.as_secs()));
     Ok(timeout(METADATA_TIMEOUT, wait).await.map_err(late)??)
 }

@@ -3,7 +3,7 @@ use async_trait::async_trait;
 use ottla_log::Log;
 
 use crate::error::MetadataError;
-use crate::metadata::{SegmentEvent, PartitionId};
+use crate::metadata::{PartitionId, SegmentEvent};
 
 /// Write access to `__remote_log_metadata`. Its records are applied to the [`crate::Catalog`]
 /// separately, in offset order.

@@ -18,10 +18,12 @@ use ottla_ids::LeaderEpoch;
 use ottla_object_store::{StoreError, list_all};
 use ottla_wire::Uuid;
 
-use crate::error::{Error, Result};
 use crate::discovery::FoundSegments;
+use crate::error::{Error, Result};
 use crate::lineage::Lineage;
-use crate::metadata::{SegmentChange, SegmentEntry, PartitionId, RemoteSegment, SegmentState, Writer};
+use crate::metadata::{
+    PartitionId, RemoteSegment, SegmentChange, SegmentEntry, SegmentState, Writer,
+};
 use crate::objects::SegmentKeys;
 use crate::storage::RemoteStorage;
 
@@ -83,7 +85,9 @@ impl RemoteStorage {
         }
         let objects = list_all(store, &partition.key_prefix()).await?;
         let present: HashSet<String> = objects.into_iter().map(|object| object.key).collect();
-        entries.retain(|entry| !present.contains(&SegmentKeys::new(partition, &entry.segment).records));
+        entries.retain(|entry| {
+            !present.contains(&SegmentKeys::new(partition, &entry.segment).records)
+        });
         Ok(entries)
     }
 

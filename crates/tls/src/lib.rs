@@ -27,11 +27,11 @@ mod error;
 #[cfg(feature = "tls")]
 mod failure;
 #[cfg(feature = "tls")]
+mod handshake;
+#[cfg(feature = "tls")]
 mod identity;
 #[cfg(feature = "tls")]
 mod issuers;
-#[cfg(feature = "tls")]
-mod opening;
 #[cfg(feature = "tls")]
 mod server;
 #[cfg(feature = "tls")]

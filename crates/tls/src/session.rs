@@ -87,8 +87,10 @@ impl std::fmt::Debug for Session {
 impl Session {
     /// Takes over the connection after the handshake.
     pub(crate) fn new(connection: UnbufferedServerConnection) -> Result<Self, Error> {
-        let certificate =
-            connection.peer_certificates().and_then(|chain| chain.first()).map(|leaf| leaf.to_vec());
+        let certificate = connection
+            .peer_certificates()
+            .and_then(|chain| chain.first())
+            .map(|leaf| leaf.to_vec());
         let (secrets, kernel) = connection.dangerous_into_kernel_connection()?;
         let ExtractedSecrets { tx, rx } = secrets;
         let version = kernel.protocol_version();

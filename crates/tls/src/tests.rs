@@ -97,7 +97,8 @@ async fn certificates_that_java_accepts_are_accepted() {
             let server = server(leaf, &[]);
             let client = client(trusted, &[protocol]);
             let (accepted, connected) = handshake(&server, &client, "localhost").await;
-            let connected = connected.unwrap_or_else(|error| panic!("{leaf} {protocol:?}: {error}"));
+            let connected =
+                connected.unwrap_or_else(|error| panic!("{leaf} {protocol:?}: {error}"));
             let version = connected.get_ref().1.protocol_version().expect("a version");
             assert_eq!(format!("{version:?}").replace('_', "."), protocol.1);
             assert_eq!(accepted, Ok(Principal::anonymous()), "{leaf}");
@@ -240,11 +241,23 @@ async fn protocol_mismatch_and_plaintext_peers_get_distinct_errors() {
     let server = server("server.pem", &[("ssl.enabled.protocols", "TLSv1.3")]);
     let client = client("root.pem", &[("ssl.enabled.protocols", "TLSv1.2")]);
     let (accepted, connected) = handshake(&server, &client, "localhost").await;
-    assert!(accepted.expect_err("should fail without a common protocol version").contains("no version of TLS in common"));
-    assert!(connected.map(|_| ()).expect_err("should fail without a common protocol version").contains("protocol_version"));
+    assert!(
+        accepted
+            .expect_err("should fail without a common protocol version")
+            .contains("no version of TLS in common")
+    );
+    assert!(
+        connected
+            .map(|_| ())
+            .expect_err("should fail without a common protocol version")
+            .contains("protocol_version")
+    );
 
     let request = |mut plain: tokio::io::DuplexStream| async move {
-        plain.write_all(&[0, 0, 0, 9, 0, 18, 0, 4, 0, 0, 0, 1, 0]).await.expect("the write should succeed");
+        plain
+            .write_all(&[0, 0, 0, 9, 0, 18, 0, 4, 0, 0, 0, 1, 0])
+            .await
+            .expect("the write should succeed");
     };
     let (plain, far) = tokio::io::duplex(16 << 10);
     let (accepted, ()) = tokio::join!(server.accept(far), request(plain));
@@ -281,7 +294,8 @@ fn settings_that_are_not_supported_are_rejected_by_name() {
         let error = ServerTls::load(&settings(&pairs)).expect_err(key).to_string();
         assert!(error.contains(reason), "{error}");
     }
-    let error = ServerTls::load(&settings(&[])).expect_err("should fail without a certificate").to_string();
+    let error =
+        ServerTls::load(&settings(&[])).expect_err("should fail without a certificate").to_string();
     assert!(error.contains("set ssl.keystore.location"), "{error}");
     let pairs = [("ssl.endpoint.identification.algorithm", "ldaps")];
     assert!(ClientTls::load(&settings(&pairs)).is_err());
@@ -293,7 +307,8 @@ async fn ciphers_match_the_server() {
     let server = server("server.pem", &[("ssl.cipher.suites", requested)]);
     let expected = ["TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "TLS13_CHACHA20_POLY1305_SHA256"];
     for (protocol, expected) in BOTH.into_iter().zip(expected) {
-        let (_, connected) = handshake(&server, &client("root.pem", &[protocol]), "localhost").await;
+        let (_, connected) =
+            handshake(&server, &client("root.pem", &[protocol]), "localhost").await;
         let suite = connected.expect("a cipher in common").get_ref().1.negotiated_cipher_suite();
         assert_eq!(format!("{:?}", suite.expect("a cipher").suite()), expected);
     }
@@ -327,9 +342,15 @@ async fn reloads_apply_to_new_connections_and_must_keep_the_names() {
     assert_eq!(chain, Some(2));
 
     install("version-1.pem");
-    let error = server.reload(&settings(&pairs)).expect_err("a different subject should be rejected").to_string();
+    let error = server
+        .reload(&settings(&pairs))
+        .expect_err("a different subject should be rejected")
+        .to_string();
     assert!(error.starts_with("Keystore DistinguishedName does not match"), "{error}");
-    assert!(handshake(&server, &client, "localhost").await.1.is_ok(), "the old certificate should stay in use");
+    assert!(
+        handshake(&server, &client, "localhost").await.1.is_ok(),
+        "the old certificate should stay in use"
+    );
     let allowed = ["ssl.allow.dn.changes", "ssl.allow.san.changes"].map(|key| (key, "true"));
     let pairs = [&pairs[..], &allowed].concat();
     server.reload(&settings(&pairs)).expect("allowed");
@@ -348,9 +369,13 @@ fn trial_handshake_reports_whether_both_sides_accept_each_other() {
     for protocol in BOTH {
         let server = server("server.pem", &[&demands[..], &[protocol]].concat());
         server.try_with(&client("root.pem", &known)).expect("both sides should trust each other");
-        let error = server.try_with(&client("root.pem", &[])).expect_err("an unknown client should be rejected");
+        let error = server
+            .try_with(&client("root.pem", &[]))
+            .expect_err("an unknown client should be rejected");
         assert!(error.to_string().contains("no certificate"), "{error}");
-        let error = server.try_with(&client("old-root.pem", &known)).expect_err("an untrusted certificate should be rejected");
+        let error = server
+            .try_with(&client("old-root.pem", &known))
+            .expect_err("an untrusted certificate should be rejected");
         assert!(error.to_string().contains("not issued by a trusted authority"), "{error}");
     }
 }

@@ -180,7 +180,8 @@ pub(crate) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgori
     ALGORITHMS.get_or_init(|| {
         // The first algorithm that matches a signature determines the result. The legacy algorithms
         // go first, because they also accept longer keys.
-        let older = LEGACY_RSA.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm);
+        let older =
+            LEGACY_RSA.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm);
         older.chain(webpki::ALL_VERIFICATION_ALGS.iter().copied()).collect()
     })
 }

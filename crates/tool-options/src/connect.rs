@@ -35,7 +35,11 @@ pub fn properties_file(path: &str) -> Result<Properties, EarlyExit> {
 }
 
 /// Sets the bootstrap brokers or controllers, overriding any in `properties`.
-pub fn set_bootstrap_servers(properties: &mut Properties, brokers: Option<&str>, controllers: Option<&str>) {
+pub fn set_bootstrap_servers(
+    properties: &mut Properties,
+    brokers: Option<&str>,
+    controllers: Option<&str>,
+) {
     let (own, other, servers) = match controllers {
         Some(controllers) => (CONTROLLERS, BROKERS, Some(controllers)),
         None => (BROKERS, CONTROLLERS, brokers),

@@ -92,7 +92,7 @@ fn parse_bytes<T>(
 ) -> Result<T, FileError> {
     let bytes = bytes.map_err(|source| FileError::Unreadable { path: path.to_owned(), source })?;
     let parsed = decode(&bytes).and_then(parse);
-    parsed.map_err(|error| FileError::Malformed { path: path.to_owned(), mistake: error })
+    parsed.map_err(|error| FileError::Malformed { path: path.to_owned(), error })
 }
 
 fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {

@@ -110,7 +110,9 @@ fn refuses_locally(server: &str) -> bool {
     for address in addresses {
         match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             Ok(_) => return false,
-            Err(error) if error.kind() == ErrorKind::TimedOut => is_refused |= TIMEOUT_MEANS_REFUSED,
+            Err(error) if error.kind() == ErrorKind::TimedOut => {
+                is_refused |= TIMEOUT_MEANS_REFUSED
+            }
             Err(error) => is_refused |= error.kind() == ErrorKind::ConnectionRefused,
         }
     }

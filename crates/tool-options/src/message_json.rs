@@ -53,7 +53,8 @@ pub fn with_state_name(mut record: Tree) -> Tree {
     if let Tree::Struct(fields) = &mut record
         && let Some((_, status)) = fields.iter_mut().find(|(name, _)| *name == "transactionStatus")
         && let Tree::Integer(number) = status
-        && let Some(name) = usize::try_from(*number).ok().and_then(|index| TRANSACTION_STATES.get(index))
+        && let Some(name) =
+            usize::try_from(*number).ok().and_then(|index| TRANSACTION_STATES.get(index))
     {
         *status = Tree::Text((*name).to_owned());
     }

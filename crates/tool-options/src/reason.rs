@@ -83,7 +83,8 @@ pub(crate) fn error(text: &str) -> String {
 /// Returns the reason as one line, without class names, preambles or repeated causes.
 pub(crate) fn reason(text: &str) -> String {
     let mut reason = String::new();
-    let is_reason = |line: &&str| explicit_hint(line).is_none() && !line.starts_with(REPEATED_COMMAND);
+    let is_reason =
+        |line: &&str| explicit_hint(line).is_none() && !line.starts_with(REPEATED_COMMAND);
     for line in text.lines().filter(is_reason).map(plain) {
         if reason.contains(&line) {
             continue;

@@ -10,7 +10,7 @@ use ottla_client::admin::{
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::output;
 use ottla_wire::Uuid;
 
@@ -45,7 +45,10 @@ fn client_metrics(arguments: &[String]) -> Result<(), EarlyExit> {
             _ => list(&admin).await,
         };
         result.or_else(|failure| {
-            failure.report_command_failure("client metrics", "org.apache.kafka.tools.ClientMetricsCommand")
+            failure.report_command_failure(
+                "client metrics",
+                "org.apache.kafka.tools.ClientMetricsCommand",
+            )
         })
     })
 }

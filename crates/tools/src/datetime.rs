@@ -54,7 +54,8 @@ mod tests {
         }
         for text in ["", "2023-11-14", "2023-11-14T"] {
             assert!(
-                parse_datetime(text).is_err_and(|expected_error| expected_error.contains("does not contain a 'T'"))
+                parse_datetime(text)
+                    .is_err_and(|expected_error| expected_error.contains("does not contain a 'T'"))
             );
         }
     }

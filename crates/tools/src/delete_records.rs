@@ -9,7 +9,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::files;
-use ottla_tool_options::options::{Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Parser, finish};
 use ottla_tool_options::output;
 use serde_json::Value;
 
@@ -61,9 +61,10 @@ async fn execute(admin: &Admin, offsets: &[(TopicPartition, i64)]) -> Result<(),
     let deleted = admin.delete_records(offsets).await;
     output::line("Records delete operation completed:")?;
     let results: Vec<_> = match deleted {
-        Ok(results) => {
-            results.into_iter().map(|(key, result)| (key, result.map_err(ToolError::from))).collect()
-        }
+        Ok(results) => results
+            .into_iter()
+            .map(|(key, result)| (key, result.map_err(ToolError::from)))
+            .collect(),
         Err(error) => {
             let failure = ToolError::from(error);
             offsets.iter().map(|(key, _)| (key.clone(), Err(failure.clone()))).collect()

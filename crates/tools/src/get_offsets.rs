@@ -6,7 +6,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, IsolationLevel, OffsetSpec, TopicRef};
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::{old_options, output};
 
 use crate::topic_filter::TopicFilter;
@@ -177,7 +177,10 @@ fn parse_rule(pattern: &str) -> Result<Rule, ToolError> {
     let number = |text: &str, default: i32| match text {
         "" => Ok(default),
         text if text.bytes().all(|byte| byte.is_ascii_digit()) => text.parse().map_err(|_| {
-            ToolError::new("java.lang.NumberFormatException", format!("For input string: \"{text}\""))
+            ToolError::new(
+                "java.lang.NumberFormatException",
+                format!("For input string: \"{text}\""),
+            )
         }),
         _ => Err(invalid()),
     };
@@ -270,7 +273,8 @@ mod tests {
             ("topic5:-3", Some(("topic5", 2)), ("topic5", 3)),
             (":2", Some(("any", 2)), ("any", 1)),
         ] {
-            let rule = parse_rule(pattern).unwrap_or_else(|failure| panic!("{pattern}: {failure:?}"));
+            let rule =
+                parse_rule(pattern).unwrap_or_else(|failure| panic!("{pattern}: {failure:?}"));
             let query = OffsetQuery { rules: vec![rule], spec: OffsetSpec::Latest };
             if let Some((topic, partition)) = allowed {
                 assert!(query.allows(topic, partition), "{pattern}");
@@ -299,6 +303,9 @@ mod tests {
         ] {
             assert_eq!(parse_offset_spec(time), Ok(expected), "{time}");
         }
-        assert!(parse_offset_spec("yesterday").is_err_and(|failure| failure.message.starts_with("Malformed")));
+        assert!(
+            parse_offset_spec("yesterday")
+                .is_err_and(|failure| failure.message.starts_with("Malformed"))
+        );
     }
 }

@@ -6,7 +6,7 @@ use ottla_client::admin::{GroupListing, GroupsFilter};
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::output;
 
 const ABOUT: &str = "This tool helps to list groups of all types.";
@@ -53,7 +53,9 @@ fn groups(arguments: &[String]) -> Result<(), EarlyExit> {
             );
         match listed {
             Ok(groups) => print(groups, &options, only_type),
-            Err(failure) => failure.report_command_failure("groups", "org.apache.kafka.tools.GroupsCommand"),
+            Err(failure) => {
+                failure.report_command_failure("groups", "org.apache.kafka.tools.GroupsCommand")
+            }
         }
     })
 }
@@ -94,7 +96,8 @@ fn print(
     let has_type = |group: &GroupListing, name: &str| group.group_type.eq_ignore_ascii_case(name);
     let is_selected = |group: &GroupListing| match only_type {
         Some(name) => {
-            has_type(group, name) && protocol.is_none_or(|requested| group.protocol_type == requested)
+            has_type(group, name)
+                && protocol.is_none_or(|requested| group.protocol_type == requested)
         }
         None if protocol.is_some() => protocol == Some(&group.protocol_type),
         None if options.has("consumer") => {

@@ -15,7 +15,7 @@ use ottla_client::{Admin, Error, ErrorKind};
 use ottla_cluster_view::health::{Health, Sources};
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::output;
 
 const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 0 if nothing does, 1 if something \
@@ -88,7 +88,11 @@ fn parser() -> Parser {
     parser
 }
 
-fn report_once(brokers: &str, health_result: &Result<Health, Error>, is_json: bool) -> Result<(), EarlyExit> {
+fn report_once(
+    brokers: &str,
+    health_result: &Result<Health, Error>,
+    is_json: bool,
+) -> Result<(), EarlyExit> {
     match health_result {
         _ if is_json => output::line(json::json(health_result))?,
         Ok(health) => output::line(screen::screen(brokers, health))?,
@@ -118,7 +122,11 @@ fn unreachable_message(brokers: &str, error: &Error) -> String {
 /// Returns one screen of `--watch` output, with a timestamp.
 fn frame(admin: &Admin, text: &str) -> String {
     let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
-    format!("{clear}{}\n{}\n", crate::datetime::format_datetime(admin.cluster().now_ms()), text.trim_end())
+    format!(
+        "{clear}{}\n{}\n",
+        crate::datetime::format_datetime(admin.cluster().now_ms()),
+        text.trim_end()
+    )
 }
 
 impl Target {
@@ -144,7 +152,9 @@ impl Target {
                 }
             };
             services.push(
-                Service::with_truststore(&client, kind, urls).map_err(EarlyExit::usage_error)?.with_credentials(user_info),
+                Service::with_truststore(&client, kind, urls)
+                    .map_err(EarlyExit::usage_error)?
+                    .with_credentials(user_info),
             );
         }
         Ok(Self { brokers, client, services: services.into_iter().collect(), optional })

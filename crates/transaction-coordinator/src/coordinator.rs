@@ -14,7 +14,7 @@ use ottla_wire::ErrorCode;
 use super::config::Config;
 use super::record::Record;
 use super::request::{Body, Partitions, Request, Response};
-use super::state::{TxnState, Transaction};
+use super::state::{Transaction, TxnState};
 
 /// Coordinates the transactions stored in a single `__transaction_state` partition.
 #[derive(Clone, Debug)]
@@ -167,7 +167,10 @@ impl TransactionCoordinator {
 
     /// Returns the transaction for a transactional ID, or `INVALID_PRODUCER_ID_MAPPING` if the ID
     /// is unknown.
-    pub(super) fn require_transaction(&self, transactional_id: &str) -> Result<&Transaction, ErrorCode> {
+    pub(super) fn require_transaction(
+        &self,
+        transactional_id: &str,
+    ) -> Result<&Transaction, ErrorCode> {
         self.find(transactional_id).ok_or(ErrorCode::InvalidProducerIdMapping)
     }
 

@@ -14,7 +14,7 @@ use regex::{Regex, RegexBuilder};
 
 use super::coordinator::TransactionCoordinator;
 use super::request::Response;
-use super::state::{TxnState, Transaction};
+use super::state::{Transaction, TxnState};
 
 /// Maximum compiled size of a client's pattern.
 const PATTERN_BYTES_MAX: usize = 1 << 20;

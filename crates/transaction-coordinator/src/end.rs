@@ -13,7 +13,7 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
 use super::request::{Producer, Response};
-use super::state::{MAX_EPOCH, MAX_USABLE_EPOCH, TxnState, Transaction, checked_next};
+use super::state::{MAX_EPOCH, MAX_USABLE_EPOCH, Transaction, TxnState, checked_next};
 
 /// An EndTxn request.
 pub(super) struct EndTxn {
@@ -100,7 +100,8 @@ impl TransactionCoordinator {
             && request_epoch == MAX_USABLE_EPOCH
             && transaction.producer_epoch == ProducerEpoch(0);
         let is_retry = is_retry_after_rotation
-            || (follows_versions && checked_next(request_epoch) == Some(transaction.producer_epoch));
+            || (follows_versions
+                && checked_next(request_epoch) == Some(transaction.producer_epoch));
         if client.producer_id != request_id && !is_retry_after_rotation {
             // Another producer has taken over the prepared transaction with a new producer ID.
             if transaction.is_kept() && transaction.producer_id == request_id {
@@ -108,7 +109,8 @@ impl TransactionCoordinator {
             }
             return Err(ErrorCode::InvalidProducerIdMapping);
         }
-        let is_complete = matches!(transaction.state, TxnState::CompleteCommit | TxnState::CompleteAbort);
+        let is_complete =
+            matches!(transaction.state, TxnState::CompleteCommit | TxnState::CompleteAbort);
         if !(is_current || (is_complete && is_retry)) {
             return Err(ErrorCode::ProducerFenced);
         }
@@ -121,7 +123,12 @@ impl TransactionCoordinator {
             // The coordinator's abort used the maximum epoch, which is never given to a producer.
             let Some(fresh) = fresh else { return Ok(EndStep::NeedsProducerId) };
             let timeout_ms = transaction.timeout_ms;
-            return Ok(EndStep::Prepare(transaction.rotated(fresh, request_epoch, timeout_ms, now)));
+            return Ok(EndStep::Prepare(transaction.rotated(
+                fresh,
+                request_epoch,
+                timeout_ms,
+                now,
+            )));
         }
         if is_done {
             return Ok(EndStep::Done(transaction.producer()));

@@ -5,7 +5,7 @@ use ottla_time::MonotonicMillis;
 
 use super::coordinator::{SoftChange, SoftStateUpdate, TransactionCoordinator};
 use super::record::Record;
-use super::state::{TxnState, Transaction};
+use super::state::{Transaction, TxnState};
 
 /// Maximum number of records per decision, because they are appended as one batch. Any remaining
 /// work is due immediately.
@@ -17,8 +17,10 @@ const NO_TIMEOUT: i32 = i32::MAX;
 impl TransactionCoordinator {
     pub(super) fn expire_due(&self, now: MonotonicMillis) -> Decision<Self> {
         let Some(next_abort_check) = self.next_abort_check else {
-            let aborts = SoftStateUpdate(SoftChange::CheckAbortsAt(self.config.next_abort_check(now)));
-            let expiry = SoftStateUpdate(SoftChange::CheckExpiryAt(self.config.next_expiry_check(now)));
+            let aborts =
+                SoftStateUpdate(SoftChange::CheckAbortsAt(self.config.next_abort_check(now)));
+            let expiry =
+                SoftStateUpdate(SoftChange::CheckExpiryAt(self.config.next_expiry_check(now)));
             return Decision { touches: vec![aborts, expiry], ..Decision::nothing() };
         };
         if next_abort_check <= now {

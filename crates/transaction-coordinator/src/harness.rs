@@ -55,7 +55,8 @@ impl DerefMut for Harness {
 
 impl Harness {
     pub(super) fn new(config: Config) -> Self {
-        let harness = ottla_sim::MachineHarness::new(TransactionSubject(config), MonotonicMillis(START_MS));
+        let harness =
+            ottla_sim::MachineHarness::new(TransactionSubject(config), MonotonicMillis(START_MS));
         Self { harness, next_producer_id: 1_000 }
     }
 

@@ -17,7 +17,7 @@ use ottla_wire::records::ProducerIdAndEpoch;
 use super::EPOCH_PER_TRANSACTION;
 use super::coordinator::TransactionCoordinator;
 use super::request::{InitProducerId, Response};
-use super::state::{MAX_EPOCH, TxnState, Transaction, checked_next, is_exhausted};
+use super::state::{MAX_EPOCH, Transaction, TxnState, checked_next, is_exhausted};
 
 /// Result of checking the request.
 enum InitStep {
@@ -50,7 +50,8 @@ impl TransactionCoordinator {
             Ok(InitStep::Keep(next)) => {
                 let producer = next.client();
                 let ongoing = next.producer();
-                self.write(id, &next).and_answer(token, Response::KeptPrepared { producer, ongoing })
+                self.write(id, &next)
+                    .and_answer(token, Response::KeptPrepared { producer, ongoing })
             }
             Ok(InitStep::Abort(next)) => {
                 let response = Response::Producer(Err(ErrorCode::ConcurrentTransactions));

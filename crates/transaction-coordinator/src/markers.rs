@@ -83,7 +83,8 @@ impl TransactionCoordinator {
             complete.extend(decision);
             return complete;
         }
-        let updates = vec![SoftStateUpdate(SoftChange::MarkersWritten { transactional_id, partitions })];
+        let updates =
+            vec![SoftStateUpdate(SoftChange::MarkersWritten { transactional_id, partitions })];
         Decision { touches: updates, ..decision }
     }
 }

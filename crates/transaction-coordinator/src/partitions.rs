@@ -10,7 +10,7 @@ use ottla_wire::ErrorCode;
 
 use super::coordinator::TransactionCoordinator;
 use super::request::{Partitions, Producer, Response};
-use super::state::{TxnState, Transaction};
+use super::state::{Transaction, TxnState};
 
 impl TransactionCoordinator {
     pub(super) fn add_partitions(
@@ -103,7 +103,7 @@ fn contains(partitions: &Partitions, topic: &str, partition: i32) -> bool {
 }
 
 fn is_subset(subset: &Partitions, superset: &Partitions) -> bool {
-    subset
-        .iter()
-        .all(|(topic, subset)| superset.get(topic).is_some_and(|superset| subset.is_subset(superset)))
+    subset.iter().all(|(topic, subset)| {
+        superset.get(topic).is_some_and(|superset| subset.is_subset(superset))
+    })
 }

@@ -161,7 +161,11 @@ impl Transaction {
             last_epoch: ProducerEpoch::NONE,
             timeout_ms: value.transaction_timeout_ms,
             state,
-            pending_markers: if state.is_preparing() { partitions.clone() } else { Partitions::new() },
+            pending_markers: if state.is_preparing() {
+                partitions.clone()
+            } else {
+                Partitions::new()
+            },
             partitions,
             started_at: value.transaction_start_timestamp_ms,
             updated_at: value.transaction_last_update_timestamp_ms,

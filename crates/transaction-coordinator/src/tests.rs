@@ -49,7 +49,10 @@ fn abort_succeeds_without_a_free_epoch() {
         }
         let markers = harness.write_markers();
         assert_eq!(markers[0].producer_epoch, ProducerEpoch(i16::MAX));
-        assert_eq!(markers[0].transaction_version, 0, "a higher version would make the log require a newer epoch");
+        assert_eq!(
+            markers[0].transaction_version, 0,
+            "a higher version would make the log require a newer epoch"
+        );
         let next = harness.init(ID, None).expect("expected a new producer ID");
         assert_ne!(next.producer_id, last.producer_id);
     }
@@ -85,7 +88,11 @@ fn init_producer_id_bumps_the_epoch_or_recovers() {
     assert_eq!(harness.init(ID, Some(first)), Err(ErrorCode::ProducerFenced));
     let current = epoch(first, 1);
     assert_eq!(harness.init(ID, Some(current)), Ok(epoch(first, 2)));
-    assert_eq!(harness.init(ID, Some(current)), Ok(epoch(first, 2)), "a retry after a lost response should get the same epoch");
+    assert_eq!(
+        harness.init(ID, Some(current)),
+        Ok(epoch(first, 2)),
+        "a retry after a lost response should get the same epoch"
+    );
     harness.reload();
     // As in Kafka, the last epoch is not in the log.
     assert_eq!(harness.init(ID, Some(current)), Err(ErrorCode::ProducerFenced));
@@ -93,7 +100,10 @@ fn init_producer_id_bumps_the_epoch_or_recovers() {
         harness.init(ID, Some(ProducerIdAndEpoch { producer_id: 7, producer_epoch: 0 })),
         Err(ErrorCode::ProducerFenced)
     );
-    assert_ne!(harness.init("other", None).expect("another producer").producer_id, first.producer_id);
+    assert_ne!(
+        harness.init("other", None).expect("another producer").producer_id,
+        first.producer_id
+    );
 }
 
 #[test]
@@ -153,7 +163,9 @@ fn prepared_transaction_is_ended_by_the_restarted_producer() {
         let mut client = first;
         for restart in 1..=3 {
             before = client;
-            let Response::KeptPrepared { producer, ongoing } = harness.keep(ID) else { panic!("the prepared transaction should be kept") };
+            let Response::KeptPrepared { producer, ongoing } = harness.keep(ID) else {
+                panic!("the prepared transaction should be kept")
+            };
             assert_eq!((producer, ongoing), (epoch(first, restart), first));
             client = producer;
             harness.reload();
@@ -186,7 +198,9 @@ fn prepared_transaction_is_aborted_by_init_without_keep() {
     let mut harness = Harness::new(Config::default());
     let first = harness.init(ID, None).expect("a new producer");
     harness.add(ID, first, 2, &[0]);
-    let Response::KeptPrepared { producer: client, .. } = harness.keep(ID) else { panic!("the prepared transaction should be kept") };
+    let Response::KeptPrepared { producer: client, .. } = harness.keep(ID) else {
+        panic!("the prepared transaction should be kept")
+    };
     assert_eq!(harness.init(ID, None), Err(ErrorCode::ConcurrentTransactions));
     assert_eq!(harness.end(ID, client, 2, true), Err(ErrorCode::ConcurrentTransactions));
     harness.write_markers();
@@ -195,7 +209,9 @@ fn prepared_transaction_is_aborted_by_init_without_keep() {
     assert_eq!(harness.add(ID, client, 2, &[0]), ErrorCode::ProducerFenced);
     assert_eq!(harness.init(ID, None), Ok(epoch(client, 2)));
     // Without an open transaction there is nothing to keep.
-    let Response::Producer(Ok(next)) = harness.keep(ID) else { panic!("there should be no transaction to keep") };
+    let Response::Producer(Ok(next)) = harness.keep(ID) else {
+        panic!("there should be no transaction to keep")
+    };
     assert_eq!(next, epoch(client, 3));
 }
 
@@ -209,7 +225,9 @@ fn prepared_transaction_gets_a_new_producer_id_when_epochs_are_used_up() {
             first = harness.init(ID, None).expect("the next epoch");
         }
         harness.add(ID, first, 2, &[0]);
-        let Response::KeptPrepared { producer: client, ongoing } = harness.keep(ID) else { panic!("the prepared transaction should be kept") };
+        let Response::KeptPrepared { producer: client, ongoing } = harness.keep(ID) else {
+            panic!("the prepared transaction should be kept")
+        };
         assert_eq!(ongoing, first);
         let rotates = first.producer_epoch == i16::MAX - 1;
         assert_eq!(client.producer_id != first.producer_id, rotates, "{start}");
@@ -222,7 +240,11 @@ fn prepared_transaction_gets_a_new_producer_id_when_epochs_are_used_up() {
         assert_eq!(markers[0].producer_epoch, ProducerEpoch(first.producer_epoch + 1));
         assert_ne!(next.producer_id, first.producer_id);
         assert_eq!(next.producer_epoch, if rotates { 1 } else { 0 });
-        assert_eq!(harness.end(ID, client, 2, true), Ok(next), "{start}: a retry should get the same result");
+        assert_eq!(
+            harness.end(ID, client, 2, true),
+            Ok(next),
+            "{start}: a retry should get the same result"
+        );
         assert_eq!(harness.add(ID, next, 2, &[0]), ErrorCode::None, "{start}");
     }
 }
@@ -238,8 +260,13 @@ fn transactions_of_every_version_commit_and_abort() {
             assert_eq!(harness.add(ID, producer, version, &[1, 2]), ErrorCode::None);
             let records = harness.log.len();
             assert_eq!(harness.add(ID, producer, version, &[0, 2]), ErrorCode::None);
-            assert_eq!(harness.log.len(), records, "re-adding partitions should not write a record");
-            let ended = harness.end(ID, producer, version, is_commit).expect("EndTxn should succeed");
+            assert_eq!(
+                harness.log.len(),
+                records,
+                "re-adding partitions should not write a record"
+            );
+            let ended =
+                harness.end(ID, producer, version, is_commit).expect("EndTxn should succeed");
             let next = if version == 2 { epoch(producer, 1) } else { producer };
             assert_eq!(ended, if version == 2 { next } else { ProducerIdAndEpoch::NONE });
             assert_eq!(
@@ -248,7 +275,9 @@ fn transactions_of_every_version_commit_and_abort() {
             );
             for code in [
                 harness.add(ID, next, version, &[0]),
-                harness.end(ID, producer, version, is_commit).expect_err("should fail while markers are pending"),
+                harness
+                    .end(ID, producer, version, is_commit)
+                    .expect_err("should fail while markers are pending"),
                 harness.init(ID, None).expect_err("should fail while markers are pending"),
             ] {
                 assert_eq!(code, ErrorCode::ConcurrentTransactions, "round {round}");
@@ -285,7 +314,8 @@ fn end_txn_without_an_open_transaction() {
             return producer;
         }
         assert_eq!(harness.add(ID, producer, 2, &[0]), ErrorCode::None);
-        let next = harness.end(ID, producer, 2, state == "CompleteCommit").expect("EndTxn should succeed");
+        let next =
+            harness.end(ID, producer, 2, state == "CompleteCommit").expect("EndTxn should succeed");
         harness.write_markers();
         assert_eq!(harness.state(ID), Some(state));
         next
@@ -331,7 +361,9 @@ fn unknown_producers_are_rejected() {
             assert_eq!(harness.end(id, producer, version, true), Err(code), "{id} {producer:?}");
             let body =
                 Body::VerifyPartitions { producer: named(id, producer), partitions: topic(&[4]) };
-            let Some(Response::Verified(codes)) = harness.call(body) else { panic!("expected a verification response") };
+            let Some(Response::Verified(codes)) = harness.call(body) else {
+                panic!("expected a verification response")
+            };
             assert_eq!(codes["topic"][&4], code);
         }
     }
@@ -343,11 +375,15 @@ fn verification_finds_added_partitions() {
     let producer = harness.init(ID, None).expect("a new producer");
     assert_eq!(harness.add(ID, producer, 0, &[0]), ErrorCode::None);
     let body = Body::VerifyPartitions { producer: named(ID, producer), partitions: topic(&[0, 1]) };
-    let Some(Response::Verified(codes)) = harness.call(body.clone()) else { panic!("expected a verification response") };
+    let Some(Response::Verified(codes)) = harness.call(body.clone()) else {
+        panic!("expected a verification response")
+    };
     assert_eq!(codes["topic"][&0], ErrorCode::None);
     assert_eq!(codes["topic"][&1], ErrorCode::TransactionAbortable);
     harness.end(ID, producer, 0, true).expect("EndTxn should succeed");
-    let Some(Response::Verified(codes)) = harness.call(body) else { panic!("expected a verification response") };
+    let Some(Response::Verified(codes)) = harness.call(body) else {
+        panic!("expected a verification response")
+    };
     assert_eq!(codes["topic"][&0], ErrorCode::ConcurrentTransactions);
 }
 
@@ -385,7 +421,11 @@ fn exhausted_producer_gets_a_new_id() {
     let last = exhausted(&mut harness);
     let fresh = harness.init(ID, Some(last)).expect("expected a new producer ID");
     assert_ne!(fresh.producer_id, last.producer_id);
-    assert_eq!(harness.init(ID, Some(last)), Ok(fresh), "a retry after a lost response should get the same epoch");
+    assert_eq!(
+        harness.init(ID, Some(last)),
+        Ok(fresh),
+        "a retry after a lost response should get the same epoch"
+    );
 
     let mut harness = Harness::new(Config::default());
     let last = exhausted(&mut harness);
@@ -395,7 +435,11 @@ fn exhausted_producer_gets_a_new_id() {
     harness.reload();
     let markers = harness.write_markers();
     assert_eq!((markers[0].producer_id, markers[0].producer_epoch.0), (last.producer_id, i16::MAX));
-    assert_eq!(harness.end(ID, last, 2, true), Ok(fresh), "a retry after a lost response should get the same epoch");
+    assert_eq!(
+        harness.end(ID, last, 2, true),
+        Ok(fresh),
+        "a retry after a lost response should get the same epoch"
+    );
     assert_eq!(harness.add(ID, fresh, 2, &[0]), ErrorCode::None);
 
     // Fencing uses the reserved epoch and assigns a new producer ID.
@@ -448,7 +492,11 @@ fn markers_are_written_again_after_a_reload() {
         partitions: topic(&[0, 1]),
     };
     harness.call(stale);
-    assert_eq!(harness.state(ID), Some("PrepareCommit"), "a report for a different EndTxn should be ignored");
+    assert_eq!(
+        harness.state(ID),
+        Some("PrepareCommit"),
+        "a report for a different EndTxn should be ignored"
+    );
     for partition in [1, 0] {
         harness.call(Body::MarkersWritten {
             transactional_id: ID.to_owned(),
@@ -465,7 +513,8 @@ fn transactions_are_listed_by_filter() {
     for id in ["pay-1", "pay-2", "other"] {
         harness.init(id, None).expect("a new producer");
     }
-    let second = harness.runner.machine().find("pay-2").expect("the transaction should exist").producer();
+    let second =
+        harness.runner.machine().find("pay-2").expect("the transaction should exist").producer();
     assert_eq!(harness.add("pay-2", second, 2, &[0]), ErrorCode::None);
     harness.now += 1_000;
     let base = ListTransactionsRequest { duration_filter: -1, ..Default::default() };
@@ -547,7 +596,8 @@ fn kafka_log_round_trips_byte_for_byte() {
             let record = record.expect("a record");
             let key = record.key.expect("a key");
             let value = record.value;
-            let decoded = Record::decode(key.clone(), value.clone()).expect("the record should decode");
+            let decoded =
+                Record::decode(key.clone(), value.clone()).expect("the record should decode");
             let encoded = decoded.encode().expect("the record should encode");
             assert_eq!(encoded, (key, value), "offset {}", record.offset);
             runner.replay(record.offset, &decoded);

@@ -121,7 +121,8 @@ impl CommitQueue {
             return false;
         }
         let &WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch, .. } = append;
-        let kind = EntryKind::WalAppend { follows: previous_end_offset, base_offset, last_offset, leader_epoch };
+        let kind =
+            EntryKind::WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch };
         let commit = self.commit_with_capacity(bytes);
         commit.push(EntryHeader { key, kind, bytes: len }, &append.records);
         let end_offset = last_offset + 1;
@@ -164,7 +165,8 @@ impl CommitQueue {
 
     fn commit_with_capacity(&mut self, bytes: usize) -> &mut PendingCommit {
         let limit = (COMMIT_BYTES_MAX as u64).min(self.commit_bytes_max) as usize;
-        let fits = |commit: &PendingCommit| commit.bytes.len() + ENTRY_HEADER_BYTES + bytes <= limit;
+        let fits =
+            |commit: &PendingCommit| commit.bytes.len() + ENTRY_HEADER_BYTES + bytes <= limit;
         if !self.waiting.back().is_some_and(fits) {
             let spare = self.spares.pop().unwrap_or_default();
             self.waiting.push_back(PendingCommit::with_buffer(spare));

@@ -161,9 +161,12 @@ pub(crate) struct EntryHeader {
 impl EntryHeader {
     pub(crate) fn encode(&self) -> [u8; ENTRY_HEADER_BYTES] {
         let (kind, epoch, offsets) = match self.kind {
-            EntryKind::WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch } => {
-                (1u32, leader_epoch.0, [previous_end_offset, base_offset, last_offset])
-            }
+            EntryKind::WalAppend {
+                previous_end_offset,
+                base_offset,
+                last_offset,
+                leader_epoch,
+            } => (1u32, leader_epoch.0, [previous_end_offset, base_offset, last_offset]),
             EntryKind::Truncated { offset } => (2, -1, [offset, 0, 0]),
             EntryKind::LogStartMoved { offset } => (3, -1, [offset, 0, 0]),
             EntryKind::FullyTruncated { offset } => (4, -1, [offset, 0, 0]),
@@ -196,7 +199,7 @@ impl EntryHeader {
         let last_offset = i64::from_be_bytes(fields.take());
         let kind = match kind {
             1 => EntryKind::WalAppend {
-                follows: offset,
+                previous_end_offset: offset,
                 base_offset,
                 last_offset,
                 leader_epoch: LeaderEpoch(leader_epoch),
@@ -231,7 +234,8 @@ impl Fields<'_> {
 mod tests {
     use super::*;
 
-    const ID: CommitId = CommitId { directory_id: Uuid::from_halves(7, 8), generation: 3, sequence: 41 };
+    const ID: CommitId =
+        CommitId { directory_id: Uuid::from_halves(7, 8), generation: 3, sequence: 41 };
     const KEY: TopicIdPartition =
         TopicIdPartition { topic_id: Uuid::from_halves(1, 2), partition: 5 };
 
@@ -261,7 +265,7 @@ mod tests {
     fn entries_round_trip() {
         for kind in [
             EntryKind::WalAppend {
-                follows: 4,
+                previous_end_offset: 4,
                 base_offset: 5,
                 last_offset: 9,
                 leader_epoch: LeaderEpoch(2),
@@ -273,11 +277,19 @@ mod tests {
         ] {
             let header = EntryHeader { key: KEY, kind, bytes: 3 };
             let mut bytes = header.encode().to_vec();
-            assert_eq!(EntryHeader::decode(&bytes), None, "an entry without its records should be rejected");
+            assert_eq!(
+                EntryHeader::decode(&bytes),
+                None,
+                "an entry without its records should be rejected"
+            );
             bytes.extend([0; 3]);
             assert_eq!(EntryHeader::decode(&bytes), Some(header));
             bytes[3] = 77;
-            assert_eq!(EntryHeader::decode(&bytes), None, "an unknown entry kind should be rejected");
+            assert_eq!(
+                EntryHeader::decode(&bytes),
+                None,
+                "an unknown entry kind should be rejected"
+            );
         }
     }
 

@@ -32,7 +32,7 @@ mod wal;
 pub use buffer::{WalAppend, WalEvent};
 pub use error::{Error, Result};
 pub use reader::Replay;
-pub use recovery::{WalPosition, LogPlan, PlannedAppend};
+pub use recovery::{LogPlan, PlannedAppend, WalPosition};
 pub use wal::{CommitOutcome, Wal, WalStats};
 
 /// The size of a WAL.

@@ -12,12 +12,12 @@ use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::disk::{read_exact_at, read_up_to};
 use ottla_world::{Disk, File, OpenMode};
 
-use super::file::{path, parse_slot};
+use super::file::{parse_slot, path};
 use super::layout::{
     BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, FileHeader,
     commit_entry_bytes, commit_header, is_commit_valid, padded,
 };
-use super::recovery::{WalPosition, LogPlan, RecoveryPlan};
+use super::recovery::{LogPlan, RecoveryPlan, WalPosition};
 use crate::error::{Error, Result};
 
 /// Generations and sequence numbers above this limit are treated as corrupt.
@@ -54,8 +54,12 @@ impl Replay {
         directory_id: Uuid,
         is_clean_shutdown: bool,
     ) -> Result<Replay> {
-        let mut replay =
-            Replay { files: BTreeMap::new(), logs: BTreeMap::new(), next_generation: 0, next_sequence: 0 };
+        let mut replay = Replay {
+            files: BTreeMap::new(),
+            logs: BTreeMap::new(),
+            next_generation: 0,
+            next_sequence: 0,
+        };
         for entry in disk.read_dir(directory).map_err(Error::io("list", directory))? {
             if let Some(slot) = parse_slot(&entry.name).filter(|_| !entry.is_dir)
                 && let Some(found) = ReplayFile::open(disk, directory, slot, directory_id)?
@@ -67,7 +71,8 @@ impl Replay {
         let newest = headers.max_by_key(|header| header.generation);
         let mut last = (0, 0);
         if let Some(newest) = newest {
-            let end = if is_clean_shutdown { newest.first_sequence } else { replay.plan(&newest)? };
+            let end =
+                if is_clean_shutdown { newest.first_sequence } else { replay.plan(&newest)? };
             last = (newest.generation, end.max(newest.first_sequence));
         }
         for found in replay.files.values().filter(|found| found.header.is_none()) {
@@ -120,7 +125,8 @@ impl Replay {
     /// step.
     pub(crate) fn newest_first(&self) -> Vec<&Path> {
         let mut files: Vec<&ReplayFile> = self.files.values().collect();
-        let generation = |found: &ReplayFile| found.header.map_or(u64::MAX, |header| header.generation);
+        let generation =
+            |found: &ReplayFile| found.header.map_or(u64::MAX, |header| header.generation);
         files.sort_by_key(|found| std::cmp::Reverse(generation(found)));
         files.into_iter().map(|found| found.path.as_path()).collect()
     }
@@ -254,7 +260,9 @@ impl ReplayFile {
         commit.clear();
         commit.resize(COMMIT_HEADER_BYTES, 0);
         let bytes_read = read(commit, position)?;
-        let Some(entry_bytes) = commit_entry_bytes(&commit[..bytes_read], id) else { return Ok(None) };
+        let Some(entry_bytes) = commit_entry_bytes(&commit[..bytes_read], id) else {
+            return Ok(None);
+        };
         let end = position + (COMMIT_HEADER_BYTES + entry_bytes) as u64;
         if end > self.bytes {
             return Ok(None);
@@ -268,7 +276,12 @@ impl ReplayFile {
 }
 
 /// Adds a commit's entries to `plan`. Returns `None` if they are corrupt.
-fn apply_entries(entries: &[u8], slot: usize, position: u64, plan: &mut RecoveryPlan) -> Option<()> {
+fn apply_entries(
+    entries: &[u8],
+    slot: usize,
+    position: u64,
+    plan: &mut RecoveryPlan,
+) -> Option<()> {
     let mut at = 0;
     while at < entries.len() {
         let header = EntryHeader::decode(&entries[at..])?;

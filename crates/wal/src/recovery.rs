@@ -58,7 +58,12 @@ impl RecoveryPlan {
         }
         let log = self.logs.entry(entry.key).or_default();
         match entry.kind {
-            EntryKind::WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch } => {
+            EntryKind::WalAppend {
+                previous_end_offset,
+                base_offset,
+                last_offset,
+                leader_epoch,
+            } => {
                 log.appends.push(PlannedAppend {
                     previous_end_offset,
                     base_offset,
@@ -97,7 +102,7 @@ mod tests {
 
     fn append(base_offset: i64, last_offset: i64) -> EntryKind {
         EntryKind::WalAppend {
-            follows: base_offset,
+            previous_end_offset: base_offset,
             base_offset,
             last_offset,
             leader_epoch: LeaderEpoch(0),
@@ -111,13 +116,14 @@ mod tests {
             plan.apply(&EntryHeader { key: KEY, kind: *kind, bytes: 0 }, POSITION);
         }
         let log = plan.logs.remove(&KEY).unwrap_or_default();
-        let appends = log.appends.iter().map(|each| (each.base_offset, each.truncated_at)).collect();
+        let appends =
+            log.appends.iter().map(|each| (each.base_offset, each.truncated_at)).collect();
         (appends, log.log_start)
     }
 
     #[test]
     fn later_events_remove_appends_from_the_plan() {
-        use EntryKind::{Removed, LogStartMoved, FullyTruncated, Truncated};
+        use EntryKind::{FullyTruncated, LogStartMoved, Removed, Truncated};
         const NOT_TRUNCATED: i64 = i64::MAX;
         let two = [append(0, 4), append(5, 9)];
         let with = |more: &[EntryKind]| planned(&[&two[..], more].concat());
@@ -130,7 +136,10 @@ mod tests {
         );
         let both = vec![(0, NOT_TRUNCATED), (5, NOT_TRUNCATED)];
         assert_eq!(with(&[LogStartMoved { offset: 5 }]), (both.clone(), Some(5)));
-        assert_eq!(with(&[LogStartMoved { offset: 5 }, LogStartMoved { offset: 3 }]), (both, Some(5)));
+        assert_eq!(
+            with(&[LogStartMoved { offset: 5 }, LogStartMoved { offset: 3 }]),
+            (both, Some(5))
+        );
         assert_eq!(with(&[FullyTruncated { offset: 2 }]), (vec![], Some(2)));
         assert_eq!(with(&[Removed, append(0, 1)]), (vec![(0, NOT_TRUNCATED)], None));
     }

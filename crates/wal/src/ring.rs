@@ -114,13 +114,17 @@ impl Ring {
         }
         let generation = self.next_generation;
         let is_zeroed = self.slots[next].zeroed == self.file_bytes;
-        self.slots[next] =
-            Slot { generation: Some(generation), zeroed: self.slots[next].zeroed, ..Slot::default() };
+        self.slots[next] = Slot {
+            generation: Some(generation),
+            zeroed: self.slots[next].zeroed,
+            ..Slot::default()
+        };
         self.next_generation += 1;
         self.current = next;
         self.position = BLOCK_BYTES;
         let needed = self.slots.iter().filter(|slot| !slot.required_offsets.is_empty());
-        let oldest_generation = needed.filter_map(|slot| slot.generation).min().unwrap_or(generation);
+        let oldest_generation =
+            needed.filter_map(|slot| slot.generation).min().unwrap_or(generation);
         Some(FileHeader {
             directory_id: self.directory_id,
             generation,
@@ -145,9 +149,16 @@ impl Ring {
 
     /// Records a commit of `len` bytes in the current file. `logs` gives the end offset of each
     /// log's records.
-    pub(crate) fn record_commit(&mut self, len: u64, logs: impl Iterator<Item = (TopicIdPartition, i64)>) {
+    pub(crate) fn record_commit(
+        &mut self,
+        len: u64,
+        logs: impl Iterator<Item = (TopicIdPartition, i64)>,
+    ) {
         self.position += len;
-        assert!(self.position <= self.file_bytes, "a commit never exceeds the space left in its file");
+        assert!(
+            self.position <= self.file_bytes,
+            "a commit never exceeds the space left in its file"
+        );
         let required_offsets = &mut self.slots[self.current].required_offsets;
         for (key, end) in logs {
             let required_offset = required_offsets.entry(key).or_insert(end);
@@ -159,7 +170,11 @@ impl Ring {
     pub(crate) fn on_flushed(&mut self, key: TopicIdPartition, offset: i64) -> bool {
         let mut is_freed = false;
         for slot in &mut self.slots {
-            if slot.required_offsets.get(&key).is_some_and(|required_offset| *required_offset <= offset) {
+            if slot
+                .required_offsets
+                .get(&key)
+                .is_some_and(|required_offset| *required_offset <= offset)
+            {
                 slot.required_offsets.remove(&key);
                 is_freed |= slot.required_offsets.is_empty();
             }
@@ -196,7 +211,8 @@ impl Ring {
 
     /// Returns all logs that prevent full files from being reused.
     pub(crate) fn all_logs_to_flush(&self) -> Vec<TopicIdPartition> {
-        let required_offsets = self.full_slots().into_iter().flat_map(|slot| self.slots[slot].required_offsets.keys());
+        let required_offsets =
+            self.full_slots().into_iter().flat_map(|slot| self.slots[slot].required_offsets.keys());
         required_offsets.copied().collect()
     }
 

@@ -16,7 +16,7 @@ use ottla_wire::{TopicIdPartition, Uuid};
 use ottla_world::Disk;
 use parking_lot::{Condvar, Mutex};
 
-use super::buffer::{WalAppend, CommitQueue, WalEvent, PendingCommit};
+use super::buffer::{CommitQueue, PendingCommit, WalAppend, WalEvent};
 use super::file::WalFile;
 use super::layout::{CommitId, FileHeader};
 use super::reader::Replay;
@@ -318,7 +318,9 @@ impl Wal {
         }
         let mut next = match self.dequeue_commits() {
             Ok(next) => next,
-            Err(logs_to_flush) => return Ok(CommitOutcome { logs_to_flush, ..CommitOutcome::default() }),
+            Err(logs_to_flush) => {
+                return Ok(CommitOutcome { logs_to_flush, ..CommitOutcome::default() });
+            }
         };
         let first_block = next.header.as_ref().map(FileHeader::encode).unwrap_or_default();
         let mut slices = vec![IoSlice::new(&first_block)];
@@ -360,7 +362,10 @@ impl Wal {
         let zeros = ring.range_to_zero(end, ZERO_STEP_BYTES);
         let directory_id = ring.directory_id();
         for commit in &commits {
-            ring.record_commit(commit.len(), commit.logs.iter().map(|(key, log)| (*key, log.end_offset)));
+            ring.record_commit(
+                commit.len(),
+                commit.logs.iter().map(|(key, log)| (*key, log.end_offset)),
+            );
         }
         let mut number = |commit| {
             let sequence = ring.take_sequence();
@@ -368,10 +373,21 @@ impl Wal {
         };
         let commits = commits.into_iter().map(&mut number).collect();
         let zeros = zeros.map(|zeros| end.max(zeros.start)..zeros.end);
-        Ok(PendingWrite { slot, start, header, zeros, commits, logs_to_flush: ring.logs_to_flush() })
+        Ok(PendingWrite {
+            slot,
+            start,
+            header,
+            zeros,
+            commits,
+            logs_to_flush: ring.logs_to_flush(),
+        })
     }
 
-    fn finish_commit(&self, commits: Vec<PendingCommit>, logs_to_flush: Vec<TopicIdPartition>) -> CommitOutcome {
+    fn finish_commit(
+        &self,
+        commits: Vec<PendingCommit>,
+        logs_to_flush: Vec<TopicIdPartition>,
+    ) -> CommitOutcome {
         let mut outcome = CommitOutcome { logs_to_flush, ..CommitOutcome::default() };
         let mut len = 0;
         for commit in &commits {

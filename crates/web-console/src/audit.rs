@@ -30,7 +30,12 @@ pub(crate) enum LoginOutcome {
 }
 
 /// Logs a login to `server` with the browser's address.
-pub(crate) fn log_login(principal: &str, outcome: LoginOutcome, server: &str, request: &PageRequest) {
+pub(crate) fn log_login(
+    principal: &str,
+    outcome: LoginOutcome,
+    server: &str,
+    request: &PageRequest,
+) {
     let outcome = match outcome {
         LoginOutcome::Allowed => "Allowed",
         LoginOutcome::Denied => "Denied",

@@ -7,8 +7,8 @@ use ottla_cluster_view::records::Masks;
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
 use ottla_http_server::{Address, Https, StartError, TrustedProxies, is_loopback, tls_settings};
 
-use crate::provider::{Issuer, Provider};
 use crate::origin_policy::PublicUrl;
+use crate::provider::{Issuer, Provider};
 
 const CONSOLE_PREFIX: &str = "ottla.console.";
 /// Prefix for an `https://` listener's TLS settings.
@@ -110,7 +110,9 @@ impl ConsoleConfig {
                 .read("trusted.proxies", TrustedProxies::parse)?
                 .unwrap_or_default(),
             services: services(&mut console_settings, &client)?,
-            exports: console_settings.read("export.enable", |text| text.to_lowercase().parse())?.unwrap_or(true),
+            exports: console_settings
+                .read("export.enable", |text| text.to_lowercase().parse())?
+                .unwrap_or(true),
             masks: console_settings.read("masks", Masks::parse)?.unwrap_or_default(),
             client,
             mechanisms,
@@ -172,11 +174,13 @@ impl ConsoleSettings {
 
 fn provider(console_settings: &mut ConsoleSettings) -> Result<Option<Provider>, StartError> {
     let issuer = console_settings.read("openid.url", Issuer::parse)?;
-    let mut text = |name: &str| console_settings.read(&format!("openid.{name}"), str::parse::<String>);
+    let mut text =
+        |name: &str| console_settings.read(&format!("openid.{name}"), str::parse::<String>);
     let id = text("client.id")?;
     let client_secret = text("client.secret")?;
     let scope = text("scope")?;
-    let missing = |name: &str| StartError::config(&format!("{CONSOLE_PREFIX}openid.{name}"), "missing");
+    let missing =
+        |name: &str| StartError::config(&format!("{CONSOLE_PREFIX}openid.{name}"), "missing");
     match (issuer, id) {
         (Some(issuer), Some(client_id)) => {
             let scope = scope.unwrap_or_else(|| "openid".to_owned());
@@ -191,10 +195,12 @@ fn provider(console_settings: &mut ConsoleSettings) -> Result<Option<Provider>, 
 /// Removes all settings that would authenticate clients as someone other than the user. Returns
 /// warnings.
 fn remove_credentials(client: &mut Properties) -> Vec<String> {
-    let is_credential = |key: &str| CREDENTIAL_SETTINGS.contains(&key) || key.starts_with(TOKEN_SETTINGS_PREFIX);
+    let is_credential =
+        |key: &str| CREDENTIAL_SETTINGS.contains(&key) || key.starts_with(TOKEN_SETTINGS_PREFIX);
     let ignored = client.keys().filter(|key| is_credential(key) && *key != "sasl.mechanism");
-    let warnings =
-        ignored.map(|key| format!("{key} has no effect: each user logs in to the console")).collect();
+    let warnings = ignored
+        .map(|key| format!("{key} has no effect: each user logs in to the console"))
+        .collect();
     client.retain(|key, _| !is_credential(key));
     warnings
 }
@@ -231,11 +237,16 @@ fn mechanisms(
 }
 
 /// Returns the configured services.
-fn services(console_settings: &mut ConsoleSettings, client: &Properties) -> Result<Services, StartError> {
+fn services(
+    console_settings: &mut ConsoleSettings,
+    client: &Properties,
+) -> Result<Services, StartError> {
     let mut services = Vec::new();
     for kind in ServiceKind::ALL {
         let key = format!("{}.url", kind.name());
-        services.extend(console_settings.read(&key, |urls| Service::with_truststore(client, kind, urls))?);
+        services.extend(
+            console_settings.read(&key, |urls| Service::with_truststore(client, kind, urls))?,
+        );
     }
     Ok(services.into_iter().collect())
 }

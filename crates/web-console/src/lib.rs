@@ -20,15 +20,15 @@
 mod assets;
 mod audit;
 mod config;
+mod error;
+mod origin_policy;
 mod pages;
 mod parts;
 mod provider;
-mod refusal;
+mod request_context;
 mod server;
 mod sessions;
-mod sites;
 mod streams;
-mod visit;
 
 pub use config::ConsoleConfig;
 pub use server::ConsoleServer;

@@ -31,7 +31,8 @@ impl PublicUrl {
             return Err(EXPECTED);
         }
         let default_port = if scheme == "https" { 443 } else { 80 };
-        let port = uri.port_u16().filter(|port| *port != default_port).map(|port| format!(":{port}"));
+        let port =
+            uri.port_u16().filter(|port| *port != default_port).map(|port| format!(":{port}"));
         let origin = format!("{scheme}://{}{}", host.to_lowercase(), port.unwrap_or_default());
         Ok(Self { origin, prefix: uri.path().trim_end_matches('/').to_owned() })
     }

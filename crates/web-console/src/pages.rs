@@ -22,8 +22,8 @@ use futures_util::future::{BoxFuture, ready};
 use maud::html;
 
 use crate::audit;
-use crate::parts::layout;
 use crate::error::PageError;
+use crate::parts::layout;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Responds with the requested page or an error page.
@@ -75,7 +75,9 @@ fn show(context: &RequestContext) -> BoxFuture<'_, PageResult> {
         ["transactions"] => transactions::show(context).boxed(),
         ["security"] => security::show(context).boxed(),
         ["activity"] => activity::show(context).boxed(),
-        ["login", ..] => ready(Ok(login::redirect_after_login(context.urls(), context.text("next")))).boxed(),
+        ["login", ..] => {
+            ready(Ok(login::redirect_after_login(context.urls(), context.text("next")))).boxed()
+        }
         _ => ready(Err(page_not_found())).boxed(),
     }
 }

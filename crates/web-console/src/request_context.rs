@@ -16,9 +16,9 @@ use ottla_cluster_view::text::shell_quote;
 use tokio::time::{Instant, timeout_at};
 
 use crate::ConsoleConfig;
+use crate::error::PageError;
 use crate::parts::address::{PageUrl, UrlBuilder};
 use crate::parts::layout::Notice;
-use crate::error::PageError;
 use crate::server::Console;
 use crate::sessions::Session;
 
@@ -99,10 +99,16 @@ impl RequestContext {
 
     /// Parses a number, ignoring commas. Returns `None` for an empty field. `label` is the field
     /// name for error messages.
-    pub(crate) fn number<T: FromStr>(&self, name: &str, label: &str) -> Result<Option<T>, PageError> {
+    pub(crate) fn number<T: FromStr>(
+        &self,
+        name: &str,
+        label: &str,
+    ) -> Result<Option<T>, PageError> {
         let text = self.text(name).trim();
         let number = (!text.is_empty()).then(|| text.replace(',', "").parse()).transpose();
-        number.map_err(|_| PageError::invalid_input(format!("{label}: {text} is not a valid number.")))
+        number.map_err(|_| {
+            PageError::invalid_input(format!("{label}: {text} is not a valid number."))
+        })
     }
 
     /// Returns the URL builder.
@@ -153,7 +159,8 @@ impl RequestContext {
     /// authentication but the service does not, the service is restricted to users with Alter
     /// permission on the cluster.
     pub(crate) async fn service(&self, kind: ServiceKind) -> Result<Service, PageError> {
-        let service = self.configured_service(kind).ok_or_else(|| PageError::service_not_configured(kind))?;
+        let service =
+            self.configured_service(kind).ok_or_else(|| PageError::service_not_configured(kind))?;
         if self.session.user.is_none()
             || AuthorizedOperations::for_cluster(self.admin()).await?.allows(AclOperation::Alter)
         {

@@ -21,14 +21,14 @@ use percent_encoding::percent_decode_str;
 use subtle::ConstantTimeEq as _;
 use tokio::sync::Semaphore;
 
+use crate::error::PageError;
+use crate::origin_policy::OriginPolicy;
 use crate::pages::login::openid::{self, PendingAuthorization};
 use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
-use crate::error::PageError;
-use crate::sessions::{self, StartedLogins, RECHECK_INTERVAL, Session, Sessions};
-use crate::origin_policy::OriginPolicy;
-use crate::streams::Owner;
 use crate::request_context::{PageRequest, RequestContext};
+use crate::sessions::{self, RECHECK_INTERVAL, Session, Sessions, StartedLogins};
+use crate::streams::Owner;
 use crate::{ConsoleConfig, assets, audit, pages};
 
 /// Maximum form sizes for logged-in users and for visitors who have not logged in.
@@ -118,7 +118,11 @@ impl ConsoleServer {
             streams_by_owner: Quota::new(STREAMS_PER_OWNER_MAX),
             record_pages: Semaphore::new(RECORD_PAGES_MAX),
             urls: UrlBuilder::new(prefix.unwrap_or_default()),
-            origin_policy: OriginPolicy { protocol: address.protocol(), public_origin: origin, names },
+            origin_policy: OriginPolicy {
+                protocol: address.protocol(),
+                public_origin: origin,
+                names,
+            },
             cookie: format!("ottla-console-{}", listener.address().port()),
             config,
         });
@@ -197,8 +201,7 @@ fn is_secure(config: &ConsoleConfig) -> bool {
 
 async fn serve(State(console): State<Arc<Console>>, request: Request) -> Response {
     let result = handle(&console, request).await;
-    let mut response =
-        result.unwrap_or_else(|error| layout::error_page(&console.urls, &error));
+    let mut response = result.unwrap_or_else(|error| layout::error_page(&console.urls, &error));
     for (name, value) in HEADERS {
         response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
@@ -263,7 +266,13 @@ async fn handle(console: &Arc<Console>, request: Request) -> Result<Response, Pa
     let browser_id = page_request.browser_id.clone();
     let origin = console.origin(host);
     let mut response = match console.session(&page_request)? {
-        Some(session) => handle_in_session(RequestContext::new(Arc::clone(console), session, page_request), &origin).await,
+        Some(session) => {
+            handle_in_session(
+                RequestContext::new(Arc::clone(console), session, page_request),
+                &origin,
+            )
+            .await
+        }
         None => pages::login::handle(console, &page_request, &origin).await,
     };
     if known_id.is_none() {
@@ -283,7 +292,12 @@ async fn handle_in_session(mut context: RequestContext, origin: &str) -> Respons
         Ok(true) => pages::handle(&mut context).await,
         Ok(false) => {
             let principal = format!("User:{}", context.session.user.as_deref().unwrap_or_default());
-            audit::log_login(&principal, audit::LoginOutcome::Revoked, pages::login::CONSOLE, &context.request);
+            audit::log_login(
+                &principal,
+                audit::LoginOutcome::Revoked,
+                pages::login::CONSOLE,
+                &context.request,
+            );
             pages::login::handle(&context.console, &context.request, origin).await
         }
         Err(error) => pages::error_page(&context, &error.into()),

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::login::{Credentials, log_in};
-pub(crate) use self::pending::{StartedLogins, StartedLogin};
+pub(crate) use self::pending::{StartedLogin, StartedLogins};
 use crate::parts::layout::Notice;
 
 /// Session idle timeout.
@@ -159,7 +159,8 @@ impl Sessions {
         let has_too_many =
             stored.values().filter(|other| is_same_user(other)).count() >= SESSIONS_PER_USER_MAX;
         if has_too_many || stored.len() >= SESSIONS_MAX {
-            let candidates = stored.iter().filter(|(_, other)| !has_too_many || is_same_user(other));
+            let candidates =
+                stored.iter().filter(|(_, other)| !has_too_many || is_same_user(other));
             let oldest =
                 candidates.min_by_key(|(_, other)| other.used_at()).map(|(id, _)| id.clone());
             end(oldest.and_then(|id| stored.remove(&id)));
@@ -292,10 +293,12 @@ mod tests {
             ..session("ann")
         };
         let first = sessions.store("a", until(5));
-        let second = sessions.replace("a", &first, until(10)).expect("the session should still be stored");
+        let second =
+            sessions.replace("a", &first, until(10)).expect("the session should still be stored");
         first.ended().await;
         assert_eq!(started_at.elapsed().as_secs(), 150);
-        let third = sessions.replace("a", &second, until(15)).expect("the session should still be stored");
+        let third =
+            sessions.replace("a", &second, until(15)).expect("the session should still be stored");
         sessions.end("a");
         second.ended().await;
         assert_eq!(started_at.elapsed().as_secs(), 150);

@@ -20,8 +20,8 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::error::PageError;
-use crate::sessions::{RECHECK_INTERVAL, Session};
 use crate::request_context::{PageResult, RequestContext};
+use crate::sessions::{RECHECK_INTERVAL, Session};
 
 /// Maximum number of chunks buffered for the browser.
 const CHUNKS_MAX: usize = 2;

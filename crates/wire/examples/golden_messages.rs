@@ -48,7 +48,8 @@ fn main() -> io::Result<()> {
 fn candidate(schema: &Schema, version: i16, random: &mut Random) -> Vec<u8> {
     loop {
         let value = random::message(schema, version, random);
-        let bytes = value::encode(schema, &value, version).expect("the value is valid for its version");
+        let bytes =
+            value::encode(schema, &value, version).expect("the value is valid for its version");
         if bytes.len() < BYTES_MAX {
             return bytes;
         }

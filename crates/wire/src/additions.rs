@@ -85,7 +85,8 @@ mod tests {
     /// Checks that an extension round-trips, even with trailing data, and that truncated data is
     /// rejected.
     fn check<A: Addition + Debug + PartialEq>(addition: &A) {
-        let RawTaggedField { tag, data } = addition.field().expect("the strings are within the length limit");
+        let RawTaggedField { tag, data } =
+            addition.field().expect("the strings are within the length limit");
         let find = |data| A::find(&[RawTaggedField { tag, data }]);
         for whole in [data.clone(), [&data[..], &[7]].concat().into()] {
             assert_eq!(find(whole).expect("well-formed").as_ref(), Some(addition));

@@ -260,7 +260,8 @@ mod tests {
         assert_eq!(GroupExplanation::find(std::slice::from_ref(&other)), Ok(None));
         assert!(!GroupExplanation::is_asked_for(std::slice::from_ref(&other)));
         assert!(GroupExplanation::is_asked_for(&[other, GroupExplanation::question()]));
-        let RawTaggedField { tag, data } = sample().field().expect("the strings are within the length limit");
+        let RawTaggedField { tag, data } =
+            sample().field().expect("the strings are within the length limit");
         for end in 0..data.len() {
             let cut = RawTaggedField { tag, data: data.slice(..end) };
             assert!(GroupExplanation::find(&[cut]).is_err(), "{end} bytes");
@@ -269,7 +270,9 @@ mod tests {
 
     #[test]
     fn minimum_sizes_match_empty_elements() {
-        let bytes = |explanation: &GroupExplanation| explanation.field().expect("the strings are within the length limit").data.len();
+        let bytes = |explanation: &GroupExplanation| {
+            explanation.field().expect("the strings are within the length limit").data.len()
+        };
         let none = bytes(&GroupExplanation::default());
         let mut one =
             GroupExplanation { rebalances: vec![Rebalance::default()], ..Default::default() };

@@ -104,7 +104,8 @@ mod tests {
             assert_eq!(text.parse(), Ok(id));
             assert_eq!(format!("{text}==").parse(), Ok(id));
         }
-        for rejected in ["", "A", "AAAA", "AAAAAAAAAAAAAAAAAAAAA!", "AAAAAAAAAAAAAAAAAAAAAAAAAAAA"] {
+        for rejected in ["", "A", "AAAA", "AAAAAAAAAAAAAAAAAAAAA!", "AAAAAAAAAAAAAAAAAAAAAAAAAAAA"]
+        {
             assert!(rejected.parse::<Uuid>().is_err(), "{rejected:?}");
         }
     }

@@ -59,7 +59,10 @@ fn memory_is_bounded_by_the_input() {
                         let _ = RequestBody::decode(*api, &mut Reader::new(&bytes), version);
                         let _ = ResponseBody::decode(*api, &mut Reader::new(&bytes), version);
                     });
-                    assert!(used < bound, "{api} v{version} used {used} bytes with fill byte {filling:#x}");
+                    assert!(
+                        used < bound,
+                        "{api} v{version} used {used} bytes with fill byte {filling:#x}"
+                    );
                 }
             }
         }

@@ -71,7 +71,8 @@ fn large_batches_are_rewritten_with_every_codec() {
     expected.retain(|record| record.offset % 7 != 0);
     for batch in rebuilt {
         let kept = retain(&batch.view(), None, usize::MAX, |record| record.offset % 7 != 0);
-        let kept = Batch::first(&kept.expect("a batch").expect("records").freeze()).expect("a complete batch");
+        let kept = Batch::first(&kept.expect("a batch").expect("records").freeze())
+            .expect("a complete batch");
         assert!(whole(&kept) == expected);
         assert_eq!(kept.last_offset(), 7);
     }

@@ -106,7 +106,9 @@ fn writes_uncompressed_batches_byte_for_byte_as_kafka_does() {
             ..BatchOptions::default()
         });
         builder.append_at(1003, NOW, Some(b"a"), Some(b"1"), &[]).expect("offsets are in order");
-        builder.append_at(1300, NOW + 3, Some(b"b"), Some(b"2"), &[]).expect("offsets are in order");
+        builder
+            .append_at(1300, NOW + 3, Some(b"b"), Some(b"2"), &[])
+            .expect("offsets are in order");
         builder.set_last_offset(70_000);
         builder
     };

@@ -118,7 +118,8 @@ fn memory_stays_bounded() {
         let lie = wrapped(kind, i32::MAX, &record(i32::MAX - 100, 10));
         let view = BatchView::first(&lie).expect("a batch");
         let used = peak(|| {
-            check_records(&view, &rules(false)).expect_err("a bogus declared size should be rejected");
+            check_records(&view, &rules(false))
+                .expect_err("a bogus declared size should be rejected");
             for record in view.records(1000).expect("records").views() {
                 record.expect_err("a bogus declared size should be rejected");
             }
@@ -132,13 +133,15 @@ fn memory_stays_bounded() {
         drop(many);
         let view = BatchView::first(&batch).expect("a batch");
         let used = peak(|| {
-            check_records(&view, &rules(true)).expect_err("records without keys should be rejected");
+            check_records(&view, &rules(true))
+                .expect_err("records without keys should be rejected");
         });
         assert!(used < 8 * SMALL, "collecting errors for {kind} took {used} bytes");
     }
     let claims = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let used = peak(|| {
-        decompress(CompressionType::Snappy, &claims, usize::MAX).expect_err("a bogus declared size should be rejected");
+        decompress(CompressionType::Snappy, &claims, usize::MAX)
+            .expect_err("a bogus declared size should be rejected");
     });
     assert!(used < SMALL, "reading snappy with a bogus size took {used} bytes");
 }

@@ -18,9 +18,9 @@ pub mod descriptors;
 pub mod disk;
 pub mod lines;
 pub mod memory;
+pub mod padding;
 pub mod platform;
 pub mod real;
-pub mod room;
 pub mod steady;
 
 pub use descriptors::DescriptorCache;

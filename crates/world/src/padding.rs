@@ -95,8 +95,10 @@ mod tests {
 
     #[test]
     fn fast_file_grows_in_whole_chunks() {
-        let fast =
-            write(&mut Padding::default(), &[(60_000, 0), (10_000, 10), (10_000, 20), (60_000, 30)]);
+        let fast = write(
+            &mut Padding::default(),
+            &[(60_000, 0), (10_000, 10), (10_000, 20), (60_000, 30)],
+        );
         // The first block has no predecessor, and the second was started before the file was known
         // to be fast.
         assert_eq!(fast, [0, 0, 2 * PADDING_BYTES - 80_000, 3 * PADDING_BYTES - 140_000]);
@@ -111,7 +113,10 @@ mod tests {
     #[test]
     fn padding_is_trimmed_once_the_file_is_idle() {
         let mut padding = Padding::default();
-        assert_eq!(write(&mut padding, &[(70_000, 0), (10_000, 100)]), [0, 2 * PADDING_BYTES - 80_000]);
+        assert_eq!(
+            write(&mut padding, &[(70_000, 0), (10_000, 100)]),
+            [0, 2 * PADDING_BYTES - 80_000]
+        );
         assert!(padding.extends_past(80_000));
         assert_eq!(padding.should_trim(80_000, 100 + IDLE_MS - 1), None);
         assert_eq!(padding.should_trim(80_000, 100 + IDLE_MS), Some(true));

@@ -63,7 +63,8 @@ fn await_replicas(cluster: &Cluster, topic: &str, expected: &[&[i32]]) {
 #[track_caller]
 fn await_no_throttle(cluster: &Cluster) {
     until_true("the throttle is gone", || {
-        let describe = |entity: [&str; 2]| cluster.tool("configs", &["--describe", entity[0], entity[1]]);
+        let describe =
+            |entity: [&str; 2]| cluster.tool("configs", &["--describe", entity[0], entity[1]]);
         !(describe(["--topic", "orders"]) + &describe(["--broker", "1"])).contains("throttled")
     });
 }
@@ -130,7 +131,10 @@ fn a_drain_that_is_interrupted_and_repeated_empties_the_broker_and_keeps_all_rec
 fn partitions_move_from_the_console_and_a_dead_broker_is_drained() {
     let runtime = Runtime::new().expect("the runtime starts");
     let (mut cluster, mut browser) = cluster_with_orders(&runtime);
-    browser.await_text("/brokers", "3 voters").assert_contains("rack-2").assert_contains("active controller");
+    browser
+        .await_text("/brokers", "3 voters")
+        .assert_contains("rack-2")
+        .assert_contains("active controller");
     browser.get("/brokers?id=2").assert_contains("orders 1 leader 2, 3");
     browser.post("/brokers?id=2", "cordon", &[]).assert_contains("Broker 2 is cordoned");
     let plan = "/brokers?topic=orders&partitions=2&brokers=1,2";
@@ -192,8 +196,14 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     let node = setup.start();
     let mut admin = Browser::logged_in(address(&setup), "admin");
     let user = |name| [("user", name), ("password", SECRET), ("mechanism", "SCRAM-SHA-512")];
-    admin.post("/security", "set-user", &user("")).assert_contains("needs a name").assert_not_contains(SECRET);
-    admin.post("/security", "set-user", &user("carol")).assert_contains("Added the user carol").assert_not_contains(SECRET);
+    admin
+        .post("/security", "set-user", &user(""))
+        .assert_contains("needs a name")
+        .assert_not_contains(SECRET);
+    admin
+        .post("/security", "set-user", &user("carol"))
+        .assert_contains("Added the user carol")
+        .assert_not_contains(SECRET);
     let login = format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=\
          org.apache.kafka.common.security.scram.ScramLoginModule required username=\"carol\" password=\"{SECRET}\";"
@@ -201,7 +211,10 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     let carol = Tools::at(&setup, setup.address().port(), login);
     assert!(carol.create_topic("shop.orders").expect_err("no ACL").contains("uthorization failed"));
     let question = "/security?may=carol&do=CREATE&on=TOPIC&named=shop.orders";
-    admin.get(question).assert_contains("No: User:carol may not Create").assert_contains("super.users , which is set");
+    admin
+        .get(question)
+        .assert_contains("No: User:carol may not Create")
+        .assert_contains("super.users , which is set");
 
     let acl = [
         ("permission", "ALLOW"),
@@ -230,8 +243,13 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
         .get(&format!("{page}?may=bob&do=DESCRIBE"))
         .assert_contains("decides: Allow User:bob to Write on Topic shop.orders");
     let mut bob = Browser::logged_in(address(&setup), "bob");
-    bob.get(page).assert_contains("You may: Write, Describe.").assert_not_contains("carol").assert_not_contains("New ACL");
-    bob.get("/brokers").assert_contains("Broker 1 live").assert_contains("need Describe on the cluster");
+    bob.get(page)
+        .assert_contains("You may: Write, Describe.")
+        .assert_not_contains("carol")
+        .assert_not_contains("New ACL");
+    bob.get("/brokers")
+        .assert_contains("Broker 1 live")
+        .assert_contains("need Describe on the cluster");
     bob.post("/security", "add-acl", &acl).assert_contains("CLUSTER_AUTHORIZATION_FAILED");
     let operator =
         ["--add", "--allow-principal", "User:alice", "--operation", "Alter", "--cluster"];
@@ -250,7 +268,9 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
     carol.create_topic("shop.returns").expect_err("no ACL");
 
     let quota = [("for-user", "carol"), ("quota", "producer_byte_rate"), ("limit", "2MB")];
-    admin.post("/security", "set-quota", &quota).assert_contains("user carol producer_byte_rate 2.0 MB/s");
+    admin
+        .post("/security", "set-quota", &quota)
+        .assert_contains("user carol producer_byte_rate 2.0 MB/s");
     let quota = [("old.entity", "user=carol"), ("old.quota", "producer_byte_rate")];
     admin.post("/security", "remove-quota", &quota).assert_contains("No quotas are set");
     admin.post("/security?delete=carol", "delete-user", &[]).assert_contains("Nothing was deleted");
@@ -258,7 +278,10 @@ fn a_user_and_an_acl_from_the_console_work_for_a_client() {
         .post("/security?delete=carol", "delete-user", &[("confirmation", "carol")])
         .assert_contains("Deleted the user");
     assert!(
-        carol.create_topic("shop.returns").expect_err("a deleted user should be rejected").contains("uthentication failed")
+        carol
+            .create_topic("shop.returns")
+            .expect_err("a deleted user should be rejected")
+            .contains("uthentication failed")
     );
     node.stop();
 }
@@ -347,9 +370,16 @@ fn a_transaction_that_hangs_is_aborted_only_by_a_user_who_sees_all_transactional
     let mut browser = Browser::new(address(&setup));
     let page = "/transactions?topic=payments&partition=0&offset=0";
     acl("--add");
-    browser.await_text("/transactions", "Describe on all transactional ids").assert_not_contains("payments-0");
-    browser.get("/").assert_contains("Could not check open transactions").assert_not_contains("blocks consumers");
-    browser.post(page, "abort-hanging", &[]).assert_contains("TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
+    browser
+        .await_text("/transactions", "Describe on all transactional ids")
+        .assert_not_contains("payments-0");
+    browser
+        .get("/")
+        .assert_contains("Could not check open transactions")
+        .assert_not_contains("blocks consumers");
+    browser
+        .post(page, "abort-hanging", &[])
+        .assert_contains("TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
 
     acl("--remove");
     browser.await_text("/transactions", "payments-0 0 2");

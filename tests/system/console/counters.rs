@@ -64,12 +64,14 @@ fn rates_and_notes_are_reported_only_to_clients_that_ask() {
 
     assert!(partition_tagged_fields(&mut client, "orders", Vec::new()).is_empty());
     assert!(node_tagged_fields(&mut client, Vec::new()).is_empty());
-    let rates: Rates = find_addition(&partition_tagged_fields(&mut client, "orders", vec![Rates::question()]));
+    let rates: Rates =
+        find_addition(&partition_tagged_fields(&mut client, "orders", vec![Rates::question()]));
     assert!(
         rates.records_in > 0.0 && rates.records_in <= 3.0 && rates.bytes_out > 0.0,
         "{rates:?}"
     );
-    let report: NodeReport = find_addition(&node_tagged_fields(&mut client, vec![NodeReport::question()]));
+    let report: NodeReport =
+        find_addition(&node_tagged_fields(&mut client, vec![NodeReport::question()]));
     assert!(report.now.rates.bytes_in > 0.0 && report.now.slow_write_ms > 0.0, "{report:?}");
     assert_eq!(report.idle_keys, ["log.retension.ms"]);
     let [certificate] = &report.certificates[..] else { panic!("{report:?}") };
@@ -83,7 +85,10 @@ fn rates_and_notes_are_reported_only_to_clients_that_ask() {
         .assert_contains("1 broker 1 1 0 0 0 B 0 0 B 0 B")
         .assert_contains("keys will move");
     browser.post(page, "add", &[("total", "1")]).assert_contains("INVALID_PARTITIONS");
-    browser.post(page, "add", &[("total", "3")]).assert_contains("--partitions 3").assert_contains("2 broker 1");
+    browser
+        .post(page, "add", &[("total", "3")])
+        .assert_contains("--partitions 3")
+        .assert_contains("2 broker 1");
 
     let quota = ["--alter", "--client", "system", "--add-config", "producer_byte_rate=1000"];
     tools.run("configs", &quota).expect("the change succeeds");
@@ -92,7 +97,8 @@ fn rates_and_notes_are_reported_only_to_clients_that_ask() {
         .expect("the server responds")
         .expect("the write succeeds");
     let requested = vec![NodeReport::question()];
-    let report: NodeReport = find_addition(&node_tagged_fields(&mut Client::connect(node.address), requested));
+    let report: NodeReport =
+        find_addition(&node_tagged_fields(&mut Client::connect(node.address), requested));
     let [held] = &report.throttled[..] else { panic!("{report:?}") };
     assert_eq!((held.client_id.as_str(), held.quota.as_str()), ("system", "producer_byte_rate"));
 }
@@ -129,14 +135,21 @@ fn activity_shows_changes_and_rejections_to_users_who_may_describe_the_cluster()
         .assert_not_contains("7654321")
         .assert_not_contains("xyzzy")
         .assert_not_contains("plugh");
-    browser.get("/activity?kind=changes&filter=CAROL").assert_contains("set a password").assert_not_contains("retention.ms");
+    browser
+        .get("/activity?kind=changes&filter=CAROL")
+        .assert_contains("set a password")
+        .assert_not_contains("retention.ms");
 
     let allow = ["--add", "--allow-principal", "User:bob", "--operation", "Create", "--topic=bobs"];
     admin.run("acls", &allow).expect("added");
     bob.create_topic("bobs").expect("allowed");
-    browser.get("/activity").assert_contains("add the ACL ALLOW User:bob CREATE on Topic:LITERAL:bobs from *");
+    browser
+        .get("/activity")
+        .assert_contains("add the ACL ALLOW User:bob CREATE on Topic:LITERAL:bobs from *");
     let mut bobs = Browser::logged_in(address(&setup), "bob");
-    bobs.get("/activity").assert_contains("requires Describe on the cluster").assert_not_contains("orders");
+    bobs.get("/activity")
+        .assert_contains("requires Describe on the cluster")
+        .assert_not_contains("orders");
     assert!(!node.output().contains("xyzzy") && !node.output().contains("plugh"));
 }
 
@@ -147,7 +160,8 @@ fn a_client_without_permissions_gets_no_report() {
     let node = setup.start();
     let mut client = Client::connect(node.address);
     assert!(
-        node_tagged_fields(&mut client, vec![NodeReport::question(), NodeActivity::question()]).is_empty()
+        node_tagged_fields(&mut client, vec![NodeReport::question(), NodeActivity::question()])
+            .is_empty()
     );
 }
 

@@ -54,7 +54,10 @@ fn open_request(mut stream: TcpStream, path: &str, cookie: &str) -> Option<(TcpS
 fn open_listener_does_not_switch_off_the_logins_of_console_and_catalog() {
     let setup = with_open_listener();
     let node = setup.start();
-    Browser::new(address(&setup)).get("/security").assert_contains("Log in").assert_not_contains("set-user");
+    Browser::new(address(&setup))
+        .get("/security")
+        .assert_contains("Log in")
+        .assert_not_contains("set-user");
     let anonymous =
         Browser::new(catalog(&setup)).send(Method::GET, "/v1/config", &[], String::new());
     assert_eq!(anonymous.status, 401);
@@ -72,7 +75,9 @@ fn catalog_rejects_a_known_password_too_while_guesses_have_to_wait() {
     until_true("the correct password is rejected during a pause", || {
         catalog_status(&setup, "guess") == 429 && catalog_status(&setup, PASSWORD) == 429
     });
-    node.wait_for_output("User:admin is Denied (too many failed logins) to log in to the Iceberg catalog");
+    node.wait_for_output(
+        "User:admin is Denied (too many failed logins) to log in to the Iceberg catalog",
+    );
 }
 
 #[test]
@@ -92,9 +97,13 @@ fn session_of_a_removed_user_ends_before_its_next_change() {
     admin.run("configs", &removal).expect("the removal succeeds");
 
     let fields = [("user", "ann"), ("password", "back-again"), ("mechanism", "SCRAM-SHA-512")];
-    ann.post("/security", "set-user", &fields).assert_contains("Log in").assert_not_contains("Log out");
+    ann.post("/security", "set-user", &fields)
+        .assert_contains("Log in")
+        .assert_not_contains("Log out");
     ann.get("/topics").assert_not_contains("Log out");
-    let users = admin.run("configs", &["--describe", "--entity-type", "users"]).expect("the describe request succeeds");
+    let users = admin
+        .run("configs", &["--describe", "--entity-type", "users"])
+        .expect("the describe request succeeds");
     assert!(!users.contains("'ann'"), "{users}");
 }
 
@@ -112,14 +121,18 @@ fn changes_are_audited_with_the_user_and_connector_secrets_stay_hidden() {
     worker.request_ok("POST", "/connectors", connector);
 
     let mut admin = Browser::logged_in(address(&setup), "admin");
-    admin.await_text("/connectors?name=out", "http.headers.additional").assert_not_contains("xyzzy");
+    admin
+        .await_text("/connectors?name=out", "http.headers.additional")
+        .assert_not_contains("xyzzy");
     admin.post("/connectors?name=out", "pause", &[]);
     node.wait_for_output(
         "User:admin requests pause on the console's page /connectors name=\"out\" from host = 127.",
     );
     let fields = [("user", "dan"), ("password", "xyzzy"), ("mechanism", "SCRAM-SHA-512")];
     admin.post("/security", "set-user", &fields);
-    node.wait_for_output("User:admin requests set-user on the console's page /security user=\"dan\"");
+    node.wait_for_output(
+        "User:admin requests set-user on the console's page /security user=\"dan\"",
+    );
     assert!(!node.output().contains("xyzzy"));
 }
 
@@ -191,5 +204,7 @@ fn masks_apply_inside_the_envelopes_of_connect_and_debezium() {
         br#"{"payload":{"before":{"email":"xyzzy"},"after":{"email":"xyzzy","city":"Graz"}}}"#;
     client.produce("people", &[value]).expect("the server responds").expect("the write succeeds");
     let mut browser = Browser::new(address(&setup));
-    browser.await_text("/topics/people/record?partition=0&offset=0", "Graz").assert_not_contains("xyzzy");
+    browser
+        .await_text("/topics/people/record?partition=0&offset=0", "Graz")
+        .assert_not_contains("xyzzy");
 }

@@ -70,7 +70,10 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
     let well = await_status(cluster.setup(1), 0, "3 nodes, 2 topics, 2 partitions in sync");
     assert!(well.contains("All is well") && well.contains("LOOK     topic alone"), "{well}");
     let mut browser = Browser::new(console);
-    browser.await_text("/", "All is well").assert_contains("active controller").assert_contains("Records in");
+    browser
+        .await_text("/", "All is well")
+        .assert_contains("active controller")
+        .assert_contains("Records in");
 
     cluster.kill(3);
     let (code, at_once) = status(cluster.setup(1), &[]);
@@ -154,7 +157,11 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     for list in ["/groups", "/topics/orders/groups"] {
         let page = browser.get(list);
         assert!(
-            !page.assert_contains("../<img src=x> Empty 0 3").assert_contains("1 to 100 of 121").html.contains("<img")
+            !page
+                .assert_contains("../<img src=x> Empty 0 3")
+                .assert_contains("1 to 100 of 121")
+                .html
+                .contains("<img")
         );
     }
     let page = browser.get(&path);
@@ -167,7 +174,9 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
     reset(&[("to", "offset"), ("offset", "2"), ("preview", "")])
         .assert_contains("5 records to read again")
         .assert_contains("lag 3");
-    reset(&[("to", "oldest"), ("partitions", "5")]).assert_contains("there is no partition 5").assert_contains("lag 3");
+    reset(&[("to", "oldest"), ("partitions", "5")])
+        .assert_contains("there is no partition 5")
+        .assert_contains("lag 3");
     reset(&[("to", "oldest")])
         .assert_contains("--reset-offsets --all-topics --to-earliest --execute")
         .assert_contains("lag 10");
@@ -238,7 +247,10 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
             .assert_contains("Stop its consumers first")
             .assert_not_contains("Delete the group");
         assert!(page.html.contains("disabled>Reset offsets"));
-        browser.post(&path, "reset", &[("to", "oldest")]).assert_contains("lag 2").assert_not_contains("--to-earliest");
+        browser
+            .post(&path, "reset", &[("to", "oldest")])
+            .assert_contains("lag 2")
+            .assert_not_contains("--to-earliest");
         runtime.block_on(consumer.close(WAIT_TIMEOUT)).expect("close succeeds");
         browser.await_text(&path, "app left");
         browser.post(&path, "reset", &[("to", "oldest")]).assert_contains("lag 3");
@@ -263,7 +275,9 @@ fn share_group_is_reset_and_loses_its_offsets_in_sight_of_activity() {
     let mut browser = Browser::new(address(&setup));
     browser.await_text("/groups?id=workers", "Delete the offsets");
     let fields = [("offsets-topic", "jobs"), ("confirmation", "workers")];
-    browser.post("/groups?id=workers", "delete-offsets", &fields).assert_contains("Deleted the offsets");
+    browser
+        .post("/groups?id=workers", "delete-offsets", &fields)
+        .assert_contains("Deleted the offsets");
     browser
         .get("/activity?kind=changes")
         .assert_contains("Group workers reset offsets in jobs, partitions: 0")

@@ -87,7 +87,10 @@ pub fn signed_token() -> String {
 
 /// Returns an unsigned token that expires in `seconds`.
 pub fn unsigned_token(user: &str, seconds: f64) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past the Unix epoch").as_secs_f64();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .expect("the clock is past the Unix epoch")
+        .as_secs_f64();
     let parts = [json!({ "alg": "none" }), json!({ "sub": user, "exp": now + seconds })];
     parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string()) + ".").concat()
 }

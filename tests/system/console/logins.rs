@@ -55,7 +55,9 @@ impl Browser {
     /// Follows the link to the provider and logs in, requesting a token valid for `seconds`.
     fn visit(&mut self, provider: &Provider, user: &str, seconds: i32) -> ProviderRedirect {
         let away = self.send(Method::GET, "/login/openid?next=/topics", &[], String::new());
-        let page = header(&away, "Location").strip_prefix(&provider.url()).expect("expected a redirect to the provider");
+        let page = header(&away, "Location")
+            .strip_prefix(&provider.url())
+            .expect("expected a redirect to the provider");
         let page = format!("{page}&user={user}&seconds={seconds}");
         let response = Browser::new(provider.address).send(Method::GET, &page, &[], String::new());
         let back: Value = serde_json::from_str(&response.html).expect("valid JSON");
@@ -69,8 +71,16 @@ impl Browser {
         let cookie = std::mem::take(&mut self.cookie);
         let path = format!("/login/callback?state={state}&{response}");
         let page = self.send(Method::GET, &path, &[], String::new());
-        assert_eq!(std::mem::replace(&mut self.cookie, cookie), "", "the cookie should not be replaced");
-        self.get(header(&page, "Refresh").strip_prefix("0; url=").expect("expected an immediate redirect"))
+        assert_eq!(
+            std::mem::replace(&mut self.cookie, cookie),
+            "",
+            "the cookie should not be replaced"
+        );
+        self.get(
+            header(&page, "Refresh")
+                .strip_prefix("0; url=")
+                .expect("expected an immediate redirect"),
+        )
     }
 
     fn log_in_at(&mut self, provider: &Provider, user: &str, seconds: i32) -> Page {
@@ -87,7 +97,9 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
     let mut alice = Browser::new(address(&setup));
     let mut bob = Browser::new(address(&setup));
     let page = alice.get("/topics");
-    page.assert_contains("Log in at 127.0.0.1").assert_not_contains("Password").assert_not_contains("Bearer token");
+    page.assert_contains("Log in at 127.0.0.1")
+        .assert_not_contains("Password")
+        .assert_not_contains("Bearer token");
     assert!(page.html.contains("href=\"/login/openid?next=%2Ftopics\""), "{}", page.html);
     assert_eq!(provider.state().requests, 0);
 
@@ -104,24 +116,36 @@ fn users_log_in_at_the_provider_and_only_by_their_own_state_verifier_and_a_valid
         "The provider 127.0.0.1 has refused the login: invalid_grant. The code is of another",
     );
     assert!(page.html.contains("role=\"alert\""));
-    alice.complete_login(&second.state, &format!("code={}", second.code)).assert_contains(UNKNOWN_LOGIN_ERROR);
+    alice
+        .complete_login(&second.state, &format!("code={}", second.code))
+        .assert_contains(UNKNOWN_LOGIN_ERROR);
     let denied = alice.visit(&provider, "alice", 600).state;
-    let page = alice.complete_login(&denied, "error=access_denied&error_description=%3Cb%3ENot+today");
+    let page =
+        alice.complete_login(&denied, "error=access_denied&error_description=%3Cb%3ENot+today");
     page.assert_contains("access_denied. <b>Not today").assert_contains("Log in at");
-    alice.log_in_at(&provider, "alice", -60).assert_contains("has expired or was rejected by the cluster");
+    alice
+        .log_in_at(&provider, "alice", -60)
+        .assert_contains("has expired or was rejected by the cluster");
 
     let anonymous = alice.cookie.clone();
-    alice.log_in_at(&provider, "alice", 600).assert_contains("alice Log out").assert_contains("No topics");
+    alice
+        .log_in_at(&provider, "alice", 600)
+        .assert_contains("alice Log out")
+        .assert_contains("No topics");
     assert_ne!(alice.cookie, anonymous);
     let created = alice.post("/topics", "create", &[("name", "orders")]);
     created.assert_contains("orders").assert_not_contains("FAILED");
-    bob.log_in_at(&provider, "bob", 600).assert_contains("bob Log out").assert_not_contains("orders");
+    bob.log_in_at(&provider, "bob", 600)
+        .assert_contains("bob Log out")
+        .assert_not_contains("orders");
     bob.post("/topics", "create", &[("name", "x")]).assert_contains("TOPIC_AUTHORIZATION_FAILED");
     alice.post("/login", "out", &[]).assert_contains("Log in at");
 
     let secrets = [provider.state().tokens.clone(), vec![CLIENT_SECRET.to_owned()]].concat();
     drop(provider);
-    alice.get("/login/openid").assert_contains("The provider 127.0.0.1 cannot be used: could not connect");
+    alice
+        .get("/login/openid")
+        .assert_contains("The provider 127.0.0.1 cannot be used: could not connect");
     node.wait_for_output("User:bob is Allowed to log in to the console");
     for secret in secrets {
         created.assert_not_contains(&secret);
@@ -142,10 +166,15 @@ fn sessions_behind_a_proxy_end_with_their_token_unless_the_provider_renews_it() 
 
     let page = bob.await_text("/k/groups", "Log in at");
     assert!(page.html.contains("/k/login/openid?next=%2Fk%2Fgroups"), "{}", page.html);
-    node.wait_for_output("session of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant");
+    node.wait_for_output(
+        "session of bob was not renewed: 127.0.0.1 has refused the login: invalid_grant",
+    );
     assert!(!node.output().contains("refresh-bob"));
     // Alice's first token was older than the other user's token.
-    alice.post("/k/topics", "create", &[("name", "orders")]).assert_contains("alice Log out").assert_not_contains("FAILED");
+    alice
+        .post("/k/topics", "create", &[("name", "orders")])
+        .assert_contains("alice Log out")
+        .assert_not_contains("FAILED");
     alice.await_text("/k/topics", "orders");
 }
 
@@ -172,11 +201,16 @@ fn pasted_tokens_log_in_under_the_name_that_brokers_read() {
     let unsigned = unsigned_token("alice", 600.0);
     let pasted = format!("Bearer {signed}\n");
     for wrong in [unsigned.as_str(), "no\u{1}token", "a\"b\\;"] {
-        paste(wrong).assert_contains("The token is wrong, or has expired.").assert_not_contains(wrong);
+        paste(wrong)
+            .assert_contains("The token is wrong, or has expired.")
+            .assert_not_contains(wrong);
     }
     until_true("the node has the keys", || paste(&pasted).text().contains("Log out"));
     let page = browser.post("/topics", "create", &[("name", "orders")]);
-    page.assert_contains(&format!("{ISSUER} Log out")).assert_contains("orders").assert_not_contains("FAILED").assert_not_contains(&signed);
+    page.assert_contains(&format!("{ISSUER} Log out"))
+        .assert_contains("orders")
+        .assert_not_contains("FAILED")
+        .assert_not_contains(&signed);
     assert!(!node.output().contains(&signed) && !node.output().contains(&unsigned));
 }
 
@@ -216,10 +250,15 @@ fn delegation_tokens_log_in_over_https_with_the_permissions_of_their_owner() {
         browser.post("/login", "in", &[("user", id), ("password", hmac), ("delegation", "on")])
     };
     let page = log_in(PASSWORD);
-    assert!(page.assert_contains("The token is wrong").html.contains("name=\"delegation\" checked"));
+    assert!(
+        page.assert_contains("The token is wrong").html.contains("name=\"delegation\" checked")
+    );
     until_true("the token is known", || log_in(hmac).text().contains("Log out"));
     let page = browser.post("/topics", "create", &[("name", "orders")]);
-    page.assert_contains(&format!("token {id} Log out")).assert_contains("orders").assert_not_contains("FAILED").assert_not_contains(hmac);
+    page.assert_contains(&format!("token {id} Log out"))
+        .assert_contains("orders")
+        .assert_not_contains("FAILED")
+        .assert_not_contains(hmac);
     node.wait_for_output(&format!("DelegationToken:{id} is Allowed to log in to the console"));
     assert!(!node.output().contains(hmac));
 }

@@ -125,7 +125,10 @@ fn records_are_merged_by_time_filtered_paged_and_saved() {
     let search = |filter: &str| format!("/topics/orders?filter={}", escaped(filter));
     assert_eq!(all_pages(&mut browser, &search(CONDITION)), [400, 350, 300, 250, 200]);
     assert_eq!(all_pages(&mut browser, &search("ORDER#35 :\"at\"")), [350]);
-    browser.get(&search("value.total >")).assert_contains("it ends too early").assert_not_contains("order#");
+    browser
+        .get(&search("value.total >"))
+        .assert_contains("it ends too early")
+        .assert_not_contains("order#");
     searched(&mut browser, &search("value.totl > 1"))
         .assert_contains("value.totl was not found in")
         .assert_contains("No record matches");
@@ -220,7 +223,9 @@ fn a_compacted_topic_is_read_to_its_end() {
         found.retain(|number| *number != 3);
         assert_eq!(found, if from == "newest" { [2, 1] } else { [1, 2] });
     }
-    browser.get("/topics/orders/record?partition=0&offset=1").assert_contains("deleted or compacted");
+    browser
+        .get("/topics/orders/record?partition=0&offset=1")
+        .assert_contains("deleted or compacted");
 }
 
 #[test]
@@ -305,13 +310,19 @@ fn records_are_written_and_read_by_their_schemas() {
             .assert_contains("not decoded hex 00 00");
 
         let found = searched(&mut browser, &format!("{page}?filter={}", escaped(CONDITION)));
-        found.assert_contains(&order(201)).assert_contains("1 record could not be decoded").assert_not_contains(&order(200));
+        found
+            .assert_contains(&order(201))
+            .assert_contains("1 record could not be decoded")
+            .assert_not_contains(&order(200));
         let record = browser.get(&format!("{page}/record?partition=0&offset=1"));
-        record.assert_contains("\"id\": 88213441870912315,").assert_contains(&format!("{subject} , version 1"));
+        record
+            .assert_contains("\"id\": 88213441870912315,")
+            .assert_contains(&format!("{subject} , version 1"));
         let options =
             [topic, "--registry", &url, "--from", "oldest", "--where", CONDITION, "--count", "1"];
-        let tail =
-            Tools::at(&setup, setup.address().port(), "").run("tail", &options).expect("the command succeeds");
+        let tail = Tools::at(&setup, setup.address().port(), "")
+            .run("tail", &options)
+            .expect("the command succeeds");
         assert!(tail.ends_with(&format!("null  {}\n", order(201))), "{tail}");
     }
 }
@@ -351,7 +362,10 @@ fn masked_fields_show_nowhere() {
     ] {
         for format in ["", "text", "hex"] {
             let page = browser.get(&format!("/topics/payments{path}format={format}"));
-            assert_eq!(page.assert_not_contains("secret").assert_not_contains("73 65 63").status, 200);
+            assert_eq!(
+                page.assert_not_contains("secret").assert_not_contains("73 65 63").status,
+                200
+            );
         }
     }
     for filter in ["secret", "value.card.number like 's%'", "value like '%secret%'"] {
@@ -395,7 +409,12 @@ fn users_read_write_and_repeat_as_themselves() {
         .assert_not_contains("éend");
 
     const RECORD: &str = "/topics/dead/record?partition=0&offset=0";
-    alice.get("/topics/dead").assert_contains("all 3.0 KB").assert_not_contains("Produce").assert_not_contains("Delete old").assert_not_contains("CSV");
+    alice
+        .get("/topics/dead")
+        .assert_contains("all 3.0 KB")
+        .assert_not_contains("Produce")
+        .assert_not_contains("Delete old")
+        .assert_not_contains("CSV");
     assert_eq!(alice.get("/topics/dead/export?as=csv").status, 403);
     alice.get("/topics/orders").assert_contains("You may not read").assert_contains("Produce");
     let record = alice.get(RECORD);
@@ -404,7 +423,9 @@ fn users_read_write_and_repeat_as_themselves() {
             && !record.html.contains(r#"value="1" checked"#)
     );
     alice.post(RECORD, "repeat", &[("topic", "dead")]).assert_contains("AUTHORIZATION_FAILED");
-    alice.post(RECORD, "repeat", &[("topic", "orders"), ("header", "0")]).assert_contains("Wrote the record");
+    alice
+        .post(RECORD, "repeat", &[("topic", "orders"), ("header", "0")])
+        .assert_contains("Wrote the record");
     alice
         .get("/topics/orders/record?partition=0&offset=0")
         .assert_contains("AUTHORIZATION_FAILED")

@@ -44,7 +44,10 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_fix() {
     let _node = setup.start();
     let mut client = topic_with(&setup, "orders", &[b"{}", b"no JSON", b"{\"id\":3}"]);
     let mut browser = Browser::new(address(&setup));
-    browser.get("/connectors").assert_contains(&service_address(&setup, 8083).to_string()).assert_contains("connect-distributed");
+    browser
+        .get("/connectors")
+        .assert_contains(&service_address(&setup, 8083).to_string())
+        .assert_contains("connect-distributed");
     let mut worker = worker(&setup, "offset.flush.interval.ms=100\n");
     worker.start();
 
@@ -59,13 +62,19 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_fix() {
     };
     browser.get("/connectors?new=").assert_contains("Plugin settings");
     let error = browser.post("/connectors?new=", "create", &[("config", &config("many", ""))]);
-    assert_rejected(&error).assert_contains("tasks.max: Invalid value many").assert_contains("\"tasks.max\": \"many\"");
+    assert_rejected(&error)
+        .assert_contains("tasks.max: Invalid value many")
+        .assert_contains("\"tasks.max\": \"many\"");
     browser
         .post("/connectors?new=", "create", &[("config", &config("1", "xyzzy"))])
         .assert_contains("Created")
         .assert_not_contains("xyzzy");
     let failed = browser.await_text(PAGE, "Task 0 has failed");
-    failed.assert_contains("FAILED").assert_contains("On the record orders 0, offset 1").assert_contains("Lag: 3").assert_not_contains("xyzzy");
+    failed
+        .assert_contains("FAILED")
+        .assert_contains("On the record orders 0, offset 1")
+        .assert_contains("Lag: 3")
+        .assert_not_contains("xyzzy");
     assert!(failed.html.contains("/topics/orders/record?partition=0&amp;offset=1"));
     assert_eq!(failed.html.matches("Restart").count(), 1);
     browser.get("/connectors").assert_contains("out <b> FAILED");
@@ -88,7 +97,10 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_fix() {
     assert!(stored.contains("xyzzy") && stored.contains(r#""tasks.max":"2""#), "{stored}");
     let offsets = format!("{PAGE}&offsets=");
     let name = [("confirmation", "out <b>")];
-    browser.get(&offsets).assert_contains("\"kafka_offset\":3").assert_contains("while the connector is stopped");
+    browser
+        .get(&offsets)
+        .assert_contains("\"kafka_offset\":3")
+        .assert_contains("while the connector is stopped");
     browser.post(PAGE, "stop", &[]);
     browser.await_text(PAGE, "STOPPED");
     until_true("the tasks have left their group", || {
@@ -121,7 +133,9 @@ fn schemas_show_their_difference_and_an_incompatible_one_is_rejected() {
 
     let incompatible = schema(r#",{"name":"note","type":"string"}"#);
     let error = browser.post(PAGE, "register", &[("schema", &incompatible)]);
-    assert_rejected(&error).assert_contains("READER_FIELD_MISSING_DEFAULT_VALUE").assert_contains(&incompatible);
+    assert_rejected(&error)
+        .assert_contains("READER_FIELD_MISSING_DEFAULT_VALUE")
+        .assert_contains(&incompatible);
     let second = schema(r#",{"name":"total","type":"long","default":9007199254740993}"#);
     browser
         .post(PAGE, "register", &[("schema", &second), ("check", "")])
@@ -132,13 +146,18 @@ fn schemas_show_their_difference_and_an_incompatible_one_is_rejected() {
         .assert_contains("Difference from version 1 to 2 5 lines added, 0 removed")
         .assert_contains("+ \"default\": 9007199254740993");
     browser.get("/schemas").assert_contains("orders-value AVRO 2 2");
-    browser.get("/topics/orders/schema").assert_contains("version 2").assert_contains("\"name\": \"total\"");
+    browser
+        .get("/topics/orders/schema")
+        .assert_contains("version 2")
+        .assert_contains("\"name\": \"total\"");
 
     browser
         .post(PAGE, "level", &[("compatibility", "NONE")])
         .assert_contains("compatibility NONE")
         .assert_not_contains("inherited");
-    browser.post(PAGE, "register", &[("schema", &incompatible)]).assert_contains("version 3 of orders-value");
+    browser
+        .post(PAGE, "register", &[("schema", &incompatible)])
+        .assert_contains("version 3 of orders-value");
     let mut delete =
         |only| browser.post(PAGE, "delete", &[("only", only), ("confirmation", "orders-value")]);
     delete("3").assert_contains("Deleted version 3").assert_contains("2 versions");
@@ -155,7 +174,8 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
          ksql.streams.commit.interval.ms=100\nksql.max.push.queries=1\n",
         setup.address()
     );
-    let mut server = Service::sql(&setup.directory().join("sql"), service_address(&setup, 8088), &settings);
+    let mut server =
+        Service::sql(&setup.directory().join("sql"), service_address(&setup, 8088), &settings);
     server.start();
     let mut browser = Browser::new(address(&setup));
     let mut run = |statement: &str| browser.post("/queries", "run", &[("statement", statement)]);
@@ -164,7 +184,9 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     let script = "CREATE STREAM orders (id BIGINT, total DECIMAL(4, 2)) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');\r\n\
                   SET 'auto.offset.reset' = 'earliest';\r\n\
                   CREATE TABLE sums AS SELECT id, SUM(total) AS total FROM orders GROUP BY id; DESCRIBE nothing;";
-    assert_rejected(&run(script)).assert_contains("Open the query").assert_contains("Could not find STREAM/TABLE");
+    assert_rejected(&run(script))
+        .assert_contains("Open the query")
+        .assert_contains("Could not find STREAM/TABLE");
     run("DESCRIBE orders -- without an end").assert_contains("TOTAL DECIMAL(4, 2)");
     run("SELECT * FROM orders EMIT CHANGES;")
         .assert_contains("ID TOTAL 9007199254740993 1.10")
@@ -177,7 +199,9 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
         run("SELECT * FROM sums;").text().contains("9007199254740993 1.10")
     });
 
-    browser.get("/queries?action=run&statement=TERMINATE%20ALL%3B").assert_contains("TERMINATE ALL;");
+    browser
+        .get("/queries?action=run&statement=TERMINATE%20ALL%3B")
+        .assert_contains("TERMINATE ALL;");
     let list = browser.await_text("/queries", "RUNNING 0 1").text();
     let id =
         list.split(' ').find(|word| word.starts_with("CTAS_SUMS")).expect("the query is listed");
@@ -190,7 +214,10 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     browser.get("/topics/SUMS/flow").assert_contains("from orders");
     browser.get("/topics/orders/record?partition=0&offset=1").assert_contains("skipped it");
     browser.post(&page, "pause", &[]).assert_contains("PAUSED").assert_contains("Resume");
-    browser.post(&page, "terminate", &[("confirmation", id)]).assert_contains("Terminated").assert_not_contains("PAUSED");
+    browser
+        .post(&page, "terminate", &[("confirmation", id)])
+        .assert_contains("Terminated")
+        .assert_not_contains("PAUSED");
 }
 
 #[test]
@@ -211,7 +238,8 @@ fn a_registry_with_logins_of_its_own_asks_for_them() {
         logins.display()
     );
     fs::write(&settings, text).expect("the write succeeds");
-    let mut registry = Service::registry(&setup.directory().join("registry"), service_address(&setup, 8081), "");
+    let mut registry =
+        Service::registry(&setup.directory().join("registry"), service_address(&setup, 8081), "");
     registry.process.arguments[1] = settings.display().to_string();
     let mut browser = Browser::new(address(&setup));
     registry
@@ -259,7 +287,8 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
         "bootstrap.servers={}\nksql.streams.state.dir=state\nksql.logging.processing.topic.auto.create=true\n",
         setup.address()
     );
-    let mut server = Service::sql(&setup.directory().join("sql"), service_address(&setup, 8088), &settings);
+    let mut server =
+        Service::sql(&setup.directory().join("sql"), service_address(&setup, 8088), &settings);
     server.start();
     let mut browser = Browser::new(address(&setup));
     let script = "CREATE STREAM orders (id STRING KEY, total INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');\
@@ -268,7 +297,9 @@ fn a_record_leads_to_those_that_came_of_it_and_no_reason_quotes_masked_fields() 
     let page = |offset: i64| format!("/topics/orders/record?partition=0&offset={offset}");
 
     browser.await_text(&page(6), "LARGE 0, offset 4 probably");
-    browser.await_text(&page(1), "LARGE 0, offset 1 same traceparent").assert_not_contains("LARGE 0, offset 0");
+    browser
+        .await_text(&page(1), "LARGE 0, offset 1 same traceparent")
+        .assert_not_contains("LARGE 0, offset 0");
     browser.await_text(&page(2), "LARGE 0, offset 2 probably: same key");
     browser.await_text(&page(3), "In LARGE: none within a minute");
     browser.await_text(&page(4), "neither a key nor a traceparent header");
@@ -281,5 +312,6 @@ fn a_page_gives_up_on_a_silent_server() {
     let url = silent.local_addr().expect("an address");
     let setup = with_console(Setup::new()).set("ottla.console.sql.url", url);
     let _node = setup.start();
-    assert_rejected(&Browser::new(address(&setup)).get("/queries")).assert_contains("within 10000 ms");
+    assert_rejected(&Browser::new(address(&setup)).get("/queries"))
+        .assert_contains("within 10000 ms");
 }

@@ -29,15 +29,24 @@ fn users_see_and_change_only_what_is_theirs() {
     let mut stranger = Browser::new(address(&setup));
     stranger.get("/topics").assert_contains("Log in").assert_not_contains("of-alice");
     stranger.post("/topics", "create", &[("name", "x")]).assert_contains("Log in");
-    stranger.log_in("alice", "wrong").assert_contains("The user or the password is wrong").assert_not_contains("wrong\"");
+    stranger
+        .log_in("alice", "wrong")
+        .assert_contains("The user or the password is wrong")
+        .assert_not_contains("wrong\"");
 
     let mut alice = Browser::logged_in(address(&setup), "alice");
     let mut bob = Browser::logged_in(address(&setup), "bob");
     alice.get("/topics").assert_contains("of-alice").assert_not_contains("of-bob");
-    bob.get("/topics/of-alice/config").assert_contains("TOPIC_AUTHORIZATION_FAILED").assert_not_contains("retention.ms");
-    bob.get("/topics/of-bob/config").assert_contains("retention.ms").assert_not_contains("Save").assert_not_contains("Delete");
+    bob.get("/topics/of-alice/config")
+        .assert_contains("TOPIC_AUTHORIZATION_FAILED")
+        .assert_not_contains("retention.ms");
+    bob.get("/topics/of-bob/config")
+        .assert_contains("retention.ms")
+        .assert_not_contains("Save")
+        .assert_not_contains("Delete");
     let change = [("value.retention.ms", "60000"), ("shown.retention.ms", "")];
-    bob.post("/topics/of-bob/config", "save", &change).assert_contains("TOPIC_AUTHORIZATION_FAILED");
+    bob.post("/topics/of-bob/config", "save", &change)
+        .assert_contains("TOPIC_AUTHORIZATION_FAILED");
     bob.post("/topics", "create", &[("name", "x")]).assert_contains("TOPIC_AUTHORIZATION_FAILED");
     alice.post("/topics/of-alice/config", "save", &change).assert_contains("retention.ms is 60000");
 
@@ -114,10 +123,14 @@ fn console_of_its_own_never_acts_by_the_login_of_its_file_and_survives_the_clust
     let node = setup.start();
     // This leaves the administrator's properties file in the directory.
     tools_for(&setup, "admin").create_topic("orders").expect("creation succeeds");
-    fs::copy(setup.directory().join("client.properties"), setup.directory().join("admin.properties"))
-        .expect("copied");
+    fs::copy(
+        setup.directory().join("client.properties"),
+        setup.directory().join("admin.properties"),
+    )
+    .expect("copied");
     let at = SocketAddrV4::new(*setup.address().ip(), 9022);
-    let mut console = Process::new("console", setup.directory(), env!("CARGO_BIN_EXE_ottla").into());
+    let mut console =
+        Process::new("console", setup.directory(), env!("CARGO_BIN_EXE_ottla").into());
     let line = format!(
         "console --bootstrap-server {} --command-config admin.properties --listener {at}",
         setup.address()

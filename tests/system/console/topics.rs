@@ -14,10 +14,15 @@ fn topics_are_created_changed_and_deleted() {
 
     let error = browser.post("/topics", "create", &[("name", "<b>"), ("partitions", "3")]);
     error.assert_contains("INVALID_TOPIC_EXCEPTION").assert_not_contains("<b>\"");
-    assert!(error.html.contains("name=\"partitions\" value=\"3\""), "the user's input should be preserved");
+    assert!(
+        error.html.contains("name=\"partitions\" value=\"3\""),
+        "the user's input should be preserved"
+    );
     let fields =
         [("name", "orders"), ("partitions", "3"), ("settings", "retention.ms=3600000\r\n")];
-    browser.post("/topics", "create", &fields).assert_contains("--create --topic orders --partitions 3");
+    browser
+        .post("/topics", "create", &fields)
+        .assert_contains("--create --topic orders --partitions 3");
     browser.get("/topics").assert_contains("orders 3 0 0 B 0 1 h");
     browser.get("/topics?filter=RDER").assert_contains("orders");
     browser.get("/topics?filter=other").assert_contains("No topic matches the filter");
@@ -37,7 +42,9 @@ fn topics_are_created_changed_and_deleted() {
     browser
         .post("/topics/orders/config", "save", &form)
         .assert_contains("retention.ms is reset to its default (was 3600000)");
-    let described = tools.run("topics", &["--describe", "--topic", "orders"]).expect("the describe request succeeds");
+    let described = tools
+        .run("topics", &["--describe", "--topic", "orders"])
+        .expect("the describe request succeeds");
     assert!(described.contains("segment.ms=70000") && described.contains("max.message.bytes=5000"));
     assert!(!described.contains("retention.ms"), "{described}");
 

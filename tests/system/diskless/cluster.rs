@@ -103,7 +103,10 @@ fn producer_continues_while_leaders_stop_hang_and_lose_their_disks() {
     cluster.wipe(killed);
     wait_for_failover(&cluster, killed, TOPIC);
     let strays = writer.stop().verify();
-    assert!(response.error_code != 0 || strays == [response.base_offset], "{response:?} {strays:?}");
+    assert!(
+        response.error_code != 0 || strays == [response.base_offset],
+        "{response:?} {strays:?}"
+    );
 }
 
 #[test]

@@ -9,8 +9,8 @@ use ottla_wire::ErrorCode;
 use tempfile::TempDir;
 
 use super::deployment::Deployment;
-use super::scenario::{Fault, Scenario, Shape, Step};
 use super::fixture::{PRODUCE_VERSION, STRAY};
+use super::scenario::{Fault, Scenario, Shape, Step};
 use crate::harness::client::{batch, produce_request};
 use crate::harness::random::Random;
 use crate::harness::wait::{until, until_true};

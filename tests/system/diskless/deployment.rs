@@ -195,7 +195,9 @@ impl Deployment {
     }
 
     fn running_broker(&self) -> i32 {
-        self.brokers().find(|id| self.nodes[index(*id)].is_some()).expect("at least one broker should be running")
+        self.brokers()
+            .find(|id| self.nodes[index(*id)].is_some())
+            .expect("at least one broker should be running")
     }
 
     fn setup(&self, id: i32) -> &Setup {

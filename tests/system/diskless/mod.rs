@@ -12,7 +12,7 @@
 mod cluster;
 mod combinations;
 mod deployment;
+mod fixture;
 mod scenario;
 mod single;
-mod stage;
 mod writer;

@@ -49,7 +49,8 @@ impl Writer {
         let next = Arc::clone(&count);
         let stop_flag = Arc::clone(&should_stop);
         let writing = async move {
-            let config = RETRY_SETTINGS.into_iter().chain([("bootstrap.servers", servers.as_str())]);
+            let config =
+                RETRY_SETTINGS.into_iter().chain([("bootstrap.servers", servers.as_str())]);
             let producer =
                 Producer::new(ProducerConfig::from_pairs(config).expect("the config is valid"))
                     .expect("a producer");
@@ -73,7 +74,10 @@ impl Writer {
                 for (number, index, delivery) in deliveries {
                     let offset = delivery.await.expect("the write succeeds").offset;
                     let other = numbers.insert((index, offset), number);
-                    assert_eq!(other, None, "offset {offset} of {topic}-{index} was assigned twice");
+                    assert_eq!(
+                        other, None,
+                        "offset {offset} of {topic}-{index} was assigned twice"
+                    );
                 }
                 next.fetch_add(RECORDS_PER_ROUND, SeqCst);
             }
@@ -122,7 +126,10 @@ impl Acknowledged {
         for (record, (position, number)) in own.iter().zip(&self.numbers) {
             assert_eq!((record.partition, record.offset), *position, "record {number}");
             assert!(text(record.value.as_ref()) == value(*number), "another value at {position:?}");
-            assert!(last.insert(position.0, number) < Some(number), "record {number} is out of order");
+            assert!(
+                last.insert(position.0, number) < Some(number),
+                "record {number} is out of order"
+            );
         }
         assert_eq!(own.len(), self.numbers.len(), "record count for {}", self.topic);
         strays.iter().map(|record| record.offset).collect()

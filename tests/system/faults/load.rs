@@ -54,7 +54,11 @@ impl Load {
         for (number, value) in values.iter().enumerate() {
             assert!(value[..] == *number.to_string().as_bytes(), "record {number} is {value:?}");
         }
-        assert_eq!(values.len(), written, "the number of records found should match the number written");
+        assert_eq!(
+            values.len(),
+            written,
+            "the number of records found should match the number written"
+        );
         println!("{written} records, none lost, doubled or out of order");
         runtime.block_on(in_order(&cluster.bootstrap(), written));
         runtime.block_on(self.copier.streams.close(WAIT_TIMEOUT));
@@ -85,7 +89,9 @@ impl Copier {
         let streams = KafkaStreams::new(&builder.build().expect("the config is valid"), config)
             .expect("the config is valid");
         let replace = |_: &ottla_streams::Error| ExceptionResponse::ReplaceThread;
-        streams.set_uncaught_exception_handler(replace).expect("the instance has not been started yet");
+        streams
+            .set_uncaught_exception_handler(replace)
+            .expect("the instance has not been started yet");
         streams.start().expect("startup succeeds");
         Copier { streams, _state: state }
     }

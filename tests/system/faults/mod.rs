@@ -141,7 +141,8 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     let duration = Duration::from_secs_f64(minutes.unwrap_or(0.0) * 60.0);
     let mut random = Random::new();
     let only = std::env::var("OTTLA_TEST_FAULT").ok();
-    let is_selected = |fault: &Fault| only.as_ref().is_none_or(|only| format!("{fault:?}") == *only);
+    let is_selected =
+        |fault: &Fault| only.as_ref().is_none_or(|only| format!("{fault:?}") == *only);
     let faults: Vec<Fault> = FAULTS.into_iter().filter(is_selected).collect();
     assert!(!faults.is_empty(), "no matching fault; available faults: {FAULTS:?}");
     let mut planned = faults.clone();
@@ -177,7 +178,12 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
 /// Injects a fault and waits for all nodes to recover. Returns how long the probed partition was
 /// unavailable.
 #[track_caller]
-fn inject(cluster: &mut Cluster, probe: &Probe, fault: Fault, injectors: &FaultInjectors) -> Duration {
+fn inject(
+    cluster: &mut Cluster,
+    probe: &Probe,
+    fault: Fault,
+    injectors: &FaultInjectors,
+) -> Duration {
     let leader = cluster.leader(PROBED, 0);
     let downtime = match fault {
         Fault::LeaderKilled | Fault::ControllerKilled => {

@@ -133,8 +133,9 @@ impl Client {
         replicas: i16,
         configs: &[(&str, &str)],
     ) {
-        let (code, message) =
-            self.send_create_topic(name, partitions, replicas, configs).expect("the server responds");
+        let (code, message) = self
+            .send_create_topic(name, partitions, replicas, configs)
+            .expect("the server responds");
         assert_eq!(code, 0, "{name}: {message:?}");
     }
 
@@ -278,14 +279,16 @@ impl Client {
 /// Encodes a request frame.
 pub fn framed<R: Request>(request: &R, version: i16, correlation_id: i32) -> Bytes {
     let mut writer = Writer::contiguous(256);
-    write_request(&mut writer, request, version, correlation_id, Some("system")).expect("the request should encode");
+    write_request(&mut writer, request, version, correlation_id, Some("system"))
+        .expect("the request should encode");
     writer.into_bytes()
 }
 
 /// Returns the current time as a record timestamp. Retention would soon delete records with old
 /// timestamps.
 pub fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past the Unix epoch");
+    let since =
+        SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past the Unix epoch");
     i64::try_from(since.as_millis()).expect("the timestamp fits in an i64")
 }
 

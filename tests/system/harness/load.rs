@@ -95,7 +95,10 @@ impl Load {
                 last = Some(number);
             }
             let committed = committed(&mut client, topic);
-            assert!(committed >= writes.committed, "{topic}: the committed offset went back to {committed}");
+            assert!(
+                committed >= writes.committed,
+                "{topic}: the committed offset went back to {committed}"
+            );
             for created in &writes.created {
                 assert_eq!(client.end_offset(created), 0, "{created}");
             }

@@ -80,7 +80,8 @@ impl Probe {
         fault();
         self.settled(Instant::now());
         let acknowledged = self.shared.acknowledged.lock().expect("no thread panicked");
-        let since: Vec<Instant> = acknowledged.iter().filter(|at| **at >= started_at).copied().collect();
+        let since: Vec<Instant> =
+            acknowledged.iter().filter(|at| **at >= started_at).copied().collect();
         since.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
 

@@ -56,7 +56,8 @@ impl Process {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("exec {} \"$@\"", self.prefix), "sh"]).arg(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned());
-        let output = File::create(self.directory.join("output")).expect("the directory is writable");
+        let output =
+            File::create(self.directory.join("output")).expect("the directory is writable");
         command.current_dir(&self.directory).stdin(Stdio::null());
         command.stdout(output.try_clone().expect("a descriptor")).stderr(output);
         self.child = Some(command.spawn().expect("sh can be started"));
@@ -92,7 +93,9 @@ impl Process {
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         let mut child = self.child.take().expect("the process is running");
-        let status = until("the process ends", || child.try_wait().expect("waiting for the process succeeds"));
+        let status = until("the process ends", || {
+            child.try_wait().expect("waiting for the process succeeds")
+        });
         self.keep_output();
         assert!(status.success(), "{} exited with {status}", self.name);
     }

@@ -46,7 +46,10 @@ pub async fn read(settings: &Settings, topic: &str) -> Vec<ConsumerRecord> {
             records.extend(
                 consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds"),
             );
-            assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "timed out reading {topic} to the end");
+            assert!(
+                started_at.elapsed() < 2 * WAIT_TIMEOUT,
+                "timed out reading {topic} to the end"
+            );
         }
     }
     consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");

@@ -26,7 +26,12 @@ impl<'a> Tools<'a> {
         let path = self.setup.directory().join("client.properties");
         fs::write(&path, &self.properties).expect("the directory is writable");
         let mut command = self.setup.command();
-        command.args([subcommand, "--bootstrap-server", &self.address.to_string(), "--command-config"]);
+        command.args([
+            subcommand,
+            "--bootstrap-server",
+            &self.address.to_string(),
+            "--command-config",
+        ]);
         let Output { status, stdout, stderr } =
             command.arg(path).args(arguments).output().expect("the tool starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

@@ -15,8 +15,8 @@ use std::fs;
 use self::node::{Depot, STORE_URL, pack, setup, unpack};
 use super::golden;
 use crate::harness::node::Setup;
+use crate::restore::fixture::{assert_contains_all, run, store_directory, url};
 use crate::restore::identity::confirmed_id;
-use crate::restore::fixture::{store_directory, assert_contains_all, run, url};
 
 const ARCHIVE: &str = "depot.tar.gz";
 const INVENTORY: &str = "depot-inventory.txt";
@@ -55,7 +55,10 @@ fn bucket_without_images_is_adopted_and_an_empty_one_is_not() {
     fs::remove_dir_all(store_directory(&setup).join("metadata")).expect("the removal succeeds");
     let empty = setup.directory().join("empty");
     let setup = setup.set("ottla.remote.storage.url", url(&empty));
-    assert_contains_all(&setup.fail().output, &["has no objects of this cluster", "replace.id=none"]);
+    assert_contains_all(
+        &setup.fail().output,
+        &["has no objects of this cluster", "replace.id=none"],
+    );
     assert!(!empty.exists(), "the node wrote to the wrong bucket");
 
     // The diskless topic's records must come from the bucket.

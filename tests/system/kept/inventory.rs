@@ -18,8 +18,8 @@ pub fn collect(shop: &Shop) -> Vec<String> {
     let ids = queries.lines().skip(1).filter_map(|line| line.split(',').next());
     add("query", ids.map(str::to_owned).collect());
     let get = |path: &str| shop.registry.request_ok("GET", path, "");
-    let schemas: Value = serde_json::from_str(&get("/schemas?deleted=true&subjectPrefix=:*:"))
-        .expect("valid JSON");
+    let schemas: Value =
+        serde_json::from_str(&get("/schemas?deleted=true&subjectPrefix=:*:")).expect("valid JSON");
     let schema = |schema: &Value| {
         let kind = schema["schemaType"].as_str().unwrap_or("AVRO");
         format!(

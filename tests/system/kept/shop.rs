@@ -12,8 +12,8 @@ use tokio::runtime::Runtime;
 
 use crate::harness::differences::Differences;
 use crate::harness::node::{Node, Setup};
-use crate::harness::service::Service;
 use crate::harness::records::{self, Settings, number, text};
+use crate::harness::service::Service;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{WAIT_TIMEOUT, until};
 use crate::kept::{application, schemas, statements};
@@ -57,7 +57,8 @@ impl Shop {
             .set("auto.create.topics.enable", false);
         let node = setup.start();
         let host = *setup.address().ip();
-        let location = |name: &str, port| (setup.directory().join(name), SocketAddrV4::new(host, port));
+        let location =
+            |name: &str, port| (setup.directory().join(name), SocketAddrV4::new(host, port));
         let servers = setup.address();
         let (directory, address) = location("registry", 8081);
         let settings = format!("kafkastore.bootstrap.servers=PLAINTEXT://{servers}\n");
@@ -168,7 +169,11 @@ impl Shop {
                 format!("{} {}", text(record.key.as_ref()), number(record.value.as_ref()))
             };
             let records = self.read(topic);
-            differences.compare(topic, &records.iter().map(format_record).collect::<Vec<_>>(), expected);
+            differences.compare(
+                topic,
+                &records.iter().map(format_record).collect::<Vec<_>>(),
+                expected,
+            );
         };
         numbers("totals", &["ann 3", "ann 8", "bob 7", "ann 13", "ann 22", "cal 5"]);
         numbers("amounts", &["3 1", "5 1", "7 1", "5 2", "9 1", "5 3"]);
@@ -216,7 +221,10 @@ impl Shop {
     /// Shuts the application and the queries down cleanly.
     pub fn stop_work(&mut self) {
         let application = self.application.take().expect("the process was started");
-        assert!(self.runtime.block_on(application.close(WAIT_TIMEOUT)), "the application should close in time");
+        assert!(
+            self.runtime.block_on(application.close(WAIT_TIMEOUT)),
+            "the application should close in time"
+        );
         self.sql.process.stop();
     }
 
@@ -253,7 +261,9 @@ impl Shop {
     #[track_caller]
     pub fn tool(&self, subcommand: &str, arguments: &[&str]) -> String {
         let tools = Tools::at(&self.setup, self.setup.address().port(), "");
-        tools.run(subcommand, arguments).unwrap_or_else(|error| panic!("{subcommand} {arguments:?}: {error}"))
+        tools
+            .run(subcommand, arguments)
+            .unwrap_or_else(|error| panic!("{subcommand} {arguments:?}: {error}"))
     }
 
     fn settings(&self) -> Settings {

@@ -12,8 +12,8 @@ use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::disk::PrivateDisk;
 use crate::harness::node::{Setup, unique_host};
 use crate::harness::private_network::PrivateNetwork;
-use crate::harness::service::Service;
 use crate::harness::process::Process;
+use crate::harness::service::Service;
 use crate::life::application;
 use crate::life::expected::{self, Expected};
 use crate::life::logins::{self, Login};
@@ -121,8 +121,9 @@ impl Company {
             streams: user("streams"),
         };
         let directory = TempDir::new().expect("temp dir is created");
-        let location =
-            |name: &str, port| (directory.path().join(name), SocketAddrV4::new(unique_host(), port));
+        let location = |name: &str, port| {
+            (directory.path().join(name), SocketAddrV4::new(unique_host(), port))
+        };
         let (registry_dir, address) = location("registry", 8081);
         let mut registry = Service::registry(&registry_dir, address, "");
         let registry_addresses = [address, SocketAddrV4::new(unique_host(), address.port())];
@@ -294,7 +295,11 @@ impl Company {
             ("get-offsets", &[]),
         ] {
             let output = self.cluster.try_tool(subcommand, arguments);
-            println!("{subcommand} {}:\n{}", arguments.join(" "), output.unwrap_or_else(|error| error));
+            println!(
+                "{subcommand} {}:\n{}",
+                arguments.join(" "),
+                output.unwrap_or_else(|error| error)
+            );
         }
     }
 

@@ -49,7 +49,9 @@ impl Machine {
         }
         for line in script.lines() {
             match line {
-                "systemctl stop ottla" => drop(self.node.take().expect("the process is running").stop()),
+                "systemctl stop ottla" => {
+                    drop(self.node.take().expect("the process is running").stop())
+                }
                 "systemctl start ottla" => self.node = Some(self.setup.start()),
                 _ if line.contains("systemctl") => panic!("the test cannot do this: {line}"),
                 _ => drop(self.run(line)),

@@ -23,7 +23,8 @@ fn prose(page: &str) -> String {
 
 /// Returns the anchors that GitHub generates for a page's headings.
 fn anchors(page: &str) -> BTreeSet<String> {
-    let is_kept = |dead_letter: &char| dead_letter.is_alphanumeric() || " -_".contains(*dead_letter);
+    let is_kept =
+        |dead_letter: &char| dead_letter.is_alphanumeric() || " -_".contains(*dead_letter);
     let anchor = |line: &str| {
         let title: String = line.chars().filter(is_kept).collect();
         title.trim().to_lowercase().replace(' ', "-")

@@ -122,7 +122,8 @@ fn scrape() -> Scraped {
     );
     shell::run(setup.directory(), &script);
     until("the job has failed for long enough", || {
-        let page = shell::run(setup.directory(), &format!("curl --silent http://{host}:9464/metrics"));
+        let page =
+            shell::run(setup.directory(), &format!("curl --silent http://{host}:9464/metrics"));
         page.contains("ottla_background_jobs_failing 1\n").then(|| Scraped::parse(&page))
     })
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use ottla_sql::engine::property_names;
 use ottla_sql::formats::{FormatKind, support};
-use ottla_sql::functions::{FunctionRegistry, FunctionContext, description};
+use ottla_sql::functions::{FunctionContext, FunctionRegistry, description};
 use ottla_sql::parser::{RESERVED, STATEMENTS, parse_script_verbatim};
 use ottla_sql::types::{Column, SqlType};
 
@@ -39,12 +39,13 @@ fn formats() -> String {
         let simple = [SqlType::Decimal(4, 2), SqlType::Boolean, SqlType::Date, SqlType::Timestamp];
         let nested =
             [SqlType::array(SqlType::String), SqlType::map(SqlType::String, SqlType::String)];
-        let single = match (takes(&[SqlType::String]), kind.can_unwrap(), kind.is_always_unwrapped()) {
-            (false, ..) => "no columns",
-            (_, true, _) => "wrapped or unwrapped",
-            (_, _, true) => "unwrapped",
-            _ => "wrapped",
-        };
+        let single =
+            match (takes(&[SqlType::String]), kind.can_unwrap(), kind.is_always_unwrapped()) {
+                (false, ..) => "no columns",
+                (_, true, _) => "wrapped or unwrapped",
+                (_, _, true) => "unwrapped",
+                _ => "wrapped",
+            };
         text += &format!(
             "| `{kind}` | {} | {} | {} | {} | {single} |\n",
             response(kind.uses_registry()),

@@ -4,7 +4,7 @@ use ottla_client::AcknowledgeType;
 use ottla_wire::messages::ShareFetchRequest;
 
 use super::single::{EARLIEST, Queue, accept, commit, take};
-use super::{GROUP, DEAD_LETTERS, TOPIC};
+use super::{DEAD_LETTERS, GROUP, TOPIC};
 use crate::harness::client::Client;
 use crate::harness::wait::{WAIT_TIMEOUT, until_true};
 
@@ -50,7 +50,9 @@ fn tool_and_log_warn_of_a_dead_letter_topic_that_cannot_work() {
         let warning = format!("{start} and will drop undeliverable records: {problem}");
         let printed = queue.configure(&format!("{DEAD_LETTER_TOPIC}={topic}"));
         assert!(printed.contains(&warning), "{printed}");
-        queue.node.wait_for_output(&format!("{start}, and drops the records that it gives up on: {problem}"));
+        queue.node.wait_for_output(&format!(
+            "{start}, and drops the records that it gives up on: {problem}"
+        ));
     };
     warns("jobs-dlq", "its name does not begin with");
     warns("dlq.missing", "it does not exist");

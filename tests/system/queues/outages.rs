@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer};
 
 use super::single::{EARLIEST, commit, take};
-use super::{GROUP, DEAD_LETTERS, SETTINGS, TOPIC, member};
+use super::{DEAD_LETTERS, GROUP, SETTINGS, TOPIC, member};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at};
 use crate::harness::wait::until_true;
@@ -60,7 +60,9 @@ async fn redrive_sends_nothing_while_its_progress_cannot_be_read() {
     let redrive = ["--redrive", "--group", GROUP, "--execute"];
     cluster.tool("share-groups", &redrive);
     cluster.stop(3);
-    cluster.try_tool("share-groups", &redrive).expect_err("should fail without a share coordinator");
+    cluster
+        .try_tool("share-groups", &redrive)
+        .expect_err("should fail without a share coordinator");
     let jobs = records::read(&at(&cluster.bootstrap()), TOPIC).await;
     assert_eq!(jobs.len(), 2, "expected the job and one redriven copy");
 }

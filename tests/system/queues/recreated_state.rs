@@ -33,7 +33,11 @@ fn recreate(setup: &Setup, suffix: &str) -> String {
 
 #[track_caller]
 fn assert_empty(setup: &Setup, topic: &str) {
-    assert_eq!(Client::connect(setup.address().into()).end_offset(topic), 0, "{topic} was written to");
+    assert_eq!(
+        Client::connect(setup.address().into()).end_offset(topic),
+        0,
+        "{topic} was written to"
+    );
 }
 
 #[test]
@@ -68,7 +72,8 @@ fn registry_rejects_changes_and_still_serves_its_schemas() {
     let topic = recreate(&setup, "_schemas");
     // The second attempt begins with a new producer.
     for _ in 0..2 {
-        let response = registry.request("POST", "/subjects/later/versions", r#"{"schema":"\"long\""}"#);
+        let response =
+            registry.request("POST", "/subjects/later/versions", r#"{"schema":"\"long\""}"#);
         assert_empty(&setup, &topic);
         let (status, body) = response.expect("the server responds");
         assert!(status == 500 && body.contains(RECREATED), "{status} {body}");

@@ -2,7 +2,7 @@
 
 use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer, ShareRecord};
 
-use super::{GROUP, DEAD_LETTERS, SETTINGS, TOPIC};
+use super::{DEAD_LETTERS, GROUP, SETTINGS, TOPIC};
 use crate::harness::node::{Node, Setup};
 use crate::harness::records::{self, at};
 use crate::harness::wait::WAIT_TIMEOUT;
@@ -41,7 +41,9 @@ impl Queue {
     #[track_caller]
     pub fn tool(&self, subcommand: &str, arguments: &str) -> String {
         let mut command = self.setup.command();
-        command.args([subcommand, "--bootstrap-server", &self.servers()]).args(arguments.split(' '));
+        command
+            .args([subcommand, "--bootstrap-server", &self.servers()])
+            .args(arguments.split(' '));
         let output = command.output().expect("the tool starts");
         assert!(output.status.success(), "{subcommand} {arguments}: {output:?}");
         String::from_utf8_lossy(&output.stderr).into_owned()

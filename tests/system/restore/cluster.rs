@@ -5,14 +5,15 @@ use std::fs;
 use tokio::runtime::Runtime;
 
 use super::fixture::{
-    DISKLESS, FREQUENT_SNAPSHOTS, append, commit, committed, assert_contains_all, run, wait_until_uploaded, store, tool, url, values,
+    DISKLESS, FREQUENT_SNAPSHOTS, append, assert_contains_all, commit, committed, run, store, tool,
+    url, values, wait_until_uploaded,
 };
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
 use crate::harness::node::Setup;
 use crate::harness::wait::until_true;
-use crate::tiered::fixture::{QUICK, TIERED, TOPIC, wait_until_offloaded, read, write};
+use crate::tiered::fixture::{QUICK, TIERED, TOPIC, read, wait_until_offloaded, write};
 
 #[test]
 fn three_nodes_come_back_as_one_that_grows_again() {
@@ -53,8 +54,8 @@ fn three_nodes_come_back_as_one_that_grows_again() {
 
     let first = machine();
     let host = *first.address().ip();
-    let error =
-        run(&first, &["--from", &url, "--config", &lost.file(1)]).expect_err("a config with three voters should be rejected");
+    let error = run(&first, &["--from", &url, "--config", &lost.file(1)])
+        .expect_err("a config with three voters should be rejected");
     assert_contains_all(&error, &["a restore creates a single node"]);
     let listeners = format!("listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093");
     let own = [&listeners, "node.id=7", "controller.listener.names=CONTROLLER", "log.dirs=one,two"];

@@ -7,12 +7,14 @@ use std::time::{Duration, SystemTime};
 use tokio::runtime::Runtime;
 
 use super::fixture::{
-    DISKLESS, SNAPSHOTS, append, begin, commit, committed, copy, store_directory, assert_contains_all, node, restore,
-    wait_until_uploaded, store, topic_id, values,
+    DISKLESS, SNAPSHOTS, append, assert_contains_all, begin, commit, committed, copy, node,
+    restore, store, store_directory, topic_id, values, wait_until_uploaded,
 };
 use crate::harness::client::Client;
 use crate::harness::wait::until_true;
-use crate::tiered::fixture::{EARLIEST, TIERED, TOPIC, files, wait_until_offloaded, offset_at, read, write};
+use crate::tiered::fixture::{
+    EARLIEST, TIERED, TOPIC, files, offset_at, read, wait_until_offloaded, write,
+};
 
 #[test]
 fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
@@ -54,7 +56,10 @@ fn older_snapshots_are_made_to_fit_transactions_offsets_and_segments() {
     fs::write(&unfinished, "half").expect("the write succeeds");
 
     let output = restore(&setup, &[]).expect("restored");
-    assert_contains_all(&output, &["1 committed, 1 aborted", "log end offset: ahead", "the offsets 0 to 19"]);
+    assert_contains_all(
+        &output,
+        &["1 committed, 1 aborted", "log end offset: ahead", "the offsets 0 to 19"],
+    );
     let _restored = setup.start();
     let mut client = Client::connect(address);
     assert_eq!(values(&runtime, address, "ledger"), ["committed"]);
@@ -74,7 +79,9 @@ fn diskless_topic_that_was_just_created_loses_nothing() {
     let lost = setup.start();
     let mut client = Client::connect(lost.address);
     // After this many metadata images, the controller delays the next one.
-    (0..35).for_each(|_| wait_until_uploaded(&store(&store_directory(&setup)), lost.address, |_| false));
+    (0..35).for_each(|_| {
+        wait_until_uploaded(&store(&store_directory(&setup)), lost.address, |_| false)
+    });
     client.create_topic("orders", 1, &[DISKLESS]);
     append(&mut client, "orders", &["acknowledged"]);
     lost.kill();
@@ -93,7 +100,8 @@ fn segments_that_a_restore_from_a_backup_discarded_do_not_come_back() {
     client.create_topic(TOPIC, 1, &TIERED);
     write(&mut client, 0..105);
     wait_until_offloaded(&mut client, 105);
-    let segments = store_directory(&setup).join(format!("{TOPIC}-{}", topic_id(running.address, TOPIC)));
+    let segments =
+        store_directory(&setup).join(format!("{TOPIC}-{}", topic_id(running.address, TOPIC)));
     running.stop();
     let backup = setup.directory().join("backup");
     copy(&setup.data, &backup);

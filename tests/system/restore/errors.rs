@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use tokio::runtime::Runtime;
 
 use super::fixture::{
-    DISKLESS, SNAPSHOTS, append, copy, store_directory, assert_contains_all, node, restore, wait_until_uploaded, store, tool, topic_id,
-    url, values,
+    DISKLESS, SNAPSHOTS, append, assert_contains_all, copy, node, restore, store, store_directory,
+    tool, topic_id, url, values, wait_until_uploaded,
 };
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
@@ -48,8 +48,14 @@ fn chosen(directory: &Path, is_selected: impl Fn(&str, &[u8]) -> bool) -> Vec<Pa
 fn restore_names_what_is_wrong_and_can_be_run_again() {
     let (setup, [tiered, ledger]) = stopped();
     let root = store_directory(&setup);
-    assert_contains_all(&restore(&node(""), &[]).expect_err("restoring from an empty store should fail"), &["has no image", "hint"]);
-    assert_contains_all(&restore(&setup, &[]).expect_err("restoring over existing data should fail"), &["is not empty", "hint"]);
+    assert_contains_all(
+        &restore(&node(""), &[]).expect_err("restoring from an empty store should fail"),
+        &["has no image", "hint"],
+    );
+    assert_contains_all(
+        &restore(&setup, &[]).expect_err("restoring over existing data should fail"),
+        &["is not empty", "hint"],
+    );
     assert!(setup.data.join(".kafka_cleanshutdown").exists());
     fs::remove_dir_all(&setup.data).expect("the removal succeeds");
     let image = chosen(&root.join("metadata"), |_, _| true).pop();
@@ -60,7 +66,10 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
         let mut damaged = whole.clone();
         *damaged.last_mut().expect("a byte") ^= 1;
         fs::write(&object, damaged).expect("the write succeeds");
-        assert_contains_all(&restore(&setup, &[]).expect_err("restoring corrupt data should fail"), &[&url(&object), "hint"]);
+        assert_contains_all(
+            &restore(&setup, &[]).expect_err("restoring corrupt data should fail"),
+            &[&url(&object), "hint"],
+        );
         fs::write(&object, whole).expect("the write succeeds");
     }
     let manifests =
@@ -69,7 +78,10 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
         path.with_file_name(format!(".{}", path.file_name().expect("a name").display()))
     };
     manifests.iter().for_each(|path| fs::rename(path, aside(path)).expect("moved"));
-    assert_contains_all(&restore(&setup, &[]).expect_err("restoring without a manifest should fail"), &[&tiered, "has lost its manifest"]);
+    assert_contains_all(
+        &restore(&setup, &[]).expect_err("restoring without a manifest should fail"),
+        &[&tiered, "has lost its manifest"],
+    );
     manifests.iter().for_each(|path| fs::rename(aside(path), path).expect("moved"));
     // The last restore stopped halfway, as if it had been killed.
     assert_contains_all(&setup.fail().output, &["a restore into it has not finished"]);
@@ -80,7 +92,10 @@ fn restore_names_what_is_wrong_and_can_be_run_again() {
         .find(|path| path.extension().is_some_and(|end| end == "log"))
         .expect("a segment");
     fs::remove_file(records).expect("the removal succeeds");
-    assert_contains_all(&restore(&setup, &[]).expect_err("restoring a log with a gap should fail"), &[&url(records), "--skip-damaged"]);
+    assert_contains_all(
+        &restore(&setup, &[]).expect_err("restoring a log with a gap should fail"),
+        &[&url(records), "--skip-damaged"],
+    );
     let output = restore(&setup, &["--skip-damaged"]).expect("restored");
     assert_contains_all(&output, &[&url(records), "the offsets 20 to 39"]);
     let restored = setup.start();
@@ -96,12 +111,18 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     let key = "ottla.remote.storage.url";
     let before = objects(&root);
     let new = node("").set(key, url(&root));
-    assert_contains_all(&new.fail().output, &["but this is cluster", "ottla storage restore --from"]);
+    assert_contains_all(
+        &new.fail().output,
+        &["but this is cluster", "ottla storage restore --from"],
+    );
     // The same cluster ID, without the metadata.
     fs::remove_dir_all(&new.data).expect("the removal succeeds");
     fs::create_dir(&new.data).expect("a directory");
     fs::copy(lost.data.join("meta.properties"), new.data.join("meta.properties")).expect("copied");
-    assert_contains_all(&new.fail().output, &["a different history", "ottla storage restore --from"]);
+    assert_contains_all(
+        &new.fail().output,
+        &["a different history", "ottla storage restore --from"],
+    );
     // A node that has its own topics does start.
     let own = new.set(key, url(&root.with_file_name("other")));
     let running = own.start();
@@ -122,7 +143,10 @@ fn nodes_of_other_histories_leave_a_store_alone() {
     restored.kill();
     fs::remove_dir_all(&lost.data).expect("the removal succeeds");
     fs::rename(&kept, &lost.data).expect("moved");
-    assert_contains_all(&lost.fail().output, &["another cluster was restored", "keep this node down"]);
+    assert_contains_all(
+        &lost.fail().output,
+        &["another cluster was restored", "keep this node down"],
+    );
 }
 
 #[test]
@@ -136,7 +160,10 @@ fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
 
     let trial = node("");
     std::os::unix::fs::symlink(store_directory(&living), store_directory(&trial)).expect("a link");
-    assert_contains_all(&restore(&trial, &[]).expect_err("the process is running"), &["still running", "--force"]);
+    assert_contains_all(
+        &restore(&trial, &[]).expect_err("the process is running"),
+        &["still running", "--force"],
+    );
     assert!(!trial.data.exists());
     restore(&trial, &["--dry-run"]).expect("a report");
     restore(&trial, &["--force"]).expect("a forced restore should succeed");
@@ -150,7 +177,10 @@ fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
     let identity = store_directory(&trial).join("identity.json");
     let aside = trial.directory().join("aside");
     fs::rename(&identity, &aside).expect("moved");
-    assert_contains_all(&restore(&trial, &["--force"]).expect_err("restoring a partial copy should fail"), &["incomplete bucket"]);
+    assert_contains_all(
+        &restore(&trial, &["--force"]).expect_err("restoring a partial copy should fail"),
+        &["incomplete bucket"],
+    );
     fs::rename(&aside, &identity).expect("moved");
     restore(&trial, &[]).expect("restored");
     let restored = trial.start();
@@ -177,7 +207,11 @@ fn turning_snapshots_off_deletes_the_images_with_their_credentials() {
     let running = setup.start();
     until_true("the images are deleted", || files(&images).is_empty());
     running.stop();
-    assert_contains_all(&restore(&setup, &["--dry-run"]).expect_err("restoring without metadata images should fail"), &["has no image"]);
+    assert_contains_all(
+        &restore(&setup, &["--dry-run"])
+            .expect_err("restoring without metadata images should fail"),
+        &["has no image"],
+    );
 }
 
 #[test]

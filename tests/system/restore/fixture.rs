@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use ottla_diskless::{LogStore, PartitionId, LogStoreDependencies};
+use ottla_diskless::{LogStore, LogStoreDependencies, PartitionId};
 use ottla_object_store::{Environment, ObjectStore, StoreSettings, list_all};
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_wire::messages::{ListOffsetsRequest, MetadataRequest};
@@ -126,7 +126,11 @@ pub async fn begin(address: SocketAddr, id: &str, topic: &str, value: &str) -> P
 /// Waits until the bucket has the cluster's metadata and all records of the topics that `is_selected`
 /// selects.
 #[track_caller]
-pub fn wait_until_uploaded(store: &Arc<dyn ObjectStore>, address: SocketAddr, is_selected: impl Fn(&str) -> bool) {
+pub fn wait_until_uploaded(
+    store: &Arc<dyn ObjectStore>,
+    address: SocketAddr,
+    is_selected: impl Fn(&str) -> bool,
+) {
     let runtime = Runtime::new().expect("the runtime starts");
     let mut client = Client::connect(address);
     // A metadata image that contains this topic also contains all earlier changes.
@@ -154,7 +158,8 @@ pub fn wait_until_uploaded(store: &Arc<dyn ObjectStore>, address: SocketAddr, is
             topic.partitions.iter().map(move |partition| (name, topic.topic_id, partition))
         });
         partitions.all(|(topic, topic_id, known)| {
-            if !is_selected(topic) || topic == "__remote_log_metadata" || topic.starts_with("mark-") {
+            if !is_selected(topic) || topic == "__remote_log_metadata" || topic.starts_with("mark-")
+            {
                 return true;
             }
             let id =

@@ -7,13 +7,16 @@ use ottla_wire::messages::ProduceRequest;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use super::fixture::{DISKLESS, FREQUENT_SNAPSHOTS, append, copy, store_directory, assert_contains_all, node, tool, url, values};
+use super::fixture::{
+    DISKLESS, FREQUENT_SNAPSHOTS, append, assert_contains_all, copy, node, store_directory, tool,
+    url, values,
+};
 use crate::harness::client::{Client, batch, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
-use crate::tiered::fixture::{QUICK, TIERED, TOPIC, files, wait_until_offloaded, read, write};
+use crate::tiered::fixture::{QUICK, TIERED, TOPIC, files, read, wait_until_offloaded, write};
 
 const URL: &str = "ottla.remote.storage.url";
 const REPLACE: &str = "ottla.remote.storage.replace.id";

@@ -10,9 +10,9 @@
 //! - `identity`: wrong, emptied and shared buckets, and recovery from a lost bucket
 
 mod cluster;
+mod consistency;
+mod errors;
+pub mod fixture;
 pub mod identity;
-mod moments;
-mod refusals;
 mod shop;
 mod single;
-pub mod stage;

@@ -1,6 +1,6 @@
 //! Schemas, connectors, a Streams application and SQL queries keep working after a restore.
 
-use super::fixture::{SNAPSHOTS, store_directory, node, restore, wait_until_uploaded, store};
+use super::fixture::{SNAPSHOTS, node, restore, store, store_directory, wait_until_uploaded};
 use crate::kept::shop::Shop;
 use crate::kept::{check_resumes, inventory};
 

@@ -7,8 +7,8 @@ use ottla_client::{GroupMetadata, ProducerRecord, TopicPartition};
 use tokio::runtime::Runtime;
 
 use super::fixture::{
-    DISKLESS, SNAPSHOTS, append, begin, commit, committed, store_directory, assert_contains_all, node, restore, wait_until_uploaded,
-    store, tool, topic_id, values,
+    DISKLESS, SNAPSHOTS, append, assert_contains_all, begin, commit, committed, node, restore,
+    store, store_directory, tool, topic_id, values, wait_until_uploaded,
 };
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
@@ -16,7 +16,8 @@ use crate::harness::records::{self, at};
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 use crate::tiered::fixture::{
-    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write,
+    EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, offset_at, read, wait_until_offloaded,
+    write,
 };
 
 /// The port of the SASL listener.
@@ -96,7 +97,8 @@ fn killed_node_comes_back_with_all_that_it_had_and_continues() {
     });
     append(&mut client, "ledger", &["behind it"]);
     until_true("all closed segments are remote", || offset_at(&mut client, LATEST_TIERED) == 199);
-    let before = (query_results(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"));
+    let before =
+        (query_results(&setup), topic_id(address, TOPIC), values(&runtime, address, "table"));
     wait_until_uploaded(&store(&store_directory(&setup)), address, |topic| topic != "plain");
     append(&mut client, "orders", &["the last"]);
     let cluster =
@@ -105,7 +107,10 @@ fn killed_node_comes_back_with_all_that_it_had_and_continues() {
     fs::remove_dir_all(&setup.data).expect("the removal succeeds");
 
     let output = restore(&setup, &["--dry-run"]).expect("a report");
-    assert_contains_all(&output, &["Would restore", &cluster, "as of 20", "plain", "1 SCRAM credentials, 1 ACLs"]);
+    assert_contains_all(
+        &output,
+        &["Would restore", &cluster, "as of 20", "plain", "1 SCRAM credentials, 1 ACLs"],
+    );
     assert!(!setup.data.exists());
     let output = restore(&setup, &[]).expect("restored");
     assert_contains_all(&output, &["Restored", "0 committed, 3 aborted", "10 segments"]);

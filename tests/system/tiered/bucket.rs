@@ -2,7 +2,9 @@
 
 use ottla_object_store::list_all;
 
-use super::fixture::{EARLIEST_LOCAL, TIERED, TOPIC, node_with, wait_until_offloaded, offset_at, read, write};
+use super::fixture::{
+    EARLIEST_LOCAL, TIERED, TOPIC, node_with, offset_at, read, wait_until_offloaded, write,
+};
 use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::tools::Tools;

@@ -5,8 +5,8 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::fixture::{
-    EARLIEST, LATEST_TIERED, QUICK, TIERED, TOPIC, files, log_directory, wait_until_offloaded, offset_at, read,
-    segments, write,
+    EARLIEST, LATEST_TIERED, QUICK, TIERED, TOPIC, files, log_directory, offset_at, read, segments,
+    wait_until_offloaded, write,
 };
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::wait::until_true;

@@ -9,7 +9,7 @@
 
 mod bucket;
 mod cluster;
+pub mod fixture;
 mod outage;
 mod reading;
 mod single;
-pub mod stage;

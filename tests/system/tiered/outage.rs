@@ -188,8 +188,10 @@ struct Reader {
 
 impl Reader {
     fn java(cluster: &Cluster) -> Self {
-        let clients =
-            Clients { root: tooling::root().to_owned(), cache: cache_directory().expect("a cache") };
+        let clients = Clients {
+            root: tooling::root().to_owned(),
+            cache: cache_directory().expect("a cache"),
+        };
         let mut command = Command::new("java");
         command.args([
             "-Xmx256m",

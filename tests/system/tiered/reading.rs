@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord, ShareConsumer, ShareConsumerConfig};
 
-use super::fixture::{TIERED, TOPIC, node_with_directory_store, wait_until_offloaded, read, value, write};
+use super::fixture::{
+    TIERED, TOPIC, node_with_directory_store, read, value, wait_until_offloaded, write,
+};
 use crate::harness::client::Client;
 use crate::harness::records::{self, Settings, at, text};
 use crate::harness::tools::Tools;

@@ -8,7 +8,7 @@ use regex::Regex;
 
 use super::fixture::{
     EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, TIERED, TOPIC, files, log_directory, node_with,
-    node_with_directory_store, wait_until_offloaded, offset_at, read, segments, write,
+    node_with_directory_store, offset_at, read, segments, wait_until_offloaded, write,
 };
 use crate::harness::client::{Client, now_ms};
 use crate::harness::node::{Node, Setup};

@@ -110,7 +110,8 @@ impl Clients {
         let directory = self.cache.join(name);
         fs::create_dir_all(&directory)?;
         for name in ["package.json", "package-lock.json"].iter().chain(files) {
-            fs::copy(sources.join(name), directory.join(name)).with_context(|| (*name).to_owned())?;
+            fs::copy(sources.join(name), directory.join(name))
+                .with_context(|| (*name).to_owned())?;
         }
         self.install_once(&directory, &sources.join("package-lock.json"), || {
             run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&directory))
@@ -174,7 +175,8 @@ impl Clients {
 
     /// Compiles the Java sources of these suites and returns the class path to run them with.
     pub fn classes(&self, directories: &[&str]) -> Result<String> {
-        let directories: Vec<PathBuf> = directories.iter().map(|directory| self.sources(directory)).collect();
+        let directories: Vec<PathBuf> =
+            directories.iter().map(|directory| self.sources(directory)).collect();
         self.compiled(&directories)
     }
 
@@ -249,7 +251,12 @@ impl Clients {
     }
 
     /// Runs `install`, unless `directory` was already installed from the same content of `expected`.
-    fn install_once(&self, directory: &Path, expected: &Path, install: impl Fn() -> Result<()>) -> Result<()> {
+    fn install_once(
+        &self,
+        directory: &Path,
+        expected: &Path,
+        install: impl Fn() -> Result<()>,
+    ) -> Result<()> {
         let name = directory.file_name().unwrap_or_default().to_string_lossy();
         // Test suites that run in parallel need the same clients.
         let _lock = lock_file(&self.cache.join(format!("{name}.lock")))?;

@@ -14,8 +14,9 @@ mod report;
 mod servers;
 
 pub use cargo::{
-    add_lints, cargo, example, cargo_with_lints, log_directory, ottla_binary, root, sysroot, target_directory,
+    add_lints, cargo, cargo_with_lints, example, log_directory, ottla_binary, root, sysroot,
+    target_directory,
 };
 pub use clients::{Clients, cache_directory};
-pub use report::{ReportEntry, TestCounts, Report, parse_summary_line, exit_code};
+pub use report::{Report, ReportEntry, TestCounts, exit_code, parse_summary_line};
 pub use servers::{CLUSTER_ID, free_port, last_lines, single_node_kafka_settings, spawn_logged};

@@ -113,7 +113,8 @@ pub fn parse_summary_line(line: &str) -> Option<(u64, u64)> {
     let rest = line.strip_prefix("test result: ").unwrap_or(line);
     let words: Vec<&str> = rest.split_whitespace().collect();
     let before = |label: &str| {
-        let index = words.iter().position(|word| word.trim_end_matches([';', ',', '.']) == label)?;
+        let index =
+            words.iter().position(|word| word.trim_end_matches([';', ',', '.']) == label)?;
         words.get(index.checked_sub(1)?)?.parse().ok()
     };
     // Other lines may contain both words too, but a summary line starts with its counts.

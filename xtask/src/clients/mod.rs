@@ -10,9 +10,9 @@
 //! - `suites`: the lists of suites
 //! - `runner`: runs suites
 
-pub mod lane;
-pub mod lanes;
-pub mod work;
+pub mod runner;
+pub mod suite;
+pub mod suites;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

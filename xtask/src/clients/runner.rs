@@ -8,7 +8,9 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{ReportEntry, Report, parse_summary_line, cargo_with_lints, log_directory, target_directory};
+use tooling::{
+    Report, ReportEntry, cargo_with_lints, log_directory, parse_summary_line, target_directory,
+};
 
 use super::suite::{Program, TestSuite};
 use crate::test::SKIP_MARKER;
@@ -57,7 +59,12 @@ pub fn run_in_parallel(
 
 /// Runs one suite with its output redirected to `path`, and prints the end of that file if the
 /// suite fails.
-pub fn run(root: &Path, programs: &Programs, suite: &TestSuite, path: &Path) -> Result<ReportEntry> {
+pub fn run(
+    root: &Path,
+    programs: &Programs,
+    suite: &TestSuite,
+    path: &Path,
+) -> Result<ReportEntry> {
     let started_at = Instant::now();
     fs::create_dir_all(log_directory(root))?;
     let log = File::create(path).with_context(|| path.display().to_string())?;

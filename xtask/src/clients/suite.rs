@@ -97,7 +97,11 @@ pub fn select(suites: Vec<TestSuite>, names: &[String]) -> Result<Vec<TestSuite>
         let exists = suites.iter().any(|suite| matches(suite, name));
         ensure!(exists, "no test suite starts with {name}\nhint: --list shows the test suites");
     }
-    Ok(suites.iter().filter(|suite| names.iter().any(|name| matches(suite, name))).cloned().collect())
+    Ok(suites
+        .iter()
+        .filter(|suite| names.iter().any(|name| matches(suite, name)))
+        .cloned()
+        .collect())
 }
 
 #[cfg(test)]

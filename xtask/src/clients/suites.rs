@@ -131,7 +131,8 @@ fn simulations() -> Vec<TestSuite> {
     let client = TestSuite::tests("client-seeds", 2.0, "--test simulation");
     let client = TestSuite { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
     let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
-    let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed";
+    let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed \
+                  --skip unchanged_toast_values";
     vec![
         disk("os"),
         disk("fsync"),

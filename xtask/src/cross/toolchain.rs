@@ -121,7 +121,9 @@ impl Toolchain {
             command.env_remove("RUSTUP_TOOLCHAIN").env_remove("LD_LIBRARY_PATH");
             directories.insert(0, bin);
         }
-        command.env("PATH", path_with(directories)?).env("CARGO_TARGET_DIR", self.target_directory());
+        command
+            .env("PATH", path_with(directories)?)
+            .env("CARGO_TARGET_DIR", self.target_directory());
         // This makes ottla-cli's build script avoid linker options that need a recent glibc.
         command.env("OTTLA_PORTABLE", "1");
         // Debug information would make packaging a development build several times slower.

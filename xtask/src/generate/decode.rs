@@ -1,6 +1,6 @@
 //! Generates the code that decodes a struct.
 
-use super::structs::{Schema, FieldType, StructField, Structure};
+use super::structs::{FieldType, Schema, StructField, Structure};
 use super::versions::{Condition, Versions};
 use anyhow::Result;
 use std::fmt::Write;
@@ -115,7 +115,9 @@ fn read(
 ) -> Result<String> {
     let prefix = if nullable { "nullable_" } else { "" };
     Ok(match field_type {
-        FieldType::Bool | FieldType::Number(_) | FieldType::Uuid => format!("reader.{}()?", field_type.method()),
+        FieldType::Bool | FieldType::Number(_) | FieldType::Uuid => {
+            format!("reader.{}()?", field_type.method())
+        }
         FieldType::String | FieldType::Bytes | FieldType::Records => {
             format!("reader.{prefix}{}({flexible})?", field_type.method())
         }

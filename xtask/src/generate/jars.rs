@@ -73,7 +73,9 @@ pub fn read_definitions(directory: &Path, version: &str) -> Result<Vec<Definitio
         for index in 0..archive.len() {
             let mut entry = archive.by_index(index)?;
             let name = entry.name()?.into_owned();
-            if !name.ends_with(".json") || !DIRECTORIES.iter().any(|directory| name.starts_with(directory)) {
+            if !name.ends_with(".json")
+                || !DIRECTORIES.iter().any(|directory| name.starts_with(directory))
+            {
                 continue;
             }
             let mut text = String::new();

@@ -89,7 +89,11 @@ impl<'a> Schema<'a> {
             FieldType::Number("i32" | "u32") => 4,
             FieldType::Number(_) => 8,
             FieldType::Uuid => 16,
-            FieldType::String | FieldType::Bytes | FieldType::Records | FieldType::Array(_) if flexible => 1,
+            FieldType::String | FieldType::Bytes | FieldType::Records | FieldType::Array(_)
+                if flexible =>
+            {
+                1
+            }
             FieldType::String => 2,
             FieldType::Bytes | FieldType::Records | FieldType::Array(_) => 4,
             FieldType::Struct(_) if nullable => 1,
@@ -186,7 +190,8 @@ impl StructField {
     }
 
     pub fn defaults_to_null(&self) -> bool {
-        self.optional && (self.field_type == FieldType::Records || self.default.as_deref() == Some("null"))
+        self.optional
+            && (self.field_type == FieldType::Records || self.default.as_deref() == Some("null"))
     }
 
     /// Returns the default value as a Rust expression.
@@ -197,7 +202,9 @@ impl StructField {
         let plain = match (&self.field_type, self.default.as_deref()) {
             (FieldType::Bool, Some(text)) => text.to_lowercase(),
             (FieldType::Bool, None) => "false".to_owned(),
-            (FieldType::Number("f64"), text) => format!("{:?}", text.unwrap_or("0").parse::<f64>()?),
+            (FieldType::Number("f64"), text) => {
+                format!("{:?}", text.unwrap_or("0").parse::<f64>()?)
+            }
             (FieldType::Number(_), text) => integer(text.unwrap_or("0"))?,
             (FieldType::String, Some(text)) => format!("{text:?}.to_owned()"),
             (_, Some(text)) => bail!("unsupported default {text} for type {:?}", self.field_type),
@@ -238,7 +245,9 @@ impl StructField {
             (FieldType::String, false) if self.default.is_none() => format!("!{value}.is_empty()"),
             (FieldType::String, false) => format!("{value} != {:?}", self.default),
             (FieldType::Bytes | FieldType::Array(_), false) => format!("!{value}.is_empty()"),
-            (FieldType::String | FieldType::Bytes | FieldType::Array(_), true) if self.default.is_none() => {
+            (FieldType::String | FieldType::Bytes | FieldType::Array(_), true)
+                if self.default.is_none() =>
+            {
                 format!("{value}.as_ref().is_none_or(|value| !value.is_empty())")
             }
             _ => format!("{value} != {default}"),
@@ -254,7 +263,9 @@ impl StructField {
         }];
         match self.nullable.condition(versions.intersect(self.versions)) {
             Condition::Always => facts.push("nullable".to_owned()),
-            Condition::When(_) => facts.push(format!("nullable {}", format_versions(self.nullable))),
+            Condition::When(_) => {
+                facts.push(format!("nullable {}", format_versions(self.nullable)))
+            }
             Condition::Never => {}
         }
         facts.extend(self.tag.map(|tag| format!("tag {tag}")));

@@ -86,10 +86,15 @@ fn definitions_round_trip_through_json() {
     let fields = r#"{"name": "A", "type": "[]Part", "versions": "1+", "about": "prose", "fields": [
         {"name": "B", "type": "int8", "versions": "3+", "taggedVersions": "3+", "tag": 0,
          "default": 3, "ignorable": true}]}"#;
-    let text = definitions::to_json(&[definition(fields)]).expect("the definitions should serialize to JSON");
+    let text = definitions::to_json(&[definition(fields)])
+        .expect("the definitions should serialize to JSON");
     assert!(!text.contains("prose"));
     let again = definitions::from_json(&text).expect("the JSON should round-trip");
-    assert_eq!(definitions::to_json(&again).expect("the definitions should serialize to JSON"), text);
-    let code = |definitions: &[Definition]| render::files(definitions).expect("rendering should succeed");
+    assert_eq!(
+        definitions::to_json(&again).expect("the definitions should serialize to JSON"),
+        text
+    );
+    let code =
+        |definitions: &[Definition]| render::files(definitions).expect("rendering should succeed");
     assert_eq!(code(&again), code(&[definition(fields)]));
 }

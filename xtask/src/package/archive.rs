@@ -20,7 +20,11 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
         for entry in fs::read_dir(package.root.join(from))? {
             let path = entry?.path();
             if path.is_file() {
-                copy(&path, &directory.join(from).join(path.file_name().unwrap_or_default()), mode)?;
+                copy(
+                    &path,
+                    &directory.join(from).join(path.file_name().unwrap_or_default()),
+                    mode,
+                )?;
             }
         }
     }
@@ -28,7 +32,11 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     copy_all(&package.root.join("docs"), &directory.join("docs"))?;
     copy_all(&package.root.join("packaging/monitoring"), &directory.join("monitoring"))?;
     if package.target.os == Os::Linux {
-        copy(&package.root.join("packaging/ottla.service"), &directory.join("ottla.service"), 0o644)?;
+        copy(
+            &package.root.join("packaging/ottla.service"),
+            &directory.join("ottla.service"),
+            0o644,
+        )?;
     }
     for shell in ["bash", "zsh", "fish"] {
         let path = directory.join("completions").join(format!("ottla.{shell}"));

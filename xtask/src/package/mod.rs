@@ -143,7 +143,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         ensure_committed(root)?;
     }
     let directory = root.join("target").join(&options.folder);
-    let earlier = options.upgrade_from.as_deref().map(|path| ensure_outside(path, &directory)).transpose()?;
+    let earlier =
+        options.upgrade_from.as_deref().map(|path| ensure_outside(path, &directory)).transpose()?;
     // A missing emulator is reported before the first long build.
     let runners =
         targets.iter().map(|target| Runner::install(root, *target)).collect::<Result<Vec<_>>>()?;

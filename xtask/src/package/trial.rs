@@ -61,7 +61,8 @@ pub fn run(built: &BuildOutput<'_>, installs: bool, earlier: Option<&Path>) -> R
 
 fn test_checksums(built: &BuildOutput<'_>) -> Result<()> {
     let mut check = Command::new("sha256sum");
-    let checked = stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.directory))?;
+    let checked =
+        stdout_of(check.args(["--check", CHECKSUMS]).current_dir(&built.package.directory))?;
     let files = fs::read_dir(&built.package.directory)?.count();
     ensure!(checked.lines().count() + 1 == files, "some files have no checksum:\n{checked}");
     Ok(())
@@ -70,7 +71,9 @@ fn test_checksums(built: &BuildOutput<'_>) -> Result<()> {
 /// Unpacks the tarball into `directory`, and returns its top-level directory.
 pub fn unpack(archive: &Path, directory: &Path) -> Result<PathBuf> {
     fs::create_dir_all(directory)?;
-    stdout_of(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(directory))?;
+    stdout_of(
+        Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(directory),
+    )?;
     let directory = fs::read_dir(directory)?.next().context("the tar is empty")??.path();
     let files = ["docs/README.md", "monitoring/grafana-dashboard.json", "completions/ottla.bash"];
     has_files(&directory, &files)?;

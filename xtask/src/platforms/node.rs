@@ -33,7 +33,8 @@ impl<'a> Node<'a> {
              offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n"
         );
         fs::write(directory.path().join("server.properties"), settings)?;
-        let mut node = Node { address, runner, binary: binary.to_owned(), directory, process: None };
+        let mut node =
+            Node { address, runner, binary: binary.to_owned(), directory, process: None };
         node.restart()?;
         Ok(node)
     }

@@ -17,11 +17,11 @@ use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use tooling::{ReportEntry, Report, cache_directory, log_directory};
+use tooling::{Report, ReportEntry, cache_directory, log_directory};
 
 use self::history::History;
 use self::schedule::Schedule;
-use crate::clients::{self, suite, suites, runner};
+use crate::clients::{self, runner, suite, suites};
 
 const HISTORY_FILE: &str = "soak-history.json";
 

@@ -21,8 +21,9 @@ impl Schedule {
     /// The first suite does not have to fit. Otherwise short soak tests would never run the longest
     /// suites.
     pub fn start_next(&mut self, elapsed_minutes: f64) -> Option<TestSuite> {
-        let fits =
-            |suite: &TestSuite| elapsed_minutes + self.expected_minutes(suite) <= self.limit_minutes;
+        let fits = |suite: &TestSuite| {
+            elapsed_minutes + self.expected_minutes(suite) <= self.limit_minutes
+        };
         let candidates = self.suites.iter().filter(|suite| !self.has_started || fits(suite));
         let suite = candidates.min_by_key(|suite| self.history.ended_at_ms(&suite.name))?.clone();
         self.has_started = true;

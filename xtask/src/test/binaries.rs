@@ -165,7 +165,10 @@ mod tests {
         let directory = PathBuf::from("/p/log");
         let path = PathBuf::from("/t/disk-1");
         let source = PathBuf::from("/p/log/disk.rs");
-        assert_eq!(parse_binaries(output).expect("valid cargo messages"), [Binary { name, directory, path, source }]);
+        assert_eq!(
+            parse_binaries(output).expect("valid cargo messages"),
+            [Binary { name, directory, path, source }]
+        );
     }
 
     #[test]

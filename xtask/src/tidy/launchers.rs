@@ -27,7 +27,8 @@ pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
             }
         }
     }
-    let unmatched = windows.keys().filter(|name| !shell.contains_key(*name) && *name != "ottla-run");
+    let unmatched =
+        windows.keys().filter(|name| !shell.contains_key(*name) && *name != "ottla-run");
     findings.extend(unmatched.map(|name| {
         Finding::new("launcher", format!("bin/windows/{name}.bat"), "has no shell launcher")
     }));
@@ -54,7 +55,8 @@ fn read_subcommands(
             continue;
         };
         let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-        let subcommand = text.lines().find_map(|line| line.split_once(before)?.1.strip_suffix(after));
+        let subcommand =
+            text.lines().find_map(|line| line.split_once(before)?.1.strip_suffix(after));
         subcommands.insert(name.to_owned(), subcommand.unwrap_or_default().to_owned());
     }
     Ok(subcommands)

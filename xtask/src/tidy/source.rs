@@ -73,8 +73,8 @@ impl Tree {
 
     fn walk(&mut self, directory: &Path, path: &str) -> Result<()> {
         let mut entries = 0;
-        for entry in
-            fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))?
+        for entry in fs::read_dir(directory)
+            .with_context(|| format!("cannot read {}", directory.display()))?
         {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();

@@ -21,7 +21,8 @@ impl Sample {
         ];
         for (path, text) in clean.iter().chain(files) {
             let path = sample.0.join(path);
-            fs::create_dir_all(path.parent().expect("the path has a parent")).expect("the directory can be created");
+            fs::create_dir_all(path.parent().expect("the path has a parent"))
+                .expect("the directory can be created");
             fs::write(path, text).expect("the file can be written");
         }
         sample
@@ -139,7 +140,9 @@ fn this_work_tree_is_tidy() {
 fn launchers_run_the_same_subcommand() {
     let shell = |subcommand: &str| format!("exec \"$here/ottla-run\" {subcommand} \"$@\"\n");
     let windows = |subcommand: &str| format!("\"%~dp0ottla-run.bat\" {subcommand} %*\n");
-    for (subcommand, expected) in [("topics", vec![]), ("configs", vec!["launcher bin/windows/a.bat"])] {
+    for (subcommand, expected) in
+        [("topics", vec![]), ("configs", vec!["launcher bin/windows/a.bat"])]
+    {
         let files = [("bin/a.sh", shell("topics")), ("bin/windows/a.bat", windows(subcommand))];
         assert_eq!(Sample::new(&format!("verb-{subcommand}"), &files).rules(), expected);
     }

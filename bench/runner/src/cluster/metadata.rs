@@ -6,7 +6,7 @@
 //! than linearly.
 
 use super::{ThreeNodeCluster, settings};
-use crate::server::{ServerDirectory, Ports, Process, Side};
+use crate::server::{Ports, Process, ServerDirectory, Side};
 use crate::suite::{Metrics, Suite, number};
 use anyhow::Result;
 use std::fmt;
@@ -66,9 +66,9 @@ fn on_disks(suite: &Suite, partitions: u64) -> Result<Metrics> {
         ])?;
     }
     let await_all = |cluster: &ThreeNodeCluster| -> Result<()> {
-        topics
-            .iter()
-            .try_for_each(|topic| cluster.await_leaders(tools, topic, partitions, None, &[]).map(drop))
+        topics.iter().try_for_each(|topic| {
+            cluster.await_leaders(tools, topic, partitions, None, &[]).map(drop)
+        })
     };
     await_all(&cluster)?;
     let created = started_at.elapsed().as_secs_f64();
@@ -93,8 +93,9 @@ fn in_metadata(suite: &Suite, partitions: u64) -> Result<Metrics> {
     let ports = Ports { clients: free_port()?, controller: free_port()? };
     let controller = format!("127.0.0.1:{}", ports.controller);
     let voter = format!("1@{controller}");
-    let mut server_dir =
-        ServerDirectory::formatted(tools, Side::Ottla, ports, |data| settings(1, ports, data, &voter))?;
+    let mut server_dir = ServerDirectory::formatted(tools, Side::Ottla, ports, |data| {
+        settings(1, ports, data, &voter)
+    })?;
     let address = server_dir.bootstrap().to_owned();
     let process = server_dir.start()?;
     let first = ["first-ack", "--bootstrap", &address, "--topic", "first"];

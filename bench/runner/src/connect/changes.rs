@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::mariadb::MariaDb;
 use super::{WAIT_TIMEOUT, worker};
-use crate::server::{ServerDirectory, Process, Side, now_ns};
+use crate::server::{Process, ServerDirectory, Side, now_ns};
 use crate::streams::output;
 use crate::suite::{Metrics, Suite};
 use crate::tools::Tools;

@@ -10,8 +10,10 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ApiKey, ErrorCode};
 
-use super::requested::{RequestedChanges, CHANGES_MAX, format_acl, config_subject, join_truncated, quota_entity};
 use super::events::truncate;
+use super::requested::{
+    CHANGES_MAX, RequestedChanges, config_subject, format_acl, join_truncated, quota_entity,
+};
 use crate::authorization::{configured_resource, required_cluster_operation};
 
 /// The changes in a request, not yet attributed to a client.
@@ -25,7 +27,11 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// Extracts the changes from a controller response. Read-only APIs yield no changes.
-    pub(crate) fn from_response(api: ApiKey, requested: &RequestedChanges, response: &ResponseBody) -> Self {
+    pub(crate) fn from_response(
+        api: ApiKey,
+        requested: &RequestedChanges,
+        response: &ResponseBody,
+    ) -> Self {
         let mut changes = Self::new(api);
         changes.add_topics(requested, response);
         changes.add_configurations(requested, response);
@@ -39,7 +45,8 @@ impl Changes {
     pub(crate) fn for_deleted_records(response: &DeleteRecordsResponse) -> Self {
         let mut changes = Self::new(ApiKey::DeleteRecords);
         for topic in &response.topics {
-            let codes = topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
+            let codes =
+                topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
             changes.add_partitions(
                 ResourceType::Topic,
                 &topic.name,
@@ -63,17 +70,22 @@ impl Changes {
     pub(crate) fn for_deleted_offsets(group: &str, response: &OffsetDeleteResponse) -> Self {
         let mut changes = Self::new(ApiKey::OffsetDelete);
         for topic in &response.topics {
-            let codes = topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
+            let codes =
+                topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
             let action = format!("delete offsets in {}", topic.name);
             changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
         }
         changes
     }
 
-    pub(crate) fn for_reset_share_offsets(group: &str, response: &AlterShareGroupOffsetsResponse) -> Self {
+    pub(crate) fn for_reset_share_offsets(
+        group: &str,
+        response: &AlterShareGroupOffsetsResponse,
+    ) -> Self {
         let mut changes = Self::new(ApiKey::AlterShareGroupOffsets);
         for topic in &response.responses {
-            let codes = topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
+            let codes =
+                topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
             let action = format!("reset offsets in {}", topic.topic_name);
             changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
         }
@@ -133,7 +145,8 @@ impl Changes {
             }
             ResponseBody::CreatePartitions(response) => {
                 for topic in &response.results {
-                    let description = format!("add partitions {}", requested.description(&topic.name));
+                    let description =
+                        format!("add partitions {}", requested.description(&topic.name));
                     self.add(ResourceType::Topic, &topic.name, &description, topic.error_code);
                 }
             }
@@ -159,7 +172,13 @@ impl Changes {
         }
     }
 
-    fn add_configuration(&mut self, requested: &RequestedChanges, resource_type: i8, name: &str, code: i16) {
+    fn add_configuration(
+        &mut self,
+        requested: &RequestedChanges,
+        resource_type: i8,
+        name: &str,
+        code: i16,
+    ) {
         let Some(kind) = ConfigType::from_code(resource_type) else { return };
         let owner = match kind {
             ConfigType::Topic | ConfigType::Group => String::new(),
@@ -177,7 +196,8 @@ impl Changes {
         match response {
             ResponseBody::CreateAcls(response) => {
                 for (index, result) in response.results.iter().enumerate() {
-                    let description = format!("add the ACL {}", requested.description(&index.to_string()));
+                    let description =
+                        format!("add the ACL {}", requested.description(&index.to_string()));
                     self.add_to_cluster(&description, result.error_code);
                 }
             }
@@ -191,14 +211,16 @@ impl Changes {
                             entry.resource_type,
                             entry.pattern_type,
                         ];
-                        let removed = format_acl(codes, &entry.principal, &entry.resource_name, &entry.host);
+                        let removed =
+                            format_acl(codes, &entry.principal, &entry.resource_name, &entry.host);
                         self.add_to_cluster(&format!("remove the ACL {removed}"), entry.error_code);
                     }
                 }
             }
             ResponseBody::AlterUserScramCredentials(response) => {
                 for entry in &response.results {
-                    let description = format!("user {}: {}", entry.user, requested.description(&entry.user));
+                    let description =
+                        format!("user {}: {}", entry.user, requested.description(&entry.user));
                     self.add_to_cluster(&description, entry.error_code);
                 }
             }
@@ -207,7 +229,8 @@ impl Changes {
                     let parts =
                         entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name));
                     let entity = quota_entity(parts);
-                    let description = format!("quotas of {entity}: {}", requested.description(&entity));
+                    let description =
+                        format!("quotas of {entity}: {}", requested.description(&entity));
                     self.add_to_cluster(&description, entry.error_code);
                 }
             }
@@ -233,7 +256,11 @@ impl Changes {
         self.add_to_cluster(requested.description(""), code);
     }
 
-    fn add_reassignments(&mut self, requested: &RequestedChanges, response: &AlterPartitionReassignmentsResponse) {
+    fn add_reassignments(
+        &mut self,
+        requested: &RequestedChanges,
+        response: &AlterPartitionReassignmentsResponse,
+    ) {
         self.add_failure("move partitions", response.error_code);
         for topic in response.responses.iter().filter(|_| response.error_code == 0) {
             for partition in &topic.partitions {
@@ -250,7 +277,8 @@ impl Changes {
     fn add_elections(&mut self, response: &ElectLeadersResponse) {
         self.add_failure("elect leaders", response.error_code);
         for topic in response.replica_election_results.iter().filter(|_| response.error_code == 0) {
-            let codes = topic.partition_result.iter().map(|entry| (entry.partition_id, entry.error_code));
+            let codes =
+                topic.partition_result.iter().map(|entry| (entry.partition_id, entry.error_code));
             self.add_partitions(
                 ResourceType::Topic,
                 &topic.topic,
@@ -270,8 +298,10 @@ impl Changes {
     ) {
         codes.sort_unstable_by_key(|(index, code)| (*code, *index));
         for same_code in codes.chunk_by(|entry, other| entry.1 == other.1) {
-            let description =
-                format!("{action}, partitions: {}", join_truncated(same_code.iter().map(|(index, _)| index)));
+            let description = format!(
+                "{action}, partitions: {}",
+                join_truncated(same_code.iter().map(|(index, _)| index))
+            );
             self.add(resource, name, &description, same_code[0].1);
         }
     }
@@ -352,7 +382,8 @@ mod tests {
         };
         let topics = codes.into_iter().map(topic).collect();
         let response = CreateTopicsResponse { topics, ..Default::default() };
-        Changes::from_response(ApiKey::CreateTopics, &RequestedChanges::default(), &response.into()).into_events()
+        Changes::from_response(ApiKey::CreateTopics, &RequestedChanges::default(), &response.into())
+            .into_events()
     }
 
     #[test]

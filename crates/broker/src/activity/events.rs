@@ -87,7 +87,10 @@ mod tests {
         for (resource, at_ms) in [("a", 1), ("b", 2), ("a", 3), ("b", 3 + REPEAT_MS_MAX)] {
             events.add(event_for(resource), at_ms);
         }
-        let retained = events.retained.iter().map(|event| (event.resource.as_str(), event.count, event.first_ms));
+        let retained = events
+            .retained
+            .iter()
+            .map(|event| (event.resource.as_str(), event.count, event.first_ms));
         assert_eq!(
             retained.collect::<Vec<_>>(),
             [("b", 1, 2), ("a", 2, 1), ("b", 1, 3 + REPEAT_MS_MAX)]

@@ -72,7 +72,10 @@ impl RequestedChanges {
                         .configs
                         .iter()
                         .map(|config| format_edit(&config.name, config.config_operation == DELETE));
-                    self.add(&config_subject(entry.resource_type, &entry.resource_name), &join_truncated(keys));
+                    self.add(
+                        &config_subject(entry.resource_type, &entry.resource_name),
+                        &join_truncated(keys),
+                    );
                 }
             }
             _ => {}
@@ -107,7 +110,8 @@ impl RequestedChanges {
                 for entry in request.entries.iter().take(CHANGES_MAX) {
                     let parts =
                         entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name));
-                    let keys = entry.ops.iter().map(|change| format_edit(&change.key, change.remove));
+                    let keys =
+                        entry.ops.iter().map(|change| format_edit(&change.key, change.remove));
                     self.add(&quota_entity(parts), &join_truncated(keys));
                 }
             }
@@ -125,7 +129,9 @@ impl RequestedChanges {
                 });
                 for (topic, partition) in partitions.take(CHANGES_MAX) {
                     let description = match &partition.replicas {
-                        Some(replicas) => format!("move to brokers {}", join_truncated(replicas.iter())),
+                        Some(replicas) => {
+                            format!("move to brokers {}", join_truncated(replicas.iter()))
+                        }
                         None => "cancel the move".to_owned(),
                     };
                     self.add(&format!("{}:{topic}", partition.partition_index), &description);

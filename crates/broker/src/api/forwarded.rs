@@ -14,7 +14,7 @@ use ottla_wire::messages::{
 };
 
 use super::access::{delegation_token_requests, quota_addresses};
-use super::configs::{log_levels, local_validation};
+use super::configs::{local_validation, log_levels};
 use super::forwarded_errors::error_response;
 use crate::broker::Broker;
 use crate::request::RequestContext;
@@ -72,7 +72,8 @@ async fn incremental_alter_configs(
     context: &RequestContext,
     mut request: Box<IncrementalAlterConfigsRequest>,
 ) -> Option<ResponseBody> {
-    let well_formed: Vec<bool> = request.resources.iter().map(|entry| is_well_formed(&entry.configs)).collect();
+    let well_formed: Vec<bool> =
+        request.resources.iter().map(|entry| is_well_formed(&entry.configs)).collect();
     let mut rejected = take_invalid_incremental(broker.node_id, &mut request);
     if !rejected.is_empty() && !context.is_allowed_on_cluster(broker, Operation::AlterConfigs) {
         // Authorization errors take precedence over errors in a broker's configuration.

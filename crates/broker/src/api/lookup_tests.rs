@@ -218,7 +218,8 @@ async fn deleted_records_raise_the_log_start_offset() {
         ("internal", "__consumer_offsets", 0, ErrorCode::InvalidTopicException, -1),
     ];
     for (label, topic, offset, error, low_watermark) in cases {
-        let response = delete_records(&fixture.broker, &context(2), make_request(topic, offset)).await;
+        let response =
+            delete_records(&fixture.broker, &context(2), make_request(topic, offset)).await;
         let found = &response.topics[0].partitions[0];
         let all = (found.error_code, found.low_watermark);
         assert_eq!(all, (error.code(), low_watermark), "{label}");
@@ -349,7 +350,8 @@ async fn producers_are_described() {
     assert_eq!((producer.producer_id, producer.producer_epoch), (9, 3));
     assert_eq!((producer.last_sequence, producer.current_txn_start_offset), (1, -1));
     for (topic, index, has_message) in [("b", 0, true), ("a", 5, false)] {
-        let response = describe_producers(&fixture.broker, &context(0), make_request(topic, index)).await;
+        let response =
+            describe_producers(&fixture.broker, &context(0), make_request(topic, index)).await;
         let found = &response.topics[0].partitions[0];
         assert_eq!(found.error_code, ErrorCode::UnknownTopicOrPartition.code());
         assert_eq!(found.error_message.is_some(), has_message, "{topic}-{index}");

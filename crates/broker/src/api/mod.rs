@@ -17,8 +17,8 @@ pub(crate) mod groups;
 mod node_errors;
 pub(crate) mod records;
 pub(crate) mod response_limits;
-mod served;
 pub(crate) mod shares;
+mod supported;
 pub(crate) mod telemetry;
 pub(crate) mod transactions;
 
@@ -28,6 +28,6 @@ mod documentation_tests;
 mod lookup_tests;
 
 pub(crate) use forwarded::merge_at_indexes;
-pub(crate) use forwarded_errors::{is_expired_on_arrival, error_response};
+pub(crate) use forwarded_errors::{error_response, is_expired_on_arrival};
 pub use node_errors::node_error;
-pub(crate) use supported::{FORWARDED_APIS, BROKER_APIS, CONTROLLER_APIS, is_api_enabled};
+pub(crate) use supported::{BROKER_APIS, CONTROLLER_APIS, FORWARDED_APIS, is_api_enabled};

@@ -21,7 +21,8 @@ pub(crate) fn check_duplicates<Name: Hash + Eq>(
     names: impl IntoIterator<Item = Name>,
 ) -> Result<(), String> {
     let mut seen = HashSet::new();
-    let duplicates = names.into_iter().filter_map(|name| (!seen.insert(name)).then_some(())).count();
+    let duplicates =
+        names.into_iter().filter_map(|name| (!seen.insert(name)).then_some(())).count();
     if duplicates > DUPLICATES_MAX {
         Err(format!("a request with {duplicates} duplicate entries"))
     } else {

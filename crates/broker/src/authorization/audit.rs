@@ -144,11 +144,17 @@ mod tests {
     fn repeated_denials_are_logged_once_per_second() {
         let audit = AuditLog::default();
         let started_at = Instant::now();
-        let admit_at = |denial_hash, millis| audit.admit(denial_hash, started_at + Duration::from_millis(millis));
+        let admit_at = |denial_hash, millis| {
+            audit.admit(denial_hash, started_at + Duration::from_millis(millis))
+        };
         assert_eq!((admit_at(1, 0), admit_at(1, 1), admit_at(1, 999)), (Some(0), None, None));
         assert_eq!(admit_at(2, 999), Some(0), "a different denial");
         assert_eq!((admit_at(1, 1000), admit_at(1, 1001)), (Some(2), None));
-        assert_eq!(admit_at(1 + SLOTS as u64, 1002), Some(0), "a different denial in the same slot");
+        assert_eq!(
+            admit_at(1 + SLOTS as u64, 1002),
+            Some(0),
+            "a different denial in the same slot"
+        );
         assert_eq!(admit_at(1, 1003), Some(0), "an evicted denial is logged as new");
     }
 

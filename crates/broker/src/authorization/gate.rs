@@ -20,7 +20,7 @@ use super::gate_operations::required_cluster_operation;
 use super::gate_parts::take_denied;
 use super::permissions::{Action, Client, Permissions};
 use crate::api::cluster::matching_acls_response;
-use crate::api::{is_expired_on_arrival, error_response};
+use crate::api::{error_response, is_expired_on_arrival};
 use crate::forward::{ControllerChannel, ControllerFuture, Requester};
 
 /// Returns the committed metadata, or `None` until this node has caught up.
@@ -204,7 +204,12 @@ impl Sender<'_> {
     }
 
     /// Like `is_allowed`, but a denial is not audited.
-    pub(super) fn is_allowed_quietly(&self, operation: Operation, resource: ResourceType, name: &str) -> bool {
+    pub(super) fn is_allowed_quietly(
+        &self,
+        operation: Operation,
+        resource: ResourceType,
+        name: &str,
+    ) -> bool {
         self.allows(Action { operation, resource, name, count: 1, is_requested: false })
     }
 

@@ -113,7 +113,8 @@ fn unique<Key: Ord>(keys: impl Iterator<Item = Key>) -> impl Iterator<Item = Key
 }
 
 fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> DeniedItems {
-    let may_create_all = sender.is_allowed_quietly(Operation::Create, ResourceType::Cluster, CLUSTER_NAME);
+    let may_create_all =
+        sender.is_allowed_quietly(Operation::Create, ResourceType::Cluster, CLUSTER_NAME);
     let mut denied_names = BTreeSet::new();
     let mut without_configs = BTreeSet::new();
     let names = unique(request.topics.iter().map(|topic| topic.name.as_str()));
@@ -122,7 +123,8 @@ fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> Deni
             may_create_all || sender.is_allowed(Operation::Create, ResourceType::Topic, name);
         if !is_allowed {
             denied_names.insert(name.to_owned());
-        } else if !sender.is_allowed_quietly(Operation::DescribeConfigs, ResourceType::Topic, name) {
+        } else if !sender.is_allowed_quietly(Operation::DescribeConfigs, ResourceType::Topic, name)
+        {
             without_configs.insert(name.to_owned());
         }
     }
@@ -133,7 +135,7 @@ fn create_topics(sender: &Sender<'_>, request: &mut CreateTopicsRequest) -> Deni
         error_message: Some("Authorization failed.".to_owned()),
         ..CreatableTopicResult::default()
     });
-    DeniedItems::CreateTopics { refused: denied.collect(), without_configs }
+    DeniedItems::CreateTopics { denied: denied.collect(), without_configs }
 }
 
 /// Removes every topic that the sender may not delete. This includes unknown topics, because they
@@ -149,7 +151,8 @@ fn delete_topics(
     }
     let may = |operation, name: &str| sender.is_allowed(operation, ResourceType::Topic, name);
     // Denials for nonexistent topics are not audited.
-    let may_quietly = |operation, name: &str| sender.is_allowed_quietly(operation, ResourceType::Topic, name);
+    let may_quietly =
+        |operation, name: &str| sender.is_allowed_quietly(operation, ResourceType::Topic, name);
     let has_topic = |name: &str| image.is_some_and(|image| image.topics.by_name(name).is_some());
     let denied = |name: Option<&str>, topic_id, code: ErrorCode| DeletableTopicResult {
         name: name.map(str::to_owned),
@@ -298,7 +301,7 @@ mod tests {
         let topics = vec![topic("a"), topic("b")];
         let response = CreateTopicsResponse { topics, ..CreateTopicsResponse::default() };
         let without_configs = BTreeSet::from(["b".to_owned()]);
-        let denials = DeniedItems::CreateTopics { refused: vec![topic("c")], without_configs };
+        let denials = DeniedItems::CreateTopics { denied: vec![topic("c")], without_configs };
         let ResponseBody::CreateTopics(response) = denials.add_to(response.into()) else {
             panic!("expected a response for the same API");
         };

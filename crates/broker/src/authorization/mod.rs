@@ -9,12 +9,12 @@
 //! - `gate_parts`: controller APIs that are authorized per item
 //! - `gate_operations`: controller APIs that are authorized as a whole
 mod audit;
+mod cache;
 mod checks;
 pub mod gate;
 mod gate_operations;
 mod gate_parts;
 pub mod permissions;
-mod remembered;
 #[cfg(test)]
 mod tests;
 

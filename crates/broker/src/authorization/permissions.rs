@@ -163,7 +163,9 @@ impl Permissions {
     #[must_use]
     pub fn operations(&self, client: Client<'_>, resource: ResourceType, name: &str) -> i32 {
         match &self.rules {
-            None => resource.operations().iter().fold(0, |bits, operation| bits | 1 << operation.code()),
+            None => {
+                resource.operations().iter().fold(0, |bits, operation| bits | 1 << operation.code())
+            }
             Some(rules) => {
                 rules.load().authorizer.authorized_operations(client.caller(), resource, name)
             }
@@ -227,7 +229,8 @@ mod tests {
     };
 
     fn permissions(lines: &[(&str, &str)]) -> Permissions {
-        let properties = lines.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let properties =
+            lines.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         Permissions::new(&properties.collect())
     }
 

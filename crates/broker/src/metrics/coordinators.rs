@@ -74,7 +74,11 @@ fn write_operations(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt:
     let sum = |count: fn(&Look) -> u64| snapshots.iter().map(count).sum::<u64>();
     for (name, help, count) in [
         ("offset_commit", "Offsets committed", sum(|snapshot| snapshot.counters.offset_commits)),
-        ("offset_expiration", "Offsets expired", sum(|snapshot| snapshot.counters.offset_expirations)),
+        (
+            "offset_expiration",
+            "Offsets expired",
+            sum(|snapshot| snapshot.counters.offset_expirations),
+        ),
         (
             "offset_deletion",
             "Offsets deleted by an administrator",
@@ -107,7 +111,11 @@ fn write_operations(metrics: &mut MetricsWriter<'_>, snapshots: &[Look]) -> fmt:
     Ok(())
 }
 
-fn lag(metrics: &mut MetricsWriter<'_>, snapshots: &[Look], partitions: &ReplicaManager) -> fmt::Result {
+fn lag(
+    metrics: &mut MetricsWriter<'_>,
+    snapshots: &[Look],
+    partitions: &ReplicaManager,
+) -> fmt::Result {
     let all = || snapshots.iter().flat_map(|snapshot| &snapshot.offsets);
     let labels = |committed: &OffsetSnapshot| {
         let partition = ("partition", committed.partition.to_string());
@@ -120,7 +128,8 @@ fn lag(metrics: &mut MetricsWriter<'_>, snapshots: &[Look], partitions: &Replica
     let lags = all().filter_map(|committed| {
         let sum = sums.entry((&committed.group, &committed.topic)).or_default();
         sum.1 = sum.1.saturating_add(committed.rate_millis);
-        let lag = consumer_lag(partitions, &committed.topic, committed.partition, committed.offset)?;
+        let lag =
+            consumer_lag(partitions, &committed.topic, committed.partition, committed.offset)?;
         sum.0 = sum.0.saturating_add(lag);
         Some((labels(committed), lag))
     });

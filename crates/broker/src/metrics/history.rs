@@ -76,7 +76,9 @@ impl Broker {
             partition.sample_traffic();
         }
         let produce_latencies = self.requests.total_times(ApiKey::Produce);
-        self.history.lock().record(Baseline { at: self.monotonic_time(), produce_latencies }, point);
+        self.history
+            .lock()
+            .record(Baseline { at: self.monotonic_time(), produce_latencies }, point);
     }
 
     /// Returns the history and the current notices.

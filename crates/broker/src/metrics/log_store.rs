@@ -20,9 +20,7 @@ const COUNTERS: [Family<LogStoreCounts>; 7] = [
 
 /// Sums over the partitions that this broker leads.
 const TOPIC_GAUGES: [Family<StoredTopicReport>; 4] = [
-    ("partitions_taking_over", "Partitions waiting for failover to complete", |one| {
-        one.recovering
-    }),
+    ("partitions_taking_over", "Partitions waiting for failover to complete", |one| one.recovering),
     ("partitions_unclaimed", "Diskless partitions that are not in object storage yet", |one| {
         one.unclaimed
     }),

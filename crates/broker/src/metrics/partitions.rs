@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_replicas::fetch_session::FetchSessions;
-use ottla_replicas::{Counts, ReplicaManager, LogUsage};
+use ottla_replicas::{Counts, LogUsage, ReplicaManager};
 
 /// A `BrokerTopicMetrics` family: name, help text and value accessor.
 type TopicFamily = (&'static str, &'static str, fn(&Counts) -> u64);
@@ -112,8 +112,14 @@ fn logs(metrics: &mut MetricsWriter<'_>, snapshots: &[PartitionSnapshot]) -> fmt
     Ok(())
 }
 
-fn replicas(metrics: &mut MetricsWriter<'_>, partitions: &ReplicaManager, snapshots: &[PartitionSnapshot]) -> fmt::Result {
-    let count = |predicate: fn(&LogUsage) -> bool| snapshots.iter().filter(|entry| predicate(&entry.usage)).count();
+fn replicas(
+    metrics: &mut MetricsWriter<'_>,
+    partitions: &ReplicaManager,
+    snapshots: &[PartitionSnapshot],
+) -> fmt::Result {
+    let count = |predicate: fn(&LogUsage) -> bool| {
+        snapshots.iter().filter(|entry| predicate(&entry.usage)).count()
+    };
     let gauges = [
         ("partitioncount", "Partitions hosted", snapshots.len()),
         ("leadercount", "Partitions led", count(|usage| usage.is_leader)),

@@ -96,7 +96,10 @@ pub(crate) fn write(metrics: &mut MetricsWriter<'_>, replicas: &ReplicaManager) 
     }
     for (name, help, value) in PARTITION_GAUGES {
         let series = report.partitions.iter().map(|entry| {
-            ([("topic", entry.topic.to_string()), ("partition", entry.index.to_string())], value(entry))
+            (
+                [("topic", entry.topic.to_string()), ("partition", entry.index.to_string())],
+                value(entry),
+            )
         });
         metrics.gauges(name, help, series)?;
     }

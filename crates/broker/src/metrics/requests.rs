@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_coordinator_runtime::metrics::{MetricsWriter, Histogram};
+use ottla_coordinator_runtime::metrics::{Histogram, MetricsWriter};
 use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
 use ottla_world::Clock;

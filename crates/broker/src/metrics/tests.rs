@@ -66,7 +66,10 @@ async fn the_page_has_metrics_of_requests_groups_and_the_cleaner() {
     let connection = crate::fixture::context(8).connection;
     loop {
         let outcome = fixture.broker.handle(&connection, frame.clone().freeze()).await;
-        assert!(matches!(outcome, crate::Completion::Ready(crate::RequestOutcome::Reply { .. })), "{outcome:?}");
+        assert!(
+            matches!(outcome, crate::Completion::Ready(crate::RequestOutcome::Reply { .. })),
+            "{outcome:?}"
+        );
         let page = crate::fixture::metrics(&fixture).await;
         // The coordinator has to load first.
         if !page.contains("kafka_consumergroup_lag{") {

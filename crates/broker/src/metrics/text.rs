@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_log::WalStats;
-use ottla_replicas::{ReplicaManager, CleanerReport};
+use ottla_replicas::{CleanerReport, ReplicaManager};
 
 /// Writes the log cleaner metrics.
 pub(crate) fn cleaner(metrics: &mut MetricsWriter<'_>, report: &CleanerReport) -> fmt::Result {

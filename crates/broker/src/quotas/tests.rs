@@ -54,7 +54,9 @@ async fn send<R: Request>(
     };
     let mut bytes = BytesMut::new();
     for piece in pieces {
-        let ResponseChunk::Bytes(piece) = piece else { panic!("expected no records in the response") };
+        let ResponseChunk::Bytes(piece) = piece else {
+            panic!("expected no records in the response")
+        };
         bytes.extend_from_slice(&piece);
     }
     let bytes = bytes.freeze();

@@ -92,7 +92,10 @@ fn partitions_of_unknown_topics(broker: &Broker, storage: &RemoteStorage) -> BTr
 
 /// Returns the topics that are confirmed to be deleted. Every topic must have existed before this
 /// call.
-async fn confirm_deleted(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<BTreeSet<Uuid>, ErrorCode> {
+async fn confirm_deleted(
+    broker: &Broker,
+    topic_ids: BTreeSet<Uuid>,
+) -> Result<BTreeSet<Uuid>, ErrorCode> {
     if topic_ids.is_empty() {
         return Ok(topic_ids);
     }
@@ -112,7 +115,8 @@ async fn confirm_deleted(broker: &Broker, topic_ids: BTreeSet<Uuid>) -> Result<B
         ..Default::default()
     };
     let request = RequestBody::AlterPartition(Box::new(request));
-    let response = broker.controller.send(request, ALTER_PARTITION_VERSION, Requester::BROKER).await?;
+    let response =
+        broker.controller.send(request, ALTER_PARTITION_VERSION, Requester::BROKER).await?;
     let ResponseBody::AlterPartition(response) = response else {
         return Err(ErrorCode::UnknownServerError);
     };

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::leader::{FetchResult, LeaderClient, LedPartition};
-use super::progress::{Position, CatalogProgress};
+use super::progress::{CatalogProgress, Position};
 use super::snapshot::SnapshotFile;
 use crate::broker::Broker;
 use crate::forward::Requester;
@@ -227,12 +227,16 @@ impl Follower {
 
     /// Marks partitions that have caught up as loaded in the catalog, and removes them from
     /// `loading`.
-    async fn mark_loaded(&self, loading: &mut Vec<(LedPartition, Option<i64>)>) -> Result<(), ErrorCode> {
+    async fn mark_loaded(
+        &self,
+        loading: &mut Vec<(LedPartition, Option<i64>)>,
+    ) -> Result<(), ErrorCode> {
         let mut outcome = Ok(());
         for (led, end) in loading.iter_mut().filter(|(_, end)| end.is_none()) {
             // The high watermark in a fetch response cannot serve as the end offset, because a new
             // leader's may be stale.
-            match LeaderClient::new(&self.broker, self.leader).offset(*led, timestamp::LATEST).await {
+            match LeaderClient::new(&self.broker, self.leader).offset(*led, timestamp::LATEST).await
+            {
                 Ok(offset) => *end = Some(offset),
                 Err(code @ ErrorCode::NetworkException) => return Err(code),
                 Err(code) => outcome = Err(code),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{EpochEnd, Isolation};
-use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, WakeCondition, Waiter};
+use ottla_replicas::{Fetch, OffsetQuery, PartitionRequest, Waiter, WakeCondition};
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::api::Request;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -92,11 +92,15 @@ impl<'a> LeaderClient<'a> {
 
     /// Fetches from the given positions, waiting briefly if no partition has events or an error.
     /// The results are in the order of `requested`.
-    pub async fn fetch(self, requested: &[(LedPartition, Position)]) -> Vec<Result<FetchResult, ErrorCode>> {
+    pub async fn fetch(
+        self,
+        requested: &[(LedPartition, Position)],
+    ) -> Vec<Result<FetchResult, ErrorCode>> {
         if self.id == self.broker.node_id {
             return self.fetch_local(requested).await;
         }
-        let response = self.call("remote metadata", &fetch_request(requested), FETCH_VERSIONS).await;
+        let response =
+            self.call("remote metadata", &fetch_request(requested), FETCH_VERSIONS).await;
         let outcome = |(led, _): &(LedPartition, Position)| {
             let response = response.as_ref().map_err(|code| *code)?;
             check_code(response.error_code)?;
@@ -107,17 +111,24 @@ impl<'a> LeaderClient<'a> {
         requested.iter().map(outcome).collect()
     }
 
-    async fn fetch_local(self, requested: &[(LedPartition, Position)]) -> Vec<Result<FetchResult, ErrorCode>> {
+    async fn fetch_local(
+        self,
+        requested: &[(LedPartition, Position)],
+    ) -> Vec<Result<FetchResult, ErrorCode>> {
         let waiter = Waiter::for_bytes(1);
-        let local =
-            requested.iter().filter_map(|(led, _)| self.broker.replicas.get(METADATA_TOPIC, led.index));
-        let _registrations: Vec<_> =
-            local.map(|partition| partition.waiters().register(&waiter, WakeCondition::Bytes)).collect();
+        let local = requested
+            .iter()
+            .filter_map(|(led, _)| self.broker.replicas.get(METADATA_TOPIC, led.index));
+        let _registrations: Vec<_> = local
+            .map(|partition| partition.waiters().register(&waiter, WakeCondition::Bytes))
+            .collect();
         let read = || -> Vec<_> {
             requested.iter().map(|(led, position)| self.read(*led, *position)).collect()
         };
         let found = read();
-        if !found.iter().all(|found| matches!(found, Ok(FetchResult::Batches(bytes)) if bytes.is_empty()))
+        if !found
+            .iter()
+            .all(|found| matches!(found, Ok(FetchResult::Batches(bytes)) if bytes.is_empty()))
         {
             // Yield between reads, so that a long topic does not monopolize the thread.
             tokio::task::yield_now().await;
@@ -146,11 +157,16 @@ impl<'a> LeaderClient<'a> {
         let partition = self.broker.replicas.get(METADATA_TOPIC, led.index);
         let fetched = partition.ok_or(ErrorCode::NotLeaderOrFollower)?.fetch(&request, &fetch)?;
         if let Some(EpochEnd { leader_epoch, end_offset }) = fetched.diverging {
-            return Ok(FetchResult::Diverged(Position { offset: end_offset, last_epoch: leader_epoch }));
+            return Ok(FetchResult::Diverged(Position {
+                offset: end_offset,
+                last_epoch: leader_epoch,
+            }));
         }
         let bytes =
             fetched.slice.filter(|slice| !slice.is_empty()).map(|slice| slice.read()).transpose();
-        Ok(FetchResult::Batches(bytes.map_err(|_| ErrorCode::KafkaStorageError)?.unwrap_or_default()))
+        Ok(FetchResult::Batches(
+            bytes.map_err(|_| ErrorCode::KafkaStorageError)?.unwrap_or_default(),
+        ))
     }
 
     /// Sends a request on the connection dedicated to `purpose`.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_tiered::{Catalog, SegmentEvent, METADATA_TOPIC};
+use ottla_tiered::{Catalog, METADATA_TOPIC, SegmentEvent};
 use ottla_wire::Uuid;
 use ottla_wire::records::{Batch, BatchError, Batches, Record};
 use tokio::sync::watch;

@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use ottla_ids::LeaderEpoch;
-use ottla_tiered::{SegmentEvent, METADATA_TOPIC};
+use ottla_tiered::{METADATA_TOPIC, SegmentEvent};
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
 use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
 use parking_lot::Mutex;
 
-use super::progress::{Position, Positions, CatalogProgress, decode_records};
+use super::progress::{CatalogProgress, Position, Positions, decode_records};
 
 /// Minimum number of new events that triggers a periodic snapshot.
 const NEW_EVENTS_MIN: i64 = 100_000;
@@ -159,7 +159,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<SegmentEvent>), BoxError> {
 #[cfg(test)]
 mod tests {
     use ottla_ids::{LeaderEpoch, NodeId};
-    use ottla_tiered::{SegmentChange, PartitionId, RemoteSegment, SegmentState, Writer};
+    use ottla_tiered::{PartitionId, RemoteSegment, SegmentChange, SegmentState, Writer};
     use ottla_world::memory::MemoryDisk;
 
     use super::*;

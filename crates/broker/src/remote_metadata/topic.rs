@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_replicas::timestamp;
-use ottla_tiered::{SegmentEvent, METADATA_TOPIC, MetadataError, MetadataLog, PartitionId};
+use ottla_tiered::{METADATA_TOPIC, MetadataError, MetadataLog, PartitionId, SegmentEvent};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_wire::{ErrorCode, Uuid};
@@ -17,7 +17,7 @@ use super::leader::{LeaderClient, LedPartition};
 use super::progress::CatalogProgress;
 use crate::broker::Broker;
 use crate::forward::Requester;
-use crate::producer::{OutgoingBatch, InternalProducer};
+use crate::producer::{InternalProducer, OutgoingBatch};
 
 /// How long a request is retried, which is enough to cover a leader election. After that, the next
 /// tiering round tries again.

@@ -24,7 +24,13 @@ impl DelayedProduce {
         connection: Arc<Connection>,
         appended: PendingProduce,
     ) -> DelayedProduce {
-        DelayedProduce { reply_to, connection, appended, timing: RequestTiming::default(), in_progress: None }
+        DelayedProduce {
+            reply_to,
+            connection,
+            appended,
+            timing: RequestTiming::default(),
+            in_progress: None,
+        }
     }
 
     /// Carries over the request's timing so far. The request counts as in progress until it has a
@@ -55,7 +61,12 @@ impl DelayedProduce {
     fn outcome(&mut self, broker: &Broker) -> RequestOutcome {
         let response = self.appended.take_outcome(broker, &self.connection.listener);
         let outcome = self.reply_to.reply_to_produce(response);
-        broker.requests.record_completion(self.reply_to.api, self.timing, broker.monotonic_time(), &outcome);
+        broker.requests.record_completion(
+            self.reply_to.api,
+            self.timing,
+            broker.monotonic_time(),
+            &outcome,
+        );
         self.in_progress = None;
         outcome
     }
@@ -102,8 +113,12 @@ mod tests {
     }
 
     fn response_correlation_id(outcome: Option<RequestOutcome>) -> Option<i32> {
-        let RequestOutcome::Reply { chunks: pieces, .. } = outcome? else { panic!("expected a response for acks=all") };
-        let Some(ResponseChunk::Bytes(bytes)) = pieces.first() else { panic!("expected no records in the response") };
+        let RequestOutcome::Reply { chunks: pieces, .. } = outcome? else {
+            panic!("expected a response for acks=all")
+        };
+        let Some(ResponseChunk::Bytes(bytes)) = pieces.first() else {
+            panic!("expected no records in the response")
+        };
         bytes.first_chunk().map(|id| i32::from_be_bytes(*id))
     }
 
@@ -115,7 +130,9 @@ mod tests {
         let mut pending = Vec::new();
         for (correlation_id, value) in [(7, "x"), (8, "y"), (9, "z")] {
             let response = fixture.broker.handle(&connection, frame(correlation_id, value)).await;
-            let Completion::Delayed(waiting) = response else { panic!("a replica lacks it: {response:?}") };
+            let Completion::Delayed(waiting) = response else {
+                panic!("a replica lacks it: {response:?}")
+            };
             assert!(waiting.allows_pipelining());
             pending.push(waiting);
         }
@@ -123,7 +140,11 @@ mod tests {
         assert_eq!(response_correlation_id(pending[0].try_complete(broker)), None);
         advance_follower(&fixture, 2);
         assert_eq!(response_correlation_id(pending[2].try_complete(broker)), None);
-        assert_eq!(response_correlation_id(pending[1].try_complete(broker)), Some(8), "requests can complete in any order");
+        assert_eq!(
+            response_correlation_id(pending[1].try_complete(broker)),
+            Some(8),
+            "requests can complete in any order"
+        );
         let first = &mut pending[0];
         assert_eq!(response_correlation_id(Some(first.complete(broker).await)), Some(7));
         let last = &mut pending[2];

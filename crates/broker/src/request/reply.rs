@@ -86,6 +86,6 @@ impl ReplyTo {
             Chunk::Bytes(bytes) => ResponseChunk::Bytes(bytes),
             Chunk::Slot { index, .. } => ResponseChunk::File(slices[index as usize].clone()),
         });
-        RequestOutcome::Reply { size, pieces: chunks.collect() }
+        RequestOutcome::Reply { size, chunks: chunks.collect() }
     }
 }

@@ -21,14 +21,14 @@ use ottla_wire::messages::{
 
 use super::context::{Connection, RequestContext};
 use super::delayed_produce::DelayedProduce;
-use super::reply::{ReplyTo, Completion, RequestOutcome};
-use crate::activity::{RequestedChanges, Changes};
+use super::reply::{Completion, ReplyTo, RequestOutcome};
+use crate::activity::{Changes, RequestedChanges};
 use crate::api::records::fetch::FetchOutput;
 use crate::api::records::share::ShareFetchOutput;
 use crate::api::response_limits::check_duplicates;
 use crate::api::{
-    BROKER_APIS, CONTROLLER_APIS, access, cluster, configs, forwarded, groups, is_api_enabled, records,
-    shares, telemetry, transactions,
+    BROKER_APIS, CONTROLLER_APIS, access, cluster, configs, forwarded, groups, is_api_enabled,
+    records, shares, telemetry, transactions,
 };
 use crate::broker::Broker;
 use crate::metrics::requests::WorkTime;
@@ -55,7 +55,8 @@ impl Broker {
             work_time: WorkTime::default(),
         };
         let reply_to = ReplyTo { api, version: context.version, correlation_id };
-        let supported = if connection.is_controller_listener { CONTROLLER_APIS } else { BROKER_APIS };
+        let supported =
+            if connection.is_controller_listener { CONTROLLER_APIS } else { BROKER_APIS };
         if !supported.contains(&api) || !is_api_enabled(self, api) {
             return Completion::close(format!("{api} is not supported on {}", connection.listener));
         }
@@ -67,8 +68,10 @@ impl Broker {
             let version = context.version;
             return Completion::close(format!("version {version} of {api} is not supported"));
         }
-        let call = Call { broker: self, context: &context, api, reply_to, frame_bytes: frame.len() };
-        let response = pin!(async { call.route(&mut reader).await.unwrap_or_else(Completion::close) });
+        let call =
+            Call { broker: self, context: &context, api, reply_to, frame_bytes: frame.len() };
+        let response =
+            pin!(async { call.route(&mut reader).await.unwrap_or_else(Completion::close) });
         self.requests.timed(api, self.clock.as_ref(), &context.work_time, response).await
     }
 }
@@ -97,7 +100,8 @@ impl Call<'_> {
                     let delayed = DelayedProduce::new(self.reply_to, connection, appended);
                     return Ok(Completion::Delayed(Box::new(delayed)));
                 }
-                self.reply_to.reply_to_produce(appended.take_outcome(broker, &context.connection.listener))
+                self.reply_to
+                    .reply_to_produce(appended.take_outcome(broker, &context.connection.listener))
             }
             ApiKey::Fetch => {
                 let FetchOutput { response, slices } =

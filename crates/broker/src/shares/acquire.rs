@@ -71,8 +71,10 @@ pub(super) fn acquire(
         };
         let ranges = records.acquire(&acquisition, &offset_ranges, now);
         if let (Some(first), Some(last)) = (ranges.first(), ranges.last()) {
-            let begin = locations.partition_point(|location| location.header.last_offset() < first.first_offset);
-            let end = locations.partition_point(|location| location.header.base_offset <= last.last_offset);
+            let begin = locations
+                .partition_point(|location| location.header.last_offset() < first.first_offset);
+            let end = locations
+                .partition_point(|location| location.header.base_offset <= last.last_offset);
             let slice = slice.truncated(locations[end - 1].end).after(locations[begin].start);
             return Ok(Some(AcquiredRecords { slice, ranges }));
         }
@@ -179,7 +181,8 @@ impl AbortedTransactions {
     /// Returns true for batches that are not delivered: transaction markers and aborted batches.
     fn should_skip(&mut self, batch: &SliceBatch) -> bool {
         let header = &batch.header;
-        while let Some(next) = self.upcoming.pop_if(|next| next.first_offset <= header.last_offset())
+        while let Some(next) =
+            self.upcoming.pop_if(|next| next.first_offset <= header.last_offset())
         {
             self.open.insert(next.producer_id);
         }

@@ -16,9 +16,9 @@ use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::task::SharePartitionTask;
 use super::leader::{LeaderParts, SavedBackoffs, SessionEnd, ShareLeader};
 use super::sessions::{Member, OpenedSession, SessionRequest, Sessions};
+use super::task::SharePartitionTask;
 use super::terms::{Term, Terms};
 use crate::broker::Broker;
 
@@ -141,8 +141,9 @@ impl ShareGroups {
     /// partition.
     pub fn in_flight(&self) -> Vec<(Arc<ShareLeader>, i64)> {
         let mut leaders = self.leaders();
-        leaders
-            .sort_by(|left, right| (left.group_id(), left.id()).cmp(&(right.group_id(), right.id())));
+        leaders.sort_by(|left, right| {
+            (left.group_id(), left.id()).cmp(&(right.group_id(), right.id()))
+        });
         leaders.into_iter().map(|leader| (Arc::clone(&leader), leader.in_flight())).collect()
     }
 
@@ -246,7 +247,8 @@ impl Broker {
             return Arc::clone(config);
         }
         let settings = self.settings();
-        let config = Arc::new(ShareGroupConfig::for_group(group_id, &image, settings.values.layers()));
+        let config =
+            Arc::new(ShareGroupConfig::for_group(group_id, &image, settings.values.layers()));
         // Do not register a group just to cache its configuration.
         if let Some(group) = group {
             group.config = Some((offset, Arc::clone(&config)));
@@ -292,7 +294,8 @@ impl Broker {
         }
         // Read the settings under the lock, so that a concurrent change is either in this image or
         // finds the new leader in the registry.
-        let config = ShareGroupConfig::for_group(group_id, &self.image(), self.settings().values.layers());
+        let config =
+            ShareGroupConfig::for_group(group_id, &self.image(), self.settings().values.layers());
         let leader = Arc::new(ShareLeader::new(LeaderParts {
             group_id: Arc::clone(group_id),
             topic_id,

@@ -4,11 +4,11 @@ use std::hash::BuildHasher as _;
 
 use foldhash::quality::FixedState;
 use ottla_log::Isolation;
-use ottla_share_partition::{Key, SharePartition, NeededKeys};
+use ottla_share_partition::{Key, NeededKeys, SharePartition};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{BatchError, RecordReader};
 
-use super::acquire::{ReadLimits, LogBatches, read_batches};
+use super::acquire::{LogBatches, ReadLimits, read_batches};
 use super::leader::ShareLeader;
 use super::unpack::open_batch;
 

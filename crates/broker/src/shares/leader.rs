@@ -19,8 +19,8 @@ use ottla_log::{FileSlice, Isolation};
 use ottla_metadata::config::ShareGroupConfig;
 use ottla_replicas::{Partition, Waiters};
 use ottla_share_partition::{
-    Acknowledgement, AcquiredRange, UndeliverableRange, Limits, RangeBackoff, AcknowledgeError, SharePartition, StoredWindow,
-    StateWrite,
+    AcknowledgeError, Acknowledgement, AcquiredRange, Limits, RangeBackoff, SharePartition,
+    StateWrite, StoredWindow, UndeliverableRange,
 };
 use ottla_supervision::panics::CriticalMutex;
 use ottla_time::MonotonicTime;
@@ -266,8 +266,13 @@ impl ShareLeader {
                 let mut records = SharePartition::load(window, limits(config));
                 if let Some(left) = backoffs.filter(|left| left.state_epoch == state_epoch) {
                     let elapsed = left.closed_at.elapsed();
-                    for backoff in left.backoffs.into_iter().filter(|backoff| backoff.left > elapsed) {
-                        records.resume_backoff(&RangeBackoff { left: backoff.left - elapsed, ..backoff }, now);
+                    for backoff in
+                        left.backoffs.into_iter().filter(|backoff| backoff.left > elapsed)
+                    {
+                        records.resume_backoff(
+                            &RangeBackoff { left: backoff.left - elapsed, ..backoff },
+                            now,
+                        );
                     }
                 }
                 if let Some((end, since)) = failover
@@ -313,7 +318,8 @@ impl ShareLeader {
             return None;
         }
         let backoffs = active.records.backoffs(self.now());
-        let left = SavedBackoffs { state_epoch: active.state_epoch, closed_at: Instant::now(), backoffs };
+        let left =
+            SavedBackoffs { state_epoch: active.state_epoch, closed_at: Instant::now(), backoffs };
         *phase = Phase::Closed(ErrorCode::NotLeaderOrFollower);
         Some(left)
     }
@@ -327,7 +333,8 @@ impl ShareLeader {
             Phase::Closed(code) => return Err(*code),
         };
         active.may_be_unused = false;
-        let periodic = Some(active.checked_at + CHECK_INTERVAL).filter(|index| *index <= Instant::now());
+        let periodic =
+            Some(active.checked_at + CHECK_INTERVAL).filter(|index| *index <= Instant::now());
         let requested_at =
             periodic.map_or(fetch.session_opened_at, |index| index.max(fetch.session_opened_at));
         if requested_at > active.check_requested_at {
@@ -367,7 +374,11 @@ impl ShareLeader {
     }
 
     /// Applies a member's acknowledgments atomically.
-    pub fn acknowledge(&self, member_id: &str, acknowledgements: &[Acknowledgement]) -> AcknowledgeOutcome {
+    pub fn acknowledge(
+        &self,
+        member_id: &str,
+        acknowledgements: &[Acknowledgement],
+    ) -> AcknowledgeOutcome {
         let mut phase = self.phase.lock();
         let active = match &mut *phase {
             // No records have been acquired yet.
@@ -484,7 +495,8 @@ impl ShareLeader {
     ) -> (Vec<UndeliverableRange>, Arc<ShareGroupConfig>) {
         loop {
             if let Phase::Active(active) = &*self.phase.lock() {
-                let undeliverable: Vec<UndeliverableRange> = active.records.undeliverable().take(ranges_max).collect();
+                let undeliverable: Vec<UndeliverableRange> =
+                    active.records.undeliverable().take(ranges_max).collect();
                 if !undeliverable.is_empty() {
                     return (undeliverable, Arc::clone(&active.config));
                 }

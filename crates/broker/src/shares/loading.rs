@@ -19,9 +19,9 @@ use ottla_wire::ErrorCode;
 use ottla_world::Clock;
 use tokio::time::Instant;
 
-use super::task::SharePartitionTask;
 use super::leader::{InitialState, ShareLeader};
 use super::state_store::ReadState;
+use super::task::SharePartitionTask;
 
 /// The reason why a share partition was not loaded.
 pub(super) enum LoadError {
@@ -62,8 +62,8 @@ impl<'a> Loader<'a> {
         } else {
             InitialState::Stored {
                 window: self.rewind_to_log(state_epoch, window).await?,
-                pauses: groups.take_backoffs(leader),
-                takeover: self.failover().map_err(LoadError::Partition)?,
+                backoffs: groups.take_backoffs(leader),
+                failover: self.failover().map_err(LoadError::Partition)?,
             }
         };
         if leader.leader_epoch() > LeaderEpoch(0) {
@@ -100,7 +100,8 @@ impl<'a> Loader<'a> {
     /// Returns the offset after the last record that the persisted state can refer to.
     fn known_end(&self, stored: &StoredWindow) -> Result<i64, ErrorCode> {
         let SharePartitionTask { leader, groups, .. } = self.task;
-        let was_loaded = || groups.with_term(leader, |term| term.may_have_loaded(leader.group_id()));
+        let was_loaded =
+            || groups.with_term(leader, |term| term.may_have_loaded(leader.group_id()));
         let last_epoch = match self.last_leader_epoch {
             Some(epoch) if epoch > LeaderEpoch(0) => epoch,
             // An offset reset in any later epoch also sets the epoch to 0. But only leaders write

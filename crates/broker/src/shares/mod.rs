@@ -17,7 +17,6 @@
 mod acquire;
 mod dead_letters;
 mod groups;
-mod keeper;
 mod keys;
 mod leader;
 mod loading;
@@ -25,6 +24,7 @@ mod persister;
 mod retries;
 mod sessions;
 mod state_store;
+mod task;
 mod terms;
 mod unpack;
 

@@ -10,9 +10,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use ottla_coordinator_runtime::{
-    BatchedRequest, RequestBatcher, ShareCoordinators, partition_for,
-};
+use ottla_coordinator_runtime::{BatchedRequest, RequestBatcher, ShareCoordinators, partition_for};
 use ottla_ids::NodeId;
 use ottla_replicas::ReplicaManager;
 use ottla_share_coordinator::{PartitionKey, StateRequest};
@@ -175,7 +173,11 @@ impl Persister {
         IndexedPart { key, part, .. }: &IndexedPart<R>,
     ) -> R::Outcome {
         let error_outcome = |code: ErrorCode| {
-            R::error_outcome(key.partition, code, format!("{}: {}", R::ERROR_PREFIX, code.message()))
+            R::error_outcome(
+                key.partition,
+                code,
+                format!("{}: {}", R::ERROR_PREFIX, code.message()),
+            )
         };
         match self.coordinator_of(key) {
             None => error_outcome(ErrorCode::CoordinatorNotAvailable),
@@ -183,9 +185,11 @@ impl Persister {
                 self.parts.coordinators.handle_partition::<R>(key.clone(), part.clone()).await
             }
             Some(broker) => {
-                let connections = i32::try_from(CONNECTIONS.len()).expect("the connection count fits in an i32");
+                let connections =
+                    i32::try_from(CONNECTIONS.len()).expect("the connection count fits in an i32");
                 let connection = CONNECTIONS[partition_for(&key.group_id, connections) as usize];
-                let response = remote.request((broker, connection), (key.clone(), part.clone())).await;
+                let response =
+                    remote.request((broker, connection), (key.clone(), part.clone())).await;
                 response.flatten().unwrap_or_else(|| error_outcome(ErrorCode::NetworkException))
             }
         }

@@ -2,7 +2,7 @@
 //! are returned unchanged.
 
 use ottla_ids::LeaderEpoch;
-use ottla_share_partition::{StateBatch, StoredState, StoredWindow, StateWrite};
+use ottla_share_partition::{StateBatch, StateWrite, StoredState, StoredWindow};
 use ottla_wire::messages::initialize_share_group_state_request::{self, InitializeStateData};
 use ottla_wire::messages::read_share_group_state_request::{self, ReadStateData};
 use ottla_wire::messages::read_share_group_state_response;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::{panic, thread};
 
-use ottla_tool_options::options::{Stop, end};
+use ottla_tool_options::options::{EarlyExit, finish};
 
 pub(crate) use crate::wsl::HELP;
 pub(crate) use crate::wsl::{
@@ -28,7 +28,7 @@ pub(crate) fn run_main(main: impl FnOnce() -> ExitCode + Send) -> ExitCode {
         let builder = thread::Builder::new().name("main".to_owned()).stack_size(STACK_BYTES);
         match builder.spawn_scoped(scope, main) {
             Ok(thread) => thread.join().unwrap_or_else(|payload| panic::resume_unwind(payload)),
-            Err(error) => end(Err(Stop::refused(format_args!(
+            Err(error) => finish(Err(EarlyExit::error(format_args!(
                 "error: cannot start a thread: {error}\n  hint: check that the machine has free memory"
             )))),
         }

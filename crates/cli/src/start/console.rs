@@ -7,14 +7,14 @@ use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_http_server::tls_settings;
 use ottla_tls::ClientTls;
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Parser, finish};
 use ottla_web_console::{ConsoleConfig, ConsoleServer};
 
 use super::embedded::HostNode;
 use super::http_service::{self, Values};
 use super::output::Output;
 use super::signals::Signals;
-use super::{log_levels, local_client};
+use super::{local_client, log_levels};
 
 /// The node setting that enables the embedded console.
 pub(crate) const LISTENER: &str = "ottla.console.listener";

@@ -10,7 +10,7 @@ use ottla_http_server::{Address, is_loopback};
 use ottla_metadata::config::ServerConfig;
 use ottla_tool_options::{files, java_options};
 
-use super::http_service::{self, HttpService, ClientService, Values};
+use super::http_service::{self, ClientService, HttpService, Values};
 use super::local_client;
 
 /// The running node in which a service is embedded.
@@ -114,8 +114,8 @@ pub(super) fn settings<P: ClientService>(
         .filter_map(|(key, value)| Some((key.strip_prefix(P::CLIENT_PREFIX)?, value)))
         .map(|(key, value)| (key.to_owned(), value.clone()))
         .collect();
-    let client =
-        local_client::settings(node.config, node.listening, &client_settings).with_context(|| {
+    let client = local_client::settings(node.config, node.listening, &client_settings)
+        .with_context(|| {
             format!(
                 "{} has no Kafka credentials that this node accepts\n  hint: set \
              {}security.protocol and the related settings in the file named by {file}; \
@@ -128,12 +128,16 @@ pub(super) fn settings<P: ClientService>(
     if listener.split(',').filter_map(Address::parse).any(|address| address.is_secure) {
         // Unprefixed TLS settings in the file belong to the service's Kafka clients, unless those
         // clients have their own prefix.
-        let is_replaced = |key: &str| !P::CLIENT_PREFIX.is_empty() && has_store_of(&configured, key);
-        let tls =
-            local_client::tls(node.config, P::NAME).into_iter().filter(|(key, _)| !is_replaced(key));
+        let is_replaced =
+            |key: &str| !P::CLIENT_PREFIX.is_empty() && has_store_of(&configured, key);
+        let tls = local_client::tls(node.config, P::NAME)
+            .into_iter()
+            .filter(|(key, _)| !is_replaced(key));
         values.extend(tls.map(|(key, value)| (format!("listener.name.https.{key}"), value)));
     }
-    values.extend(client.into_iter().map(|(key, value)| (format!("{}{key}", P::CLIENT_PREFIX), value)));
+    values.extend(
+        client.into_iter().map(|(key, value)| (format!("{}{key}", P::CLIENT_PREFIX), value)),
+    );
     // Settings for the embedded registry must not be applied to a different registry URL from the
     // file.
     let urls = configured.keys().filter(|key| others.contains_key(*key));
@@ -195,7 +199,10 @@ mod tests {
             })
         };
         assert_eq!(listener_settings(""), ["/node", "of-node", "/trusted", "requested"]);
-        assert_eq!(listener_settings("ssl.keystore.location=/own"), ["", "", "/trusted", "requested"]);
+        assert_eq!(
+            listener_settings("ssl.keystore.location=/own"),
+            ["", "", "/trusted", "requested"]
+        );
         assert_eq!(
             listener_settings("ssl.client.authentication=REQUIRED"),
             ["/node", "of-node", "/trusted", ""]

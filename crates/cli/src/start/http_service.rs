@@ -72,7 +72,9 @@ pub(super) fn run<P: HttpService>(file: Option<&str>, overrides: Values) -> Exit
 pub(super) fn with_output(serve: impl FnOnce(&Output) -> Result<()>) -> ExitCode {
     let output = match Output::start() {
         Ok(output) => output,
-        Err(error) => return finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}")))),
+        Err(error) => {
+            return finish(Err(EarlyExit::error(format_args!("error: cannot print: {error}"))));
+        }
     };
     let outcome = serve(&output);
     if let Err(error) = &outcome {

@@ -203,10 +203,12 @@ pub(super) fn settings(
     listening: &[String],
     own: &Values,
 ) -> Result<Values> {
-    let configured = |key: &str| own.get(key).map(|value| value.trim()).filter(|text| !text.is_empty());
+    let configured =
+        |key: &str| own.get(key).map(|value| value.trim()).filter(|text| !text.is_empty());
     let listeners = Listener::all(config, listening);
     let Some(name) = configured("security.protocol") else {
-        let mut open: Vec<_> = listeners.iter().filter(|one| !one.requires_authentication()).collect();
+        let mut open: Vec<_> =
+            listeners.iter().filter(|one| !one.requires_authentication()).collect();
         open.sort_by_key(|listener| listener.protocol != SecurityProtocol::Plaintext);
         return match open.first() {
             _ if configured("bootstrap.servers").is_some() && !is_secured(config, listening) => {
@@ -229,7 +231,10 @@ pub(super) fn settings(
         bail!("no listener of this node accepts clients with security.protocol={name}{by}");
     };
     let has_certificate = own.keys().any(|key| key.starts_with("ssl.keystore."));
-    if listener.protocol == SecurityProtocol::Ssl && listener.requires_authentication() && !has_certificate {
+    if listener.protocol == SecurityProtocol::Ssl
+        && listener.requires_authentication()
+        && !has_certificate
+    {
         bail!("the listener {} asks its clients for a certificate", listener.name);
     }
     Ok(listener.settings(own))
@@ -249,11 +254,17 @@ pub(super) fn for_users(
 ) -> Option<Values> {
     const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
     let mut listeners = Listener::all(config, listening);
-    listeners.retain(|one| !one.requires_authentication() || !one.mechanisms_for_users().is_empty());
+    listeners
+        .retain(|one| !one.requires_authentication() || !one.mechanisms_for_users().is_empty());
     let listener = listeners.iter().min_by_key(|one| {
         let mechanisms = one.mechanisms_for_users();
         let fails_provider = has_provider && !mechanisms.contains(&BEARER);
-        (!one.requires_authentication(), fails_provider, one.is_inter_broker, mechanisms == [BEARER])
+        (
+            !one.requires_authentication(),
+            fails_provider,
+            one.is_inter_broker,
+            mechanisms == [BEARER],
+        )
     })?;
     let mut values = listener.settings(&Values::new());
     let mechanisms = listener.mechanisms_for_users();
@@ -261,7 +272,8 @@ pub(super) fn for_users(
         values.insert("sasl.mechanism".to_owned(), mechanisms.join(","));
     }
     if mechanisms.contains(&BEARER) {
-        values.extend(listener.oauth_setting(NAME_CLAIM).map(|claim| (NAME_CLAIM.to_owned(), claim)));
+        values
+            .extend(listener.oauth_setting(NAME_CLAIM).map(|claim| (NAME_CLAIM.to_owned(), claim)));
     }
     Some(values)
 }
@@ -288,7 +300,9 @@ pub(super) fn tls(config: &ServerConfig, listener: &str) -> Values {
     let configured: Values = configured_values(config, listener, &keys).collect();
     let is_configured = |store: &str| configured.keys().any(|key| key.starts_with(store));
     let mut all = Values::new();
-    for store in ["ssl.keystore.", "ssl.truststore."].into_iter().filter(|store| is_configured(store)) {
+    for store in
+        ["ssl.keystore.", "ssl.truststore."].into_iter().filter(|store| is_configured(store))
+    {
         let store_keys = keys.iter().filter(|key| key.starts_with(store));
         all.extend(store_keys.map(|key| ((*key).to_owned(), String::new())));
     }
@@ -424,7 +438,11 @@ mod tests {
         let plain = [("security.protocol", "PLAINTEXT")];
         assert_eq!(read("BACK", &all, &plain), (None, true));
         assert_eq!(read("OUT", &all, &[]), (at("10.0.0.1:3"), false), "BACK is for clients");
-        assert_eq!(read("BACK", &all[1..], &[]), (at("10.0.0.1:3"), false), "the listener serves both clients and brokers");
+        assert_eq!(
+            read("BACK", &all[1..], &[]),
+            (at("10.0.0.1:3"), false),
+            "the listener serves both clients and brokers"
+        );
         let open = ["OUT://:1", "BACK://h:3", "OPEN://h:5"];
         assert_eq!(read("BACK", &open, &[]), (at("h:3"), false), "clients need no login anyway");
         let scram = [("security.protocol", "SASL_SSL"), ("sasl.mechanism", "SCRAM-SHA-512")];

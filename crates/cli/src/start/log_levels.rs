@@ -170,7 +170,9 @@ mod tests {
         let start: Targets = "info,ottla_log=warn".parse().expect("levels");
         let levels = Levels {
             explicit: Mutex::new(levels_of(&start)),
-            apply: Box::new(move |targets| *seen.lock().expect("the lock is not poisoned") = targets),
+            apply: Box::new(move |targets| {
+                *seen.lock().expect("the lock is not poisoned") = targets
+            }),
         };
         let shown = |name: &str| levels.all().get(name).cloned();
         assert_eq!(shown(ROOT).as_deref(), Some("INFO"));

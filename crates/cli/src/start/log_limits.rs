@@ -103,10 +103,12 @@ impl TokenBucket {
     }
 
     fn take(&mut self, now: Instant) -> Permit {
-        let intervals = now.saturating_duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs();
+        let intervals =
+            now.saturating_duration_since(self.refilled_at).as_secs() / REFILL_INTERVAL.as_secs();
         let intervals = u32::try_from(intervals).unwrap_or(u32::MAX);
         self.tokens = self.tokens.saturating_add(intervals).min(BURST);
-        self.refilled_at = if self.tokens == BURST { now } else { self.refilled_at + REFILL_INTERVAL * intervals };
+        self.refilled_at =
+            if self.tokens == BURST { now } else { self.refilled_at + REFILL_INTERVAL * intervals };
         if self.tokens == 0 {
             self.suppressed += 1;
             return Permit::Suppressed;
@@ -115,7 +117,7 @@ impl TokenBucket {
         match std::mem::take(&mut self.suppressed) {
             0 if self.tokens == 0 => Permit::Last,
             0 => Permit::Written,
-            suppressed => Permit::WrittenAfter { withheld: suppressed },
+            suppressed => Permit::WrittenAfter { suppressed },
         }
     }
 }
@@ -136,7 +138,8 @@ impl<'writer> FormatFields<'writer> for BoundedFields {
         mut writer: Writer<'writer>,
         fields: R,
     ) -> fmt::Result {
-        let mut cut = TruncatingWriter { writer: &mut writer, left: FIELDS_BYTES_MAX, is_full: false };
+        let mut cut =
+            TruncatingWriter { writer: &mut writer, left: FIELDS_BYTES_MAX, is_full: false };
         let written = self.0.format_fields(Writer::new(&mut cut), fields);
         if cut.is_full { writer.write_str("... (cut off)") } else { written }
     }
@@ -244,11 +247,11 @@ mod tests {
             assert_eq!(rate.take(started_at + Duration::from_millis(millis)), Permit::Suppressed);
         }
         let next = started_at + Duration::from_millis(1_500);
-        assert_eq!(rate.take(next), Permit::WrittenAfter { withheld: 3 });
+        assert_eq!(rate.take(next), Permit::WrittenAfter { suppressed: 3 });
         assert_eq!(rate.take(next), Permit::Suppressed);
         // The half interval that had already elapsed carries over.
         let next = started_at + Duration::from_millis(2_000);
-        assert_eq!(rate.take(next), Permit::WrittenAfter { withheld: 1 });
+        assert_eq!(rate.take(next), Permit::WrittenAfter { suppressed: 1 });
         let later = started_at + REFILL_INTERVAL * (10 * BURST);
         assert_eq!((1..BURST).find(|_| rate.take(later) != Permit::Written), None);
         assert_eq!((rate.take(later), rate.take(later)), (Permit::Last, Permit::Suppressed));

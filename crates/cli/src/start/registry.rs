@@ -9,7 +9,7 @@ use ottla_registry_server::{RegistryConfig, RegistryServer};
 use ottla_tool_options::options::{EarlyExit, finish};
 
 use super::embedded::HostNode;
-use super::http_service::{self, HttpService, ClientService, Values};
+use super::http_service::{self, ClientService, HttpService, Values};
 use super::local_client;
 
 /// The node setting that enables the embedded registry.
@@ -35,7 +35,12 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
             return finish(Err(EarlyExit::with_output(format!("{USAGE}\n"))));
         }
         [file] if !file.starts_with('-') => Some(file.as_str()),
-        _ => return finish(Err(EarlyExit::with_usage(USAGE, "expected at most one configuration file"))),
+        _ => {
+            return finish(Err(EarlyExit::with_usage(
+                USAGE,
+                "expected at most one configuration file",
+            )));
+        }
     };
     http_service::run::<RegistryServer>(file, Values::new())
 }

@@ -94,7 +94,10 @@ impl EmbeddedServices {
         let services = [
             ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
             ("SQL", self.sql.as_ref().map(SqlServer::urls)),
-            ("tables", catalog.map(|catalog| annotate(catalog.url(), catalog.requires_authentication()))),
+            (
+                "tables",
+                catalog.map(|catalog| annotate(catalog.url(), catalog.requires_authentication())),
+            ),
             ("console", console.map(|console| annotate(console.url(), console.requires_login()))),
         ];
         let describe = |(name, urls): (&str, Option<Vec<String>>)| {

@@ -12,7 +12,7 @@ use ottla_sql_server::{SqlConfig, SqlServer};
 use ottla_tool_options::options::{EarlyExit, finish};
 
 use super::embedded::{self, HostNode};
-use super::http_service::{self, HttpService, ClientService, Values};
+use super::http_service::{self, ClientService, HttpService, Values};
 use super::registry;
 
 /// The node setting that enables the embedded SQL server.
@@ -146,8 +146,8 @@ pub(super) fn start_queries(
         server.start_queries(async move { topics.wait_for(&topic).await });
         return;
     }
-    let is_needed =
-        !config.is_configured(LISTENER) || config.text(LISTENER).is_some_and(|text| !text.is_empty());
+    let is_needed = !config.is_configured(LISTENER)
+        || config.text(LISTENER).is_some_and(|text| !text.is_empty());
     if let Some(topic) = topics.find("_confluent-ksql-", "_command_topic").filter(|_| is_needed) {
         tracing::warn!(
             topic,

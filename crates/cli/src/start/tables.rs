@@ -104,7 +104,8 @@ async fn catalog(
 }
 
 fn desired_tables(image: &MetadataImage) -> DesiredTables {
-    let topic_configs = image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
+    let topic_configs =
+        image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
     let topics = topic_configs.filter_map(|(resource, values)| {
         let topic = image.topics.by_name(&resource.name)?;
         let setting = |key: &str| values.get(key).map(String::as_str);

@@ -43,7 +43,10 @@ pub(super) fn has_exited(id: Pid) -> Result<bool, EarlyExit> {
     Ok(process.status() == ProcessStatus::Zombie && !has_threads)
 }
 
-fn inspect(processes: ProcessesToUpdate<'_>, details: ProcessRefreshKind) -> Result<System, EarlyExit> {
+fn inspect(
+    processes: ProcessesToUpdate<'_>,
+    details: ProcessRefreshKind,
+) -> Result<System, EarlyExit> {
     let mut system = System::new().map_err(|error| {
         EarlyExit::error(format!(
             "error: cannot list the processes of this machine\n  {error}\n  \

@@ -66,7 +66,10 @@ struct Format {
 impl Format {
     /// Splits `paths` into formatted directories, which must belong to this node, and unformatted
     /// directories.
-    fn split_formatted(&self, paths: Vec<PathBuf>) -> Result<(Vec<PathBuf>, Vec<PathBuf>), EarlyExit> {
+    fn split_formatted(
+        &self,
+        paths: Vec<PathBuf>,
+    ) -> Result<(Vec<PathBuf>, Vec<PathBuf>), EarlyExit> {
         let mut named: Vec<String> =
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
         sort_as_hash_map(&mut named, |name| name);

@@ -14,13 +14,13 @@
 //! - `restore`: restoring directories from object storage
 //! - `info`: inspecting formatted directories
 
-mod declared;
+mod arguments;
 mod directories;
 mod format;
 mod info;
 mod restore;
 mod scram;
-mod verb;
+mod subcommand;
 mod voters;
 
 pub(crate) use directories::random_id;

@@ -28,7 +28,8 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), EarlyExit> {
     restore.is_forced = arguments.has("force");
     output::log_to_stderr();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let report = runtime.map_err(EarlyExit::error)?.block_on(restore.run()).map_err(EarlyExit::error)?;
+    let report =
+        runtime.map_err(EarlyExit::error)?.block_on(restore.run()).map_err(EarlyExit::error)?;
     output::text(summary(&report, is_dry_run))?;
     output::line(if is_dry_run {
         "Nothing was written. After a run without --dry-run:"
@@ -41,7 +42,8 @@ pub(super) fn restore(arguments: &Arguments) -> Result<(), EarlyExit> {
 /// Returns the options that the node must be started with, and the resulting configuration.
 fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), EarlyExit> {
     let overrides = arguments.values("override").iter().map(|pair| format!("--override={pair}"));
-    let mut options = start::options(&overrides.collect::<Vec<_>>()).map_err(EarlyExit::usage_error)?;
+    let mut options =
+        start::options(&overrides.collect::<Vec<_>>()).map_err(EarlyExit::usage_error)?;
     options.file = arguments.value("config").map(str::to_owned);
     let read = |options: &Options| match start::configuration(options) {
         Ok((config, _)) => Ok(config),

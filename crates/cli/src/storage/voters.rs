@@ -89,7 +89,8 @@ fn parse(text: &str) -> Result<Voter, EarlyExit> {
     };
     let (port, directory) =
         rest.split_once(':').ok_or_else(|| invalid("No colon following port could be found."))?;
-    let port = port.parse().map_err(|_| invalid("Failed to parse port in dynamic voter string."))?;
+    let port =
+        port.parse().map_err(|_| invalid("Failed to parse port in dynamic voter string."))?;
     let directory = directory
         .parse()
         .map_err(|_| invalid("Failed to parse directory ID in dynamic voter string."))?;

@@ -96,7 +96,8 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     let Some(clickhouse) = ClickHouse::start() else { return };
     let platform = Platform::start(&["plain", "typed.rows", "lines"]);
     clickhouse.create("plain", "id UInt32, name Nullable(String), tags Array(String)");
-    clickhouse.create("typed", "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String");
+    clickhouse
+        .create("typed", "id Int32, day Date, at DateTime, price Decimal(10, 2), bytes String");
     clickhouse.create("lines", "id UInt32, name String");
     let rows =
         [r#"{"id":1,"name":"ä😀","tags":["a"],"unknown":{"a":1}}"#, "", r#"{"id":2,"name":null}"#];
@@ -116,7 +117,10 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
     platform.configure("typed", &format!("{}\n{with_schemas}", clickhouse.sink("typed.rows")));
     platform.configure(
         "lines",
-        &format!("{}\n{STRING_CONVERTERS}\ncustomInsertFormat=true\ninsertFormat=CSV", clickhouse.sink("lines")),
+        &format!(
+            "{}\n{STRING_CONVERTERS}\ncustomInsertFormat=true\ninsertFormat=CSV",
+            clickhouse.sink("lines")
+        ),
     );
     platform.configure("wrong", &format!("{plain}\npassword=xyzzy2"));
     let distrust = format!("jdbcConnectionProperties=?sslrootcert={}", fixture("names.pem"));

@@ -7,7 +7,7 @@ use ottla_client::consumer::{Consumer, ConsumerConfig, GroupProtocol, OffsetRese
 use ottla_wire::ErrorCode;
 
 use crate::consumer::{POLL, read, values};
-use crate::group::{RebalanceEvents, Listener, settle};
+use crate::group::{Listener, RebalanceEvents, settle};
 use crate::node::Node;
 
 const SHORT_POLL: Duration = Duration::from_millis(20);
@@ -27,7 +27,9 @@ async fn until(consumer: &mut Consumer, what: &str, holds: impl Fn(&Consumer) ->
             consumer.poll(SHORT_POLL).await.expect("the poll succeeds");
         }
     };
-    tokio::time::timeout(POLL, polled).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
+    tokio::time::timeout(POLL, polled)
+        .await
+        .unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,7 +52,11 @@ async fn remaining_members_take_over_partitions() {
         let mut first = Consumer::new(config()).expect("the config is valid");
         first.subscribe([name]).await.expect("subscribe succeeds");
         first.set_rebalance_listener(Listener(Arc::clone(&events))).expect("subscribed");
-        assert_eq!(read(&mut first, 20).await.len(), 20, "{name}: every record is read exactly once");
+        assert_eq!(
+            read(&mut first, 20).await.len(),
+            20,
+            "{name}: every record is read exactly once"
+        );
         let before = first.group_metadata().expect("a group");
         assert_eq!(before.member_id.len(), 22, "expected a client-generated member ID: {before:?}");
         let mut second = Consumer::new(config()).expect("the config is valid");
@@ -70,7 +76,11 @@ async fn remaining_members_take_over_partitions() {
         node.write(name, 3, 60..62).await;
         let mut read = values(&read(&mut second, 4).await);
         read.sort_unstable();
-        assert_eq!(read, [50, 51, 60, 61], "{name}: the new owner resumes from the committed offsets");
+        assert_eq!(
+            read,
+            [50, 51, 60, 61],
+            "{name}: the new owner resumes from the committed offsets"
+        );
         second.close(POLL).await.expect("close succeeds");
     }
 }

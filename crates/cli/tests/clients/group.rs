@@ -207,16 +207,25 @@ async fn offsets_of_revoked_partitions_are_committed_before_a_member_leaves() {
         ConsumerConfig { auto_commit: None, ..config(&node, "g", &[Assignor::CooperativeSticky]) };
     for leaves in [true, false] {
         let mut first = Consumer::new(config.clone()).expect("the config is valid");
-        first.subscribe_with_listener(["t"], CommitOnRevoke(true)).await.expect("subscribe succeeds");
+        first
+            .subscribe_with_listener(["t"], CommitOnRevoke(true))
+            .await
+            .expect("subscribe succeeds");
         let mut second = Consumer::new(config.clone()).expect("the config is valid");
         let timeout = tokio::time::Instant::now() + POLL;
         while first.assignment().len() < 4 {
-            assert!(tokio::time::Instant::now() < timeout, "timed out waiting for the first member's assignment");
+            assert!(
+                tokio::time::Instant::now() < timeout,
+                "timed out waiting for the first member's assignment"
+            );
             first.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
         }
         second.subscribe(["t"]).await.expect("subscribe succeeds");
         while first.assignment().len() == 4 {
-            assert!(tokio::time::Instant::now() < timeout, "timed out waiting for a partition to be revoked");
+            assert!(
+                tokio::time::Instant::now() < timeout,
+                "timed out waiting for a partition to be revoked"
+            );
             second.poll(Duration::from_millis(20)).await.expect("the poll succeeds");
             first.poll(Duration::ZERO).await.expect("the poll succeeds");
         }

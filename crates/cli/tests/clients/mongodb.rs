@@ -74,7 +74,9 @@ impl Mongo {
             connection.io_timeout = deployment.uri.socket_timeout;
             connection.run(database, Document::parse(command).expect(command)).await
         });
-        reply.unwrap_or_else(|failure| Document::from_field("failure", failure.error.message.as_str()))
+        reply.unwrap_or_else(|failure| {
+            Document::from_field("failure", failure.error.message.as_str())
+        })
     }
 
     fn run(&self, database: &str, command: &str) {
@@ -151,7 +153,8 @@ fn quick_start_works_as_pasted_and_streams_survive_their_collections() {
         poll.await.time.ms=100
         batch.size=1
         server.api.version=1"#;
-    platform.configure("all", &format!("{SOURCE}\n{}\n{everything}\n{STRING_CONVERTERS}", mongo.uri()));
+    platform
+        .configure("all", &format!("{SOURCE}\n{}\n{everything}\n{STRING_CONVERTERS}", mongo.uri()));
     await_offset(&platform, "all", r#""HEARTBEAT":"true""#);
     mongo.run("other", "{delete: 'c', deletes: [{q: {_id: 7}, limit: 1}]}");
     let records = platform.read("all", |records| records.len() >= 3);
@@ -177,8 +180,11 @@ fn a_copy_follows_its_collection_over_crashes_bad_records_and_new_fields() {
     mongo.insert("d", "a", 0..300, "old: NumberDecimal('1.50'), at: {$date: -5}, n: NumberLong(1)");
     mongo.run("d", "{create: 'b', validator: {bad: {$exists: false}}}");
     let source = "database=d\ncollection=a\nstartup.mode=copy_existing\npoll.max.batch.size=7";
-    platform.configure("source", &format!("{SOURCE}\n{}\n{source}\n{STRING_CONVERTERS}", mongo.uri()));
-    let sink = format!("topics=d.a\ndatabase=d\ncollection=b\n{EVENTS}\n{STRING_CONVERTERS}\n{DEAD_LETTERS}");
+    platform
+        .configure("source", &format!("{SOURCE}\n{}\n{source}\n{STRING_CONVERTERS}", mongo.uri()));
+    let sink = format!(
+        "topics=d.a\ndatabase=d\ncollection=b\n{EVENTS}\n{STRING_CONVERTERS}\n{DEAD_LETTERS}"
+    );
     platform.configure("sink", &format!("{SINK}\n{}\n{sink}", mongo.uri()));
     mongo.expect_copy("d", "a", "b");
 

@@ -35,7 +35,8 @@ impl Mosquitto {
             "user root\nlog_type all\npassword_file passwords\n{extra}\nlistener {} 127.0.0.1\n",
             server.port
         );
-        std::fs::write(server.directory().join("mosquitto.conf"), config).expect("the write succeeds");
+        std::fs::write(server.directory().join("mosquitto.conf"), config)
+            .expect("the write succeeds");
         server.start(&program, &["-c".to_owned(), "mosquitto.conf".to_owned()]);
         Some(Mosquitto(server))
     }
@@ -110,7 +111,10 @@ fn quick_starts_work_as_pasted_and_over_tls() {
         format!("{SOURCE}\n{pasted}\nmqtt.topics=my-mqtt-topic\nkafka.topic=mqtt-source-1");
     platform.configure("source-mqtt", &source);
     platform.configure("wrong", &format!("{source}\nmqtt.password=xyzzy"));
-    platform.configure("sink-mqtt", &format!("{SINK}\n{pasted}\ntopics=sink-messages\n{STRING_CONVERTERS}"));
+    platform.configure(
+        "sink-mqtt",
+        &format!("{SINK}\n{pasted}\ntopics=sink-messages\n{STRING_CONVERTERS}"),
+    );
     server.wait_for_log("Sending SUBACK", 1);
     server.run("mosquitto_pub", "-t my-mqtt-topic -m sample-msg-1");
     let record = platform.read("mqtt-source-1", |records| !records.is_empty()).remove(0);

@@ -59,7 +59,12 @@ impl Database {
         let mut install = Command::new(program("mariadb-install-db", "mariadb-server")?);
         install.args(["--no-defaults", "--skip-test-db", "--skip-name-resolve"]);
         install.arg("--auth-root-authentication-method=normal").args(small(true));
-        Database::start(&daemon, FILES.get_or_init(|| initial_data_directory(&daemon, install)), true, options)
+        Database::start(
+            &daemon,
+            FILES.get_or_init(|| initial_data_directory(&daemon, install)),
+            true,
+            options,
+        )
     }
 
     /// Starts MySQL with additional options, or returns `None` if it is not installed.

@@ -33,7 +33,11 @@ async fn a_bucket_keeps_the_contract_and_names_what_is_wrong() {
     let store = bucket.store("below/this");
     let started_at = Instant::now();
     while let Err(error) = store.list("", None).await {
-        assert!(started_at.elapsed() < Duration::from_secs(120), "{error}\n{}", bucket.server.log());
+        assert!(
+            started_at.elapsed() < Duration::from_secs(120),
+            "{error}\n{}",
+            bucket.server.log()
+        );
     }
     contract::check(store.clone(), 3).await;
 

@@ -205,9 +205,11 @@ fn types_and_bad_records(fixture: &Fixture) -> Value {
         let types = ["count", "price", "at", "note"].map(|field| fixture.type_of(index, field));
         assert_eq!(types, ["integer", "double", "date", "text"], "{index}");
     }
-    let dead_letters = wait(|| Some(fixture.dead_letters("dead")).filter(|dead_letters| dead_letters.len() >= 3));
+    let dead_letters =
+        wait(|| Some(fixture.dead_letters("dead")).filter(|dead_letters| dead_letters.len() >= 3));
     let count = |dead_letter: &String| {
-        serde_json::from_str::<Value>(dead_letter).expect("valid JSON")["payload"]["count"].to_string()
+        serde_json::from_str::<Value>(dead_letter).expect("valid JSON")["payload"]["count"]
+            .to_string()
     };
     let mut counts: Vec<String> = dead_letters.iter().map(count).collect();
     counts.sort_unstable();
@@ -241,8 +243,10 @@ fn visits(count: usize) -> Value {
 fn data_stream(fixture: &Fixture) {
     fixture.write("hits", vec![(None, order(0))]);
     fixture.expect("web-visits", &visits(1));
-    let streams =
-        fixture.engine.request("GET", "/_data_stream/web-visits", None).expect("the server responds");
+    let streams = fixture
+        .engine
+        .request("GET", "/_data_stream/web-visits", None)
+        .expect("the server responds");
     assert_eq!(streams["data_streams"][0]["template"], "web-visits-connector-data-stream-template");
     assert_eq!(fixture.type_of("web-visits", "count"), "integer");
 }
@@ -261,7 +265,10 @@ fn crashes(fixture: &mut Fixture, mut orders: Value) {
     fixture.expect("web-visits", &visits(2));
     round(fixture, 2);
     fixture.engine.server.kill();
-    assert!(TcpStream::connect(fixture.engine.address()).is_err(), "the JVM is still running after being killed");
+    assert!(
+        TcpStream::connect(fixture.engine.address()).is_err(),
+        "the JVM is still running after being killed"
+    );
     round(fixture, 3);
     fixture.worker = None;
     // The new worker has to wait for the server.
@@ -276,6 +283,10 @@ fn crashes(fixture: &mut Fixture, mut orders: Value) {
     fixture.expect("current", &orders);
     fixture.expect("users", &Value::Object(users));
     fixture.expect("web-visits", &visits(4));
-    assert_eq!(fixture.dead_letters("late"), Vec::<String>::new(), "redelivered records do not conflict");
+    assert_eq!(
+        fixture.dead_letters("late"),
+        Vec::<String>::new(),
+        "redelivered records do not conflict"
+    );
     assert!(!fixture.statuses().contains("FAILED"), "{}", fixture.statuses());
 }

@@ -2,8 +2,8 @@
 
 mod copies;
 mod documented;
+mod exactly_once;
 mod life;
-mod once;
 mod queries;
 mod recovery;
 mod signals;

@@ -7,7 +7,9 @@ use std::process::Command;
 use ottla_client::producer::ProducerRecord;
 
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, output, until};
+use crate::stores::{
+    DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, output, until,
+};
 
 const CLASS: &str = "connector.class=com.redis.kafka.connect.RedisSinkConnector";
 const PLAIN_JSON: &str = "key.converter=org.apache.kafka.connect.storage.StringConverter
@@ -83,7 +85,10 @@ fn quick_start_and_each_kind_of_key_work_as_pasted() {
     for field in ["viewtime 1451", "userid User_6", "pageid Page_35"] {
         assert!(entry.contains(field), "{entry}");
     }
-    until(|| redis.query("TTL pageviews"), |seconds| seconds.starts_with("35") || seconds == "3600");
+    until(
+        || redis.query("TTL pageviews"),
+        |seconds| seconds.starts_with("35") || seconds == "3600",
+    );
     redis.expect("MGET string:scores:a string:scores:b string:scores:c", "2.5 -4");
     redis.expect("LRANGE list:scores 0 -1", "c b");
     redis.expect("SORT set:scores ALPHA", "b c");

@@ -483,7 +483,8 @@ async fn ids_of_deleted_schemas_are_not_reused_after_a_restart() {
     let registry = Registry::start(&node, &[]).expect("startup succeeds");
     let found = registry.request("GET", "/subjects/s/versions/1/schema", "").await;
     assert_eq!(found, r#"200 "int""#);
-    let response = registry.request("POST", "/subjects/u/versions", r#"{"schema":"\"string\""}"#).await;
+    let response =
+        registry.request("POST", "/subjects/u/versions", r#"{"schema":"\"string\""}"#).await;
     assert_members(&response, r#"{"id":3}"#);
 }
 
@@ -564,7 +565,9 @@ async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
         let request =
             request("POST", "/subjects/s/versions").header("Authorization", authorization);
         let request = request.body(schema).expect("the input is valid");
-        format_response(&exchange(&address, request, WAIT_TIMEOUT).await.expect("the server responds"))
+        format_response(
+            &exchange(&address, request, WAIT_TIMEOUT).await.expect("the server responds"),
+        )
     };
     assert!(register("Basic eve").await.starts_with("401 "));
     // alice:secret
@@ -715,7 +718,8 @@ async fn console_tools_write_and_read_records_with_schemas() {
         assert!(written.status.success(), "{written:?}");
         let subcommand = format!("{format}-console-consumer");
         let read = run(
-            &[&[subcommand.as_str()], &common[..], &["--from-beginning", "--max-messages", "1"]].concat(),
+            &[&[subcommand.as_str()], &common[..], &["--from-beginning", "--max-messages", "1"]]
+                .concat(),
             "",
         );
         // A deprecation warning for `--property` may come first.

@@ -119,7 +119,10 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
         );
         assert!(code == 200 && status.contains(reason), "{code} {status}");
         for response in [status, validated] {
-            assert!(!response.contains("xyzzy") && !response.contains(bucket::SECRET), "{response}");
+            assert!(
+                !response.contains("xyzzy") && !response.contains(bucket::SECRET),
+                "{response}"
+            );
         }
     }
 }

@@ -118,7 +118,8 @@ fn tools_and_connectors_read_and_write_ids_in_headers() {
         let subcommand = format!("{format}-console-producer");
         let schema = format!("value.schema={schema}");
         let settings = ["--property", &schema, "--property", &format!("value.{HEADERS}")];
-        let written = run(&[&[subcommand.as_str()], &common[..], &settings].concat(), "{\"id\":7}\n");
+        let written =
+            run(&[&[subcommand.as_str()], &common[..], &settings].concat(), "{\"id\":7}\n");
         assert!(written.status.success(), "{written:?}");
         let consume = |topic: &str, extra: &[&str]| {
             let subcommand = format!("{format}-console-consumer");

@@ -38,7 +38,10 @@ async fn data_with_rules_is_neither_written_nor_read_without_them() {
         let config =
             SerializerConfig { auto_register, use_latest, ..SerializerConfig::new(Field::Value) };
         let serializer = Serializer::new(registry.client(), schema(), config);
-        let error = serializer.serialize("t", &value).await.expect_err("the encryption rule cannot be executed");
+        let error = serializer
+            .serialize("t", &value)
+            .await
+            .expect_err("the encryption rule cannot be executed");
         assert!(error.to_string().contains(MISSING_EXECUTOR_ERROR), "{error}");
     }
     let disabled = [("rule.executors.pii.disabled".to_owned(), "true".to_owned())].into();
@@ -48,7 +51,10 @@ async fn data_with_rules_is_neither_written_nor_read_without_them() {
     let bytes = serializer.serialize("t", &value).await.expect("the rule is disabled");
 
     let deserializer = Deserializer::new(registry.client(), Field::Value);
-    let error = deserializer.deserialize_json("t", &bytes).await.expect_err("the value cannot be decrypted");
+    let error = deserializer
+        .deserialize_json("t", &bytes)
+        .await
+        .expect_err("the value cannot be decrypted");
     assert!(error.to_string().contains(MISSING_EXECUTOR_ERROR), "{error}");
     // As Confluent's manual advises for readers without the key.
     let other = register(&registry, "u-value", r#","onFailure":"ERROR,NONE""#).await;

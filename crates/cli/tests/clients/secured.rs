@@ -231,8 +231,16 @@ async fn client_errors(address: &str, settings: &Settings) -> [Error; 3] {
     let mut consumer = Consumer::new(config).expect("the config is valid");
     consumer.subscribe(["t"]).await.expect("subscribe succeeds");
     let polled = consumer.poll(POLL).await;
-    assert!(started_at.elapsed() < Duration::from_secs(20), "{settings:?}: {:?}", started_at.elapsed());
-    [listed.expect_err("the request is rejected"), sent.expect_err("the request is rejected"), polled.expect_err("the request is rejected")]
+    assert!(
+        started_at.elapsed() < Duration::from_secs(20),
+        "{settings:?}: {:?}",
+        started_at.elapsed()
+    );
+    [
+        listed.expect_err("the request is rejected"),
+        sent.expect_err("the request is rejected"),
+        polled.expect_err("the request is rejected"),
+    ]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

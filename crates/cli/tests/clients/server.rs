@@ -21,9 +21,14 @@ const PORTS: Range<u16> = 20_000..32_000;
 /// Finds a program. If it is not installed, returns `None` and prints the `skipped:` line that
 /// makes `cargo xtask test` report the calling test as skipped.
 pub fn program(name: &str, package: &str) -> Option<PathBuf> {
-    let lists = [std::env::var_os(SERVER_PATH_VARIABLE), std::env::var_os("PATH"), Some("/usr/sbin".into())];
+    let lists = [
+        std::env::var_os(SERVER_PATH_VARIABLE),
+        std::env::var_os("PATH"),
+        Some("/usr/sbin".into()),
+    ];
     let mut directories = lists.iter().flatten().flat_map(std::env::split_paths);
-    let found = directories.find_map(|directory| Some(directory.join(name)).filter(|path| path.is_file()));
+    let found =
+        directories.find_map(|directory| Some(directory.join(name)).filter(|path| path.is_file()));
     if found.is_none() {
         eprintln!("skipped: {name} is not installed ({package})");
     }

@@ -84,8 +84,8 @@ async fn start_sharing_servers(
 ) -> ([Server; 2], [BTreeSet<String>; 2]) {
     // An unresponsive member stays in its group for longer than the test takes.
     let settings = [&["ksql.streams.session.timeout.ms=60000"], settings].concat();
-    let servers =
-        [0, 1].map(|number| Server::start_with(node, &directories[number], &free_address(), &settings));
+    let servers = [0, 1]
+        .map(|number| Server::start_with(node, &directories[number], &free_address(), &settings));
     servers[0].run(
         "CREATE STREAM s (k STRING KEY, v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=4);
          CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k;",
@@ -153,8 +153,9 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     signal(&servers[1], "-STOP");
     for key in &own[0] {
         let query = format!("SELECT * FROM t WHERE k = '{key}';");
-        let found =
-            keys(&servers[0], &query, "{}", FAST_TIMEOUT).await.expect("the server responds in time");
+        let found = keys(&servers[0], &query, "{}", FAST_TIMEOUT)
+            .await
+            .expect("the server responds in time");
         assert_eq!(found, BTreeSet::from([key.clone()]));
     }
     let missing = keys(&servers[0], "SELECT * FROM t;", "{}", WAIT_TIMEOUT).await;

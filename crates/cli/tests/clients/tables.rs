@@ -113,7 +113,8 @@ impl IcebergNode {
         let started_at = Instant::now();
         let mut ticks = tokio::time::interval(Duration::from_millis(50));
         loop {
-            let (status, mut response) = self.request(&format!("GET {TABLES}/{topic}"), login, "").await;
+            let (status, mut response) =
+                self.request(&format!("GET {TABLES}/{topic}"), login, "").await;
             if status == 200 {
                 let table = serde_json::from_value(response["metadata"].take()).expect("a table");
                 let rows = rows::rows(&*self.store, &table).await;
@@ -334,7 +335,11 @@ async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() 
     }
     for login in ["", &basic("ann:b"), "Bearer none"] {
         for path in ["/v1/config", TABLES, &format!("{TABLES}/hers")] {
-            assert_eq!(lake.request(&format!("GET {path}"), login, "").await.0, 401, "{login} {path}");
+            assert_eq!(
+                lake.request(&format!("GET {path}"), login, "").await.0,
+                401,
+                "{login} {path}"
+            );
         }
     }
     let (status, error) = lake.request("POST /v1/oauth/tokens", "", &format!("{form}b")).await;

@@ -50,7 +50,9 @@ fn cluster_tools_output_matches_apache_kafka() {
         } else if let Some(wait) = line.strip_prefix("wait ") {
             let (text, tool) = wait.split_once(' ').expect("the expected text and a tool");
             let since = Instant::now();
-            while !format_output(&run(command(&node, tool, directory.path()), ""), &node).contains(text) {
+            while !format_output(&run(command(&node, tool, directory.path()), ""), &node)
+                .contains(text)
+            {
                 assert!(since.elapsed() < WAIT_TIMEOUT, "timed out waiting for {text}: {tool}");
             }
         } else {

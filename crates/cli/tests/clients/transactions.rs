@@ -118,7 +118,11 @@ async fn only_committed_records_are_read_committed() {
             }
         }
         let epoch = description(&node, &topic).await.producer_epoch;
-        assert_eq!(epoch > 0, version == 2, "{version}: only version 2 bumps the epoch for each transaction");
+        assert_eq!(
+            epoch > 0,
+            version == 2,
+            "{version}: only version 2 bumps the epoch for each transaction"
+        );
         producer.begin_transaction().expect("the transaction begins");
         send(&producer, &topic, 100..103).await;
         producer.flush().await;

@@ -105,8 +105,9 @@ fn pattern(text: &str) -> Regex {
 
 /// Replaces values that vary between runs with the placeholders used in the captured files.
 fn normalize(text: &str, names: &[(&str, &str)]) -> Vec<String> {
-    static PATTERNS: LazyLock<Vec<(Regex, &str)>> =
-        LazyLock::new(|| VOLATILE_PATTERNS.iter().map(|(text, name)| (pattern(text), *name)).collect());
+    static PATTERNS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
+        VOLATILE_PATTERNS.iter().map(|(text, name)| (pattern(text), *name)).collect()
+    });
     static COLUMN: LazyLock<Regex> = LazyLock::new(|| pattern(MEMBER));
     let mut text = text.to_owned();
     for (value, name) in names.iter().filter(|(value, _)| !value.is_empty()) {

@@ -53,7 +53,8 @@ async fn implicit_poll_accepts_the_records_before_and_close_releases_the_last() 
     let records = poll(&mut consumer, &[(0, 1), (1, 1)]).await;
     assert_eq!(records[1].value_str(), Some("1"));
     assert_eq!(consumer.acquisition_lock_timeout(), Some(Duration::from_secs(30)));
-    let error = consumer.acknowledge(&records[0], Accept).expect_err("the acknowledgment mode is implicit");
+    let error =
+        consumer.acknowledge(&records[0], Accept).expect_err("the acknowledgment mode is implicit");
     assert_eq!(error.to_string(), "Implicit acknowledgement of delivery is being used.");
     node.write(TOPIC, 0, 2..3).await;
     poll(&mut consumer, &[(2, 1)]).await;
@@ -74,7 +75,9 @@ async fn explicit_decisions_take_effect_and_reach_the_callback() {
     let mut consumer = subscribed(explicit(&node)).await;
     let (sender, commits) = mpsc::channel();
     consumer.set_acknowledgement_commit_callback(move |commit| {
-        sender.send(commit.result.map(|()| commit.offsets).expect("stored")).expect("the receiver is still open");
+        sender
+            .send(commit.result.map(|()| commit.offsets).expect("stored"))
+            .expect("the receiver is still open");
     });
     let records = poll(&mut consumer, &[(0, 1), (1, 1), (2, 1), (3, 1)]).await;
     consumer.acknowledge(&records[1], Reject).expect("the record is acquired");
@@ -197,6 +200,10 @@ async fn group_of_another_type_is_rejected_by_the_poll() {
         member.poll(Duration::from_millis(20)).await.expect("a member");
     }
     let config = ShareConsumerConfig { group_id: "readers".to_owned(), ..implicit(&node) };
-    let error = subscribed(config).await.poll(WAIT_TIMEOUT).await.expect_err("the ID belongs to a consumer group");
+    let error = subscribed(config)
+        .await
+        .poll(WAIT_TIMEOUT)
+        .await
+        .expect_err("the ID belongs to a consumer group");
     assert_eq!(error.code(), Some(ErrorCode::GroupIdNotFound));
 }

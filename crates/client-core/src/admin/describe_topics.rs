@@ -165,7 +165,8 @@ fn add_page(
         results.push((key, Err(error)));
         return;
     }
-    let partitions = page.partitions.into_iter().map(|partition| partition_description(partition, nodes));
+    let partitions =
+        page.partitions.into_iter().map(|partition| partition_description(partition, nodes));
     match results.last_mut() {
         // A topic that does not fit in one page continues on the next.
         Some((last, Ok(description))) if *last == key => description.partitions.extend(partitions),

@@ -242,7 +242,9 @@ fn decode_explanation(
 }
 
 /// Builds an assignment from topic names and partition indexes.
-pub(super) fn member_partitions(topics: impl Iterator<Item = (String, Vec<i32>)>) -> MemberPartitions {
+pub(super) fn member_partitions(
+    topics: impl Iterator<Item = (String, Vec<i32>)>,
+) -> MemberPartitions {
     let mut partitions = Vec::new();
     for (name, indexes) in topics {
         let name: Arc<str> = name.into();

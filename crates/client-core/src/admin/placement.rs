@@ -144,7 +144,8 @@ impl Admin {
             timeout_ms: self.request_timeout_ms(),
             ..ElectLeadersRequest::default()
         };
-        let min_version = if kind == ElectionKind::Preferred { 0 } else { ELECTION_TYPE_MIN_VERSION };
+        let min_version =
+            if kind == ElectionKind::Preferred { 0 } else { ELECTION_TYPE_MIN_VERSION };
         let codes = |response: &ElectLeadersResponse| {
             let results = response.replica_election_results.iter();
             let each = results.flat_map(|topic| &topic.partition_result).map(|one| one.error_code);

@@ -39,7 +39,9 @@ impl Admin {
     ) -> Result<PerItem<TopicPartition, Vec<ActiveProducer>>, Error> {
         let queries: Vec<_> = partitions.iter().map(|key| (key.clone(), ())).collect();
         let Some(broker) = broker else {
-            return self.send_to_leaders("DescribeProducers", queries, describe_producers_on_broker).await;
+            return self
+                .send_to_leaders("DescribeProducers", queries, describe_producers_on_broker)
+                .await;
         };
         let results = describe_producers_on_broker(self.cluster().clone(), broker, queries).await?;
         Ok(in_order_of(partitions.iter().cloned(), results))

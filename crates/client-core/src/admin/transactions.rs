@@ -81,8 +81,10 @@ impl Admin {
         let image = self.cluster().refresh(Topics::None).await?;
         let mut listings = Vec::new();
         for broker in image.nodes.keys() {
-            listings
-                .push((*broker, list_transactions_on_broker(self.cluster(), *broker, filter).await?));
+            listings.push((
+                *broker,
+                list_transactions_on_broker(self.cluster(), *broker, filter).await?,
+            ));
         }
         Ok(listings)
     }
@@ -158,8 +160,7 @@ impl Admin {
     /// Writes an abort marker directly to the partition leader, bypassing the coordinator.
     pub async fn abort_transaction(&self, abort: &TransactionToAbort) -> Result<(), Error> {
         let query = (abort.partition.clone(), abort.clone());
-        let results =
-            self.send_to_leaders("WriteTxnMarkers", vec![query], abort_at_leader).await?;
+        let results = self.send_to_leaders("WriteTxnMarkers", vec![query], abort_at_leader).await?;
         for (_, response) in results {
             response?;
         }

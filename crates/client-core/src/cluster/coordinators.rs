@@ -56,7 +56,8 @@ impl Cluster {
         if let Some(node) = self.inner.coordinators.get(target) {
             return Ok(node);
         }
-        let (response, version) = self.send_to_any(&|version| build_request(version, key_type, key)).await?;
+        let (response, version) =
+            self.send_to_any(&|version| build_request(version, key_type, key)).await?;
         let node = parse_response(response, version, key)?;
         self.inner.coordinators.insert(target, node.clone());
         Ok(node)
@@ -84,7 +85,11 @@ fn build_request(version: i16, key_type: i8, key: &str) -> FindCoordinatorReques
     }
 }
 
-fn parse_response(response: FindCoordinatorResponse, version: i16, key: &str) -> Result<Node, Error> {
+fn parse_response(
+    response: FindCoordinatorResponse,
+    version: i16,
+    key: &str,
+) -> Result<Node, Error> {
     if version < BATCHED_MIN_VERSION {
         ApiError::check(response.error_code, response.error_message)?;
         let id = response.node_id;

@@ -202,7 +202,9 @@ impl Pool {
                 // and this is the error to report. If the client has authenticated before, keep
                 // trying, because a password or certificate rotation may be rolling through the
                 // brokers.
-                Err(error) if error.kind() == ErrorKind::Authentication && !self.has_authenticated() => {
+                Err(error)
+                    if error.kind() == ErrorKind::Authentication && !self.has_authenticated() =>
+                {
                     return Some(Err(error));
                 }
                 Err(error) => last = Some(Err(error)),

@@ -243,9 +243,11 @@ impl Cluster {
         *self.inner.fetched_at.lock() = None;
     }
 
-/// The former name of [`Self::invalidate_metadata`].
-#[deprecated(note = "use `invalidate_metadata`")]
-pub fn metadata_is_stale(&self) { self.invalidate_metadata() }
+    /// The former name of [`Self::invalidate_metadata`].
+    #[deprecated(note = "use `invalidate_metadata`")]
+    pub fn metadata_is_stale(&self) {
+        self.invalidate_metadata()
+    }
 
     /// Marks the metadata as stale and makes the next lookup query [several
     /// brokers](Self::metadata_from_several).

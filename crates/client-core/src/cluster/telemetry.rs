@@ -115,9 +115,10 @@ impl Cluster {
                 match self.any_connection().await {
                     Ok(connection) => {
                         type SubscriptionsRequest = GetTelemetrySubscriptionsRequest;
-                        connection
-                            .versions()
-                            .newest::<SubscriptionsRequest>(connection.address(), &SubscriptionsRequest::VERSIONS)?;
+                        connection.versions().newest::<SubscriptionsRequest>(
+                            connection.address(),
+                            &SubscriptionsRequest::VERSIONS,
+                        )?;
                         break;
                     }
                     Err(error) => retry.again(error).await?,

@@ -106,7 +106,12 @@ impl Meters {
 
     /// Returns the totals and their rates since the snapshot `before`. If `is_delta` is set, totals
     /// are relative to that snapshot.
-    pub(crate) fn counts(&self, before: &Totals, elapsed: Duration, is_delta: bool) -> Vec<DataPoint> {
+    pub(crate) fn counts(
+        &self,
+        before: &Totals,
+        elapsed: Duration,
+        is_delta: bool,
+    ) -> Vec<DataPoint> {
         let seconds = elapsed.as_secs_f64().max(0.001);
         let points = self.totals.iter().flat_map(|(name, total)| {
             let change = total - before.get(name).unwrap_or(&0);
@@ -124,7 +129,8 @@ impl Meters {
         client: ClientKind,
         node_at: impl Fn(&str) -> Option<i32>,
     ) -> Vec<DataPoint> {
-        let gauges = self.gauges.iter().map(|(name, level)| DataPoint::gauge(*name, "", *level as f64));
+        let gauges =
+            self.gauges.iter().map(|(name, level)| DataPoint::gauge(*name, "", *level as f64));
         let mut points: Vec<DataPoint> = gauges.collect();
         for (name, samples) in std::mem::take(&mut self.samples) {
             points.extend(samples.points(name));
@@ -145,7 +151,10 @@ impl Samples {
     }
 
     fn points(self, name: MetricName) -> [DataPoint; 2] {
-        [DataPoint::gauge(name, ".avg", self.sum / self.count), DataPoint::gauge(name, ".max", self.max)]
+        [
+            DataPoint::gauge(name, ".avg", self.sum / self.count),
+            DataPoint::gauge(name, ".max", self.max),
+        ]
     }
 }
 

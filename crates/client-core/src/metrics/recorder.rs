@@ -59,6 +59,11 @@ impl RequestMeter {
 impl RequestTimer {
     pub(crate) fn finish(self) {
         let Self { meter, api, started_at } = self;
-        meter.recorder.meters.lock().record_response(meter.client, &meter.address, api, started_at.elapsed());
+        meter.recorder.meters.lock().record_response(
+            meter.client,
+            &meter.address,
+            api,
+            started_at.elapsed(),
+        );
     }
 }

@@ -18,7 +18,7 @@ use ottla_wire::{ApiKey, ErrorCode, Message, Reader, Uuid, Writer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, WriteHalf, split};
 use tokio::sync::mpsc;
 
-use crate::cluster::{SimulatedCluster, ClusterState, TOPIC, advance_time};
+use crate::cluster::{ClusterState, SimulatedCluster, TOPIC, advance_time};
 use crate::{coordinator, fetch, share_group, transaction};
 
 const CLUSTER_ID: &str = "simulated";

@@ -10,7 +10,7 @@ use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{ClientConfig, Error, Target};
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time};
 use crate::network::{PipeNetwork, connect, connect_over};
 use crate::partition::Partition;
 

@@ -14,7 +14,9 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
+use crate::cluster::{
+    DataLoss, FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time,
+};
 use crate::network::connect;
 use crate::partition::Partition;
 
@@ -210,7 +212,9 @@ impl MemberRun {
             self.owned.lock().next = all.iter().map(|one| (one.partition, None)).collect();
         } else {
             consumer.subscribe([TOPIC]).await.expect("a topic");
-            consumer.set_rebalance_listener(OwnershipListener(Arc::clone(&self.owned))).expect("a subscription");
+            consumer
+                .set_rebalance_listener(OwnershipListener(Arc::clone(&self.owned)))
+                .expect("a subscription");
         }
         consumer
     }

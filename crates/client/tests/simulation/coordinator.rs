@@ -292,7 +292,8 @@ pub fn committed(
     let code = coordinator_error(simulated, node).map_or(0, ErrorCode::code);
     let state = simulated.state.lock();
     let groups = request.groups.iter().map(|requested| {
-        let partition_indexes = requested.topics.iter().flatten().flat_map(|topic| &topic.partition_indexes);
+        let partition_indexes =
+            requested.topics.iter().flatten().flat_map(|topic| &topic.partition_indexes);
         let partitions = partition_indexes.map(|index| OffsetFetchResponsePartitions {
             partition_index: *index,
             committed_offset: state.group.committed.get(index).copied().unwrap_or(-1),

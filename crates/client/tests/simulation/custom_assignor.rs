@@ -13,7 +13,7 @@ use ottla_client::{Bytes, Cluster, Error, ErrorCode, RebalanceListener, TopicPar
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
 /// Assigns each member the partition numbers that it requests in its user data.

@@ -7,7 +7,7 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 use ottla_client::{Admin, Cluster, TopicPartition};
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
 const ISOLATED_LEADER: i32 = 1;
@@ -67,7 +67,8 @@ fn consumer_does_not_rewind_on_an_isolated_leader() {
             let mut config = ConsumerConfig::new("n1:9092", None);
             config.offset_reset = OffsetReset::Earliest;
             let partition = TopicPartition::new(TOPIC, 0);
-            let mut consumer = Consumer::with_cluster(connect(&simulated, &config.client), config.clone());
+            let mut consumer =
+                Consumer::with_cluster(connect(&simulated, &config.client), config.clone());
             consumer.assign(std::slice::from_ref(&partition)).await.expect("not subscribed");
             assert_eq!(consumer.recv().await.expect("a record").offset, 0, "seed {seed}");
             isolate_leader(&simulated);

@@ -21,19 +21,19 @@
 
 mod broker;
 mod cluster;
+mod connectivity;
 mod consuming;
 mod coordinator;
-mod cut_off_leader;
+mod custom_assignor;
 mod fetch;
 mod group;
+mod isolated_leader;
 mod membership;
 mod network;
-mod one_by_one;
-mod own_assignor;
 mod partition;
 mod producing;
-mod reaching;
 mod read_replica;
+mod record_stream;
 mod share_group;
 mod sharing;
 mod topic_policy;

@@ -10,7 +10,7 @@ use ottla_client::consumer::group::{
 use ottla_client::{Bytes, ClientConfig, Error, ErrorCode};
 use tokio::time::timeout;
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, in_virtual_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, in_virtual_time};
 use crate::network::connect;
 
 /// Virtual time allowed for a change to reach every member.
@@ -194,7 +194,10 @@ fn membership_moves_with_its_coordinator() {
             state.coordinator = 3 - state.coordinator;
             state.coordinator
         };
-        assert!(timeout(CONVERGENCE_TIMEOUT, one.poll()).await.is_err(), "nothing changes for the member");
+        assert!(
+            timeout(CONVERGENCE_TIMEOUT, one.poll()).await.is_err(),
+            "nothing changes for the member"
+        );
         assert_eq!(one.metadata(), before);
         assert_eq!(simulated.state.lock().coordinator, moved_to);
         one.request_rejoin("test");

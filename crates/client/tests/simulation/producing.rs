@@ -9,7 +9,9 @@ use ottla_client::producer::{Acks, Producer, ProducerConfig, ProducerRecord, Rec
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
+use crate::cluster::{
+    DataLoss, FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time,
+};
 use crate::network::connect;
 
 /// Tolerance for timers and tasks.
@@ -89,7 +91,8 @@ impl ProducerScenario {
 impl ProducerScenario {
     /// Whether a record may expire even though the cluster has recovered.
     fn may_fail(&self) -> bool {
-        self.config.delivery_timeout < RECOVERY_TIMEOUT || self.config.client.retries < u32::from(u16::MAX)
+        self.config.delivery_timeout < RECOVERY_TIMEOUT
+            || self.config.client.retries < u32::from(u16::MAX)
     }
 }
 
@@ -103,8 +106,10 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     let simulated =
         SimulatedCluster::new(rng.clone(), scenario.nodes, scenario.partitions, scenario.faults);
     let simulated = Arc::new(simulated);
-    let producer =
-        Producer::with_cluster(connect(&simulated, &scenario.config.client), scenario.config.clone());
+    let producer = Producer::with_cluster(
+        connect(&simulated, &scenario.config.client),
+        scenario.config.clone(),
+    );
     let faults_task = {
         let kind = if scenario.has_sequence_errors {
             DataLoss::ForgottenProducers

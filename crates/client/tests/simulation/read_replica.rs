@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 use crate::partition::Partition;
 

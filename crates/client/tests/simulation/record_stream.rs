@@ -9,7 +9,7 @@ use futures_core::Stream;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
 async fn consumer(records: usize) -> Consumer {
@@ -19,7 +19,8 @@ async fn consumer(records: usize) -> Consumer {
         offset_reset: OffsetReset::Earliest,
         ..ConsumerConfig::new("n1:9092", None)
     };
-    let mut consumer = Consumer::with_cluster(connect(&Arc::new(simulated), &config.client), config);
+    let mut consumer =
+        Consumer::with_cluster(connect(&Arc::new(simulated), &config.client), config);
     consumer.assign(&[TopicPartition::new(TOPIC, 0)]).await.expect("not subscribed");
     consumer
 }
@@ -31,7 +32,11 @@ fn recv_moves_the_position_by_one_record() {
         for offset in 0..5 {
             assert_eq!(consumer.recv().await.expect("readable").offset, offset);
             let position = consumer.position(&TopicPartition::new(TOPIC, 0)).await;
-            assert_eq!(position.expect("the position is known"), offset + 1, "later records are not consumed yet");
+            assert_eq!(
+                position.expect("the position is known"),
+                offset + 1,
+                "later records are not consumed yet"
+            );
         }
     });
 }

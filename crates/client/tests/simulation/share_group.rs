@@ -16,7 +16,7 @@ use ottla_wire::{ErrorCode, Records};
 use tokio::time::Instant;
 
 use crate::broker::TOPIC_ID;
-use crate::cluster::{SimulatedCluster, ClusterState, advance_time};
+use crate::cluster::{ClusterState, SimulatedCluster, advance_time};
 use crate::coordinator::coordinator_error;
 use crate::partition::AppendedBatch;
 
@@ -81,7 +81,9 @@ pub fn heartbeat(
         0 if !has_topics => return error_response(ErrorCode::InvalidRequest),
         0 => {}
         _ if before.is_none() => return error_response(ErrorCode::UnknownMemberId),
-        _ if rng.chance_per_mille(faults / 4) => return error_response(ErrorCode::FencedMemberEpoch),
+        _ if rng.chance_per_mille(faults / 4) => {
+            return error_response(ErrorCode::FencedMemberEpoch);
+        }
         _ => {}
     }
     let partitions: Vec<i32> = all.filter(|_| !rng.chance_per_mille(faults)).collect();
@@ -199,7 +201,10 @@ pub fn acknowledge(
     if epoch == -1 {
         state.share_group.sessions.remove(&(node, member.to_owned()));
         let is_leader = |index: i32| state.partitions[index as usize].leader == Some(node);
-        state.share_group.locks.retain(|position, lock| lock.member != member || !is_leader(position.0));
+        state
+            .share_group
+            .locks
+            .retain(|position, lock| lock.member != member || !is_leader(position.0));
     }
     let topic =
         ShareAcknowledgeTopicResponse { topic_id: TOPIC_ID, partitions, ..Default::default() };
@@ -237,7 +242,10 @@ fn apply_acknowledgements(
     may_renew: bool,
 ) -> ErrorCode {
     let is_ordered = acknowledgements.windows(2).all(|pair| pair[0].1 < pair[1].0);
-    if acknowledgements.is_empty() || !is_ordered || !may_renew && acknowledgements.iter().any(|range| range.2 == RENEW) {
+    if acknowledgements.is_empty()
+        || !is_ordered
+        || !may_renew && acknowledgements.iter().any(|range| range.2 == RENEW)
+    {
         state.violations.push(format!("invalid acknowledgements {acknowledgements:?}"));
     }
     if state.partitions[index as usize].leader != Some(node) {
@@ -255,7 +263,9 @@ fn apply_acknowledgements(
         match code {
             RELEASE => {}
             RENEW => {
-                group.locks.insert(position, Lock { until: Instant::now() + LOCK_DURATION, ..lock });
+                group
+                    .locks
+                    .insert(position, Lock { until: Instant::now() + LOCK_DURATION, ..lock });
             }
             _ => {
                 group.finished.insert(position, code);

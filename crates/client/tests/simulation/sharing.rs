@@ -11,7 +11,9 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
+use crate::cluster::{
+    DataLoss, FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time,
+};
 use crate::network::connect;
 use crate::share_group::{ACCEPT, GAP, PartitionOffset, REJECT, RELEASE, RENEW, is_control};
 
@@ -115,8 +117,7 @@ impl Worker {
         let mut sent = 0;
         let reported = self.count_reports(&mut consumer);
         while !self.is_done() {
-            let Ok(records) =
-                timeout(rng.millis(0, 600), consumer.poll(rng.millis(0, 300))).await
+            let Ok(records) = timeout(rng.millis(0, 600), consumer.poll(rng.millis(0, 300))).await
             else {
                 continue;
             };
@@ -126,7 +127,10 @@ impl Worker {
                 self.report_violation(format!("a poll has returned {} records", records.len()));
             }
             let has_faults = Instant::now() < self.faults_end;
-            advance_time(rng.millis(0, if has_faults && rng.chance_per_mille(20) { 7000 } else { 10 })).await;
+            advance_time(
+                rng.millis(0, if has_faults && rng.chance_per_mille(20) { 7000 } else { 10 }),
+            )
+            .await;
             if has_faults && rng.chance_per_mille(20) {
                 break;
             }
@@ -146,7 +150,9 @@ impl Worker {
         }
         let reported = reported.load(Ordering::Relaxed);
         if reported != sent {
-            self.report_violation(format!("the callback has heard of {reported} of {sent} decisions"));
+            self.report_violation(format!(
+                "the callback has heard of {reported} of {sent} decisions"
+            ));
         }
         Ok(())
     }
@@ -160,9 +166,12 @@ impl Worker {
             counter.fetch_add(commit.offsets.len(), Ordering::Relaxed);
             for (offset, kind) in commit.offsets.into_iter().filter(|_| commit.result.is_ok()) {
                 let position = (commit.partition.partition, offset);
-                let ended = worker.simulated.state.lock().share_group.finished.get(&position).copied();
+                let ended =
+                    worker.simulated.state.lock().share_group.finished.get(&position).copied();
                 if [ACCEPT, REJECT].contains(&code(kind)) && ended != Some(code(kind)) {
-                    worker.report_violation(format!("{position:?} is reported as {kind:?}, and is {ended:?}"));
+                    worker.report_violation(format!(
+                        "{position:?} is reported as {kind:?}, and is {ended:?}"
+                    ));
                 }
             }
         });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
 
-use crate::cluster::{SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time};
+use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
 
 #[test]

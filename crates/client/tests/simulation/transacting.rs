@@ -7,7 +7,9 @@ use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::{DataLoss, SimRng, FaultRates, SimulatedCluster, TOPIC, in_virtual_time, advance_time};
+use crate::cluster::{
+    DataLoss, FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time,
+};
 use crate::network::connect;
 
 /// Virtual time within which every call must complete or time out.
@@ -27,8 +29,7 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     config.client.retry_backoff = rng.millis(1, 100);
     config.linger = rng.millis(0, 20);
     config.batch_size = rng.between(80, 500) as usize;
-    config.delivery_timeout =
-        config.linger + config.client.request_timeout + rng.millis(0, 60_000);
+    config.delivery_timeout = config.linger + config.client.request_timeout + rng.millis(0, 60_000);
     let rate = |high: u64| if rng.chance_per_mille(500) { rng.below(high) } else { 0 };
     let faults = FaultRates {
         retriable_error: rate(200),
@@ -52,7 +53,9 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     let faults_task = {
         let simulated = Arc::clone(&simulated);
         let fault_interval = rng.millis(20, 1500);
-        tokio::spawn(async move { simulated.inject_faults(fault_interval, DataLoss::Retention).await })
+        tokio::spawn(
+            async move { simulated.inject_faults(fault_interval, DataLoss::Retention).await },
+        )
     };
     let mut run = Run { producer, rng, partitions, next: 0, expected: Vec::new() };
     let mut result = run.init().await;

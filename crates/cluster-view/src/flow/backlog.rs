@@ -6,7 +6,7 @@ use ottla_client::{Admin, Error};
 
 use crate::groups::{self, Position};
 use crate::timeouts::with_timeout;
-use crate::topics::{online_partitions, offsets};
+use crate::topics::{offsets, online_partitions};
 
 /// Returns a group's positions in all partitions of `topics`.
 ///
@@ -24,7 +24,8 @@ pub async fn backlog(
         let partitions: Vec<_> = known.flat_map(online_partitions).collect();
         offsets(admin, &partitions).await
     };
-    let (group, logs) = try_join(groups::find(admin, group), with_timeout("ListOffsets", logs)).await?;
+    let (group, logs) =
+        try_join(groups::find(admin, group), with_timeout("ListOffsets", logs)).await?;
     let known = group.map(|group| group.positions).unwrap_or_default();
     let position =
         |(partition, log)| match known.binary_search_by(|item| item.partition.cmp(&partition)) {

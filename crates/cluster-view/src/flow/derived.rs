@@ -119,7 +119,8 @@ async fn search(
         isolation: IsolationLevel::ReadCommitted,
     };
     let mut search =
-        Search::open(&source, StartPosition::Time(origin.timestamp.max(0)), &Cursor::default()).await?;
+        Search::open(&source, StartPosition::Time(origin.timestamp.max(0)), &Cursor::default())
+            .await?;
     let mut read = 0;
     while !search.is_done() {
         if read == READ_MAX || found.len() == FOUND_MAX {

@@ -37,7 +37,9 @@ impl Neighbor {
                 && records.partition == partition.partition
                 && records.offsets.contains(&offset)
         };
-        if let Some(failure) = self.failures.iter().find(|item| item.records.iter().any(contains_record)) {
+        if let Some(failure) =
+            self.failures.iter().find(|item| item.records.iter().any(contains_record))
+        {
             return RecordStatus::Failed {
                 cause: failure.cause.clone(),
                 is_single_record: failure.is_single_record(),
@@ -46,7 +48,9 @@ impl Neighbor {
         let is_match = |entry: &&SkippedRecord| {
             self.kind == NeighborKind::Query
                 && entry.query == self.name
-                && entry.record.as_ref().is_some_and(|(key, record_offset)| key == partition && *record_offset == offset)
+                && entry.record.as_ref().is_some_and(|(key, record_offset)| {
+                    key == partition && *record_offset == offset
+                })
         };
         if let Some(entry) = skipped.iter().find(is_match) {
             return RecordStatus::Skipped { reason: entry.reason.clone() };
@@ -64,7 +68,7 @@ impl Neighbor {
         let rate = position.read_rate.filter(|rate| *rate > 0.0 && !self.has_failed);
         RecordStatus::Pending {
             before,
-            in_ms: rate.map(|rate| (before as f64 / rate * 1000.0) as i64),
+            eta_ms: rate.map(|rate| (before as f64 / rate * 1000.0) as i64),
         }
     }
 }
@@ -92,11 +96,14 @@ mod tests {
         let expected = [
             RecordStatus::Skipped { reason: "bad".to_owned() },
             RecordStatus::Read { committed_at_ms: None },
-            RecordStatus::Pending { before: 0, in_ms: Some(0) },
+            RecordStatus::Pending { before: 0, eta_ms: Some(0) },
             RecordStatus::Failed { cause: "no".to_owned(), is_single_record: false },
-            RecordStatus::Pending { before: 4, in_ms: Some(2000) },
+            RecordStatus::Pending { before: 4, eta_ms: Some(2000) },
         ];
-        assert_eq!([3, 9, 10, 13, 14].map(|offset| reader.record_status(&zero, offset, &skipped)), expected);
+        assert_eq!(
+            [3, 9, 10, 13, 14].map(|offset| reader.record_status(&zero, offset, &skipped)),
+            expected
+        );
         assert_eq!(reader.record_status(&item, 12, &skipped), RecordStatus::Unknown);
     }
 }

@@ -167,9 +167,11 @@ impl Batch<'_> {
         }
         let request = DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
         for response in self.cluster.call(self.broker, &request).await?.groups {
-            let Some(group) =
-                self.group_for_response(&response.group_id, response.error_code, response.error_message)
-            else {
+            let Some(group) = self.group_for_response(
+                &response.group_id,
+                response.error_code,
+                response.error_message,
+            ) else {
                 continue;
             };
             for topic in response.topics {

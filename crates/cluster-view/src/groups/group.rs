@@ -155,7 +155,10 @@ impl Group {
     /// Returns the number of partitions that have a committed offset but unknown lag.
     #[must_use]
     pub fn unknown_lags(&self) -> usize {
-        self.positions.iter().filter(|position| position.committed.is_some() && position.lag().is_none()).count()
+        self.positions
+            .iter()
+            .filter(|position| position.committed.is_some() && position.lag().is_none())
+            .count()
     }
 
     /// Returns the records read per second.
@@ -234,7 +237,9 @@ impl Position {
 impl Trend {
     /// Returns the combined trend of `positions`, or `None` if the brokers do not report rates.
     pub fn from_positions<'a>(positions: impl IntoIterator<Item = &'a Position>) -> Option<Self> {
-        let known = |position: &Position| Some((position.lag()? as f64, position.read_rate?, position.write_rate?));
+        let known = |position: &Position| {
+            Some((position.lag()? as f64, position.read_rate?, position.write_rate?))
+        };
         let sum = |sum: (f64, f64, f64), position: (f64, f64, f64)| {
             (sum.0 + position.0, sum.1 + position.1, sum.2 + position.2)
         };

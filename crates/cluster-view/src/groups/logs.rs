@@ -31,7 +31,8 @@ pub(super) async fn add_log_offsets(admin: &Admin, groups: &mut [Group]) {
         return;
     }
     let (logs, rates) =
-        join(topics::offsets_with_timeout(admin, &partitions), traffic::rates(admin, &partitions)).await;
+        join(topics::offsets_with_timeout(admin, &partitions), traffic::rates(admin, &partitions))
+            .await;
     for position in groups.iter_mut().flat_map(|group| &mut group.positions) {
         position.log = logs.get(&position.partition).cloned();
         position.write_rate = rates.get(&position.partition).map(|rates| rates.records_in);
@@ -59,7 +60,8 @@ pub(crate) async fn offsets_at(
 /// no records, needs no Read permission, and works with any broker.
 pub async fn time_lags(admin: &Admin, positions: &[Position]) -> HashMap<TopicPartition, i64> {
     let now_ms = admin.cluster().now_ms();
-    let mut searches: HashMap<_, _> = positions.iter().filter_map(AgeSearch::for_position).collect();
+    let mut searches: HashMap<_, _> =
+        positions.iter().filter_map(AgeSearch::for_position).collect();
     let mut ages = HashMap::new();
     for _ in 0..SEARCH_STEPS {
         let times = searches

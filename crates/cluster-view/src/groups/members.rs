@@ -42,9 +42,18 @@ pub(super) async fn describe_classic_groups(batch: &mut Batch<'_>) -> Result<(),
         if let Some(group) = batch.group(&response.group_id) {
             apply_explanation(group, &response.unknown_tagged_fields);
         }
-        let group = batch.group_for_response(&response.group_id, response.error_code, response.error_message);
+        let group = batch.group_for_response(
+            &response.group_id,
+            response.error_code,
+            response.error_message,
+        );
         let Some(group) = group.filter(|group| group.kind == GroupKind::Classic) else { continue };
-        describe(group, response.group_state, response.protocol_data, response.authorized_operations);
+        describe(
+            group,
+            response.group_state,
+            response.protocol_data,
+            response.authorized_operations,
+        );
         let is_consumer_protocol = response.protocol_type == "consumer";
         group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
@@ -71,12 +80,20 @@ pub(super) async fn describe_consumer_groups(batch: &mut Batch<'_>) -> Result<()
         return Ok(());
     }
     for response in batch.cluster.call(batch.broker, &request).await?.groups {
-        let Some(group) = batch.group_for_response(&response.group_id, response.error_code, response.error_message)
-        else {
+        let Some(group) = batch.group_for_response(
+            &response.group_id,
+            response.error_code,
+            response.error_message,
+        ) else {
             continue;
         };
         apply_explanation(group, &response.unknown_tagged_fields);
-        describe(group, response.group_state, response.assignor_name, response.authorized_operations);
+        describe(
+            group,
+            response.group_state,
+            response.assignor_name,
+            response.authorized_operations,
+        );
         group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: member.instance_id,
@@ -100,11 +117,19 @@ pub(super) async fn describe_share_groups(batch: &mut Batch<'_>) -> Result<(), E
         return Ok(());
     }
     for response in batch.cluster.call(batch.broker, &request).await?.groups {
-        let Some(group) = batch.group_for_response(&response.group_id, response.error_code, response.error_message)
-        else {
+        let Some(group) = batch.group_for_response(
+            &response.group_id,
+            response.error_code,
+            response.error_message,
+        ) else {
             continue;
         };
-        describe(group, response.group_state, response.assignor_name, response.authorized_operations);
+        describe(
+            group,
+            response.group_state,
+            response.assignor_name,
+            response.authorized_operations,
+        );
         group.members.extend(response.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: None,
@@ -128,8 +153,11 @@ pub(super) async fn describe_streams_groups(batch: &mut Batch<'_>) -> Result<(),
         return Ok(());
     }
     for response in batch.cluster.call(batch.broker, &request).await?.groups {
-        let Some(group) = batch.group_for_response(&response.group_id, response.error_code, response.error_message)
-        else {
+        let Some(group) = batch.group_for_response(
+            &response.group_id,
+            response.error_code,
+            response.error_message,
+        ) else {
             continue;
         };
         let assignor = response.assignor_name.unwrap_or_default();

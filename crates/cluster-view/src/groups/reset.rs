@@ -65,7 +65,11 @@ pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Pos
 ///
 /// # Errors
 /// Fails if any partition leader does not respond, because a partial reset would be surprising.
-pub async fn plan(admin: &Admin, positions: &[Position], target: ResetTarget) -> Result<ResetPlan, Error> {
+pub async fn plan(
+    admin: &Admin,
+    positions: &[Position],
+    target: ResetTarget,
+) -> Result<ResetPlan, Error> {
     let found = match target {
         ResetTarget::Time(time_ms) => {
             let queries =
@@ -102,7 +106,9 @@ pub async fn apply(admin: &Admin, group: &Group, plan: &ResetPlan) -> Result<(),
 /// Fails if a member is subscribed to the topic or the user is not authorized.
 pub async fn delete_offsets(admin: &Admin, group: &Group, topic: &str) -> Result<(), Error> {
     if group.kind == GroupKind::Share {
-        return first_error(admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??);
+        return first_error(
+            admin.delete_share_group_offsets(&group.id, &[topic.to_owned()]).await??,
+        );
     }
     let partitions: Vec<_> = group
         .positions

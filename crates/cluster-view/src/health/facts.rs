@@ -157,7 +157,11 @@ impl Facts {
         let partitions = match (all, under_replicated) {
             (0, _) => pluralize(all, "partition"),
             (_, 0) => format!("{} in sync", pluralize(all, "partition")),
-            _ => format!("{} of {} not in sync", count(under_replicated), pluralize(all, "partition")),
+            _ => format!(
+                "{} of {} not in sync",
+                count(under_replicated),
+                pluralize(all, "partition")
+            ),
         };
         [
             pluralize(self.nodes.len(), "node"),
@@ -196,8 +200,8 @@ impl Facts {
             quorum.is_some_and(|quorum| quorum.voters.iter().any(|voter| voter.id == id));
         let is_active = quorum.is_some_and(|quorum| quorum.leader_id == id);
         let node = self.nodes.get(&id);
-        let is_unresponsive =
-            node.is_some_and(|node| node.request_error.is_some()) || self.unavailable_voters().contains(&id);
+        let is_unresponsive = node.is_some_and(|node| node.request_error.is_some())
+            || self.unavailable_voters().contains(&id);
         let is_fenced = node.is_some_and(|node| node.is_fenced);
         let words = [
             (node.is_some_and(|node| node.address.is_some()), "broker"),
@@ -216,8 +220,9 @@ impl Facts {
     pub(super) fn unavailable_voters(&self) -> Vec<i32> {
         let Some(Ok(quorum)) = &self.quorum else { return Vec::new() };
         let followers = quorum.voters.iter().filter(|voter| voter.id != quorum.leader_id);
-        let absent = followers
-            .filter(|voter| self.since_last_fetch_ms(voter.id).is_none_or(|ms| ms > VOTER_TIMEOUT_MS));
+        let absent = followers.filter(|voter| {
+            self.since_last_fetch_ms(voter.id).is_none_or(|ms| ms > VOTER_TIMEOUT_MS)
+        });
         absent.map(|voter| voter.id).collect()
     }
 
@@ -300,7 +305,9 @@ pub(super) mod examples {
     pub(in crate::health) fn lines(facts: &Facts) -> Vec<String> {
         let findings = crate::health::rules::findings(facts).into_iter();
         findings
-            .map(|item| format!("{} {} {}: {}", item.label(), item.subject, item.summary, item.cause))
+            .map(|item| {
+                format!("{} {} {}: {}", item.label(), item.subject, item.summary, item.cause)
+            })
             .collect()
     }
 }

@@ -37,7 +37,8 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
         image: Arc::clone(&image),
         ..Facts::default()
     };
-    let [mut facts, mut replication_facts, mut group_facts, mut service_facts] = [(); 4].map(|()| blank());
+    let [mut facts, mut replication_facts, mut group_facts, mut service_facts] =
+        [(); 4].map(|()| blank());
     let led = image.topics.values().flat_map(online_partitions).collect();
     let (((), (), (), has_workers), open, activity) = join3(
         join4(
@@ -59,7 +60,9 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
     facts.connectors = service_facts.connectors;
     facts.queries = service_facts.queries;
     facts.skipped_records = service_facts.skipped_records;
-    facts.gaps.extend([replication_facts.gaps, group_facts.gaps, service_facts.gaps].into_iter().flatten());
+    facts.gaps.extend(
+        [replication_facts.gaps, group_facts.gaps, service_facts.gaps].into_iter().flatten(),
+    );
     facts.events = activity.events.into_iter().map(|(_, event)| event).collect();
     let (quiet, gap) =
         open.map_or_else(|error| (Vec::new(), Some(error)), |open| (open.transactions, open.gap));
@@ -97,18 +100,17 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
     let image = Arc::clone(&facts.image);
     let brokers: Vec<i32> = image.nodes.keys().copied().collect();
     let options = DescribeClusterOptions { include_fenced_brokers: true };
-    let (registered, reports, failures, directories) = join4(
-        with_timeout("DescribeCluster", admin.describe_cluster(options)),
-        traffic::reports(admin, &image),
-        traffic::query_brokers::<JobFailures>(admin, &image),
-        // Request no partitions, because their sizes are not needed.
-        join_all(
-            brokers
-                .chunks(1)
-                .map(|item| with_timeout("DescribeLogDirs", admin.describe_log_dirs(item, Some(&[])))),
-        ),
-    )
-    .await;
+    let (registered, reports, failures, directories) =
+        join4(
+            with_timeout("DescribeCluster", admin.describe_cluster(options)),
+            traffic::reports(admin, &image),
+            traffic::query_brokers::<JobFailures>(admin, &image),
+            // Request no partitions, because their sizes are not needed.
+            join_all(brokers.chunks(1).map(|item| {
+                with_timeout("DescribeLogDirs", admin.describe_log_dirs(item, Some(&[])))
+            })),
+        )
+        .await;
     let new = |node: &Node| NodeFacts {
         address: Some(node.address()),
         rack: node.rack.clone(),
@@ -174,7 +176,8 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
         .map(|(topic, _)| topic.name.to_string())
         .collect();
     let include_reassignments = !under_replicated.is_empty();
-    let settings = settings(admin, under_replicated, &["min.insync.replicas"], &mut facts.gaps).await;
+    let settings =
+        settings(admin, under_replicated, &["min.insync.replicas"], &mut facts.gaps).await;
     let min = |(topic, values): (String, BTreeMap<String, String>)| {
         Some((topic, values.into_values().next()?.parse().ok()?))
     };
@@ -225,10 +228,11 @@ async fn query_controllers(
         return Ok((quorum, Vec::new()));
     }
     // If this request fails, replicas being added are treated as out of sync.
-    let moves = with_timeout("ListPartitionReassignments", admin.list_partition_reassignments(None))
-        .await
-        .unwrap_or_default()
-        .into_iter();
+    let moves =
+        with_timeout("ListPartitionReassignments", admin.list_partition_reassignments(None))
+            .await
+            .unwrap_or_default()
+            .into_iter();
     Ok((quorum, moves.map(|(partition, moving)| (partition, moving.adding.len())).collect()))
 }
 
@@ -237,8 +241,9 @@ async fn add_groups(admin: &Admin, facts: &mut Facts) {
         Ok(found) => found,
         Err(error) => return facts.gaps.push(Gap::from_error("groups", &error)),
     };
-    let broker_gap =
-        |(broker, error): &(i32, Error)| Gap::from_error(format_args!("groups of broker {broker}"), error);
+    let broker_gap = |(broker, error): &(i32, Error)| {
+        Gap::from_error(format_args!("groups of broker {broker}"), error)
+    };
     facts.gaps.extend(found.failed_brokers.iter().map(broker_gap));
     let mut errors = found.groups.iter().filter_map(|group| group.error.clone());
     if let Some(first) = errors.next() {
@@ -313,7 +318,8 @@ async fn settings(
         keys: Some(keys.iter().map(ToString::to_string).collect()),
         ..Default::default()
     };
-    let results = with_timeout("DescribeConfigs", admin.describe_configs(&resources, &options)).await;
+    let results =
+        with_timeout("DescribeConfigs", admin.describe_configs(&resources, &options)).await;
     let mut values = HashMap::new();
     let mut failure = results.as_ref().err().cloned();
     for (resource, entries) in results.unwrap_or_default() {
@@ -327,7 +333,8 @@ async fn settings(
         }
     }
     gaps.extend(
-        failure.map(|error| Gap::from_error(format_args!("{} of topics", keys.join(" and ")), &error)),
+        failure
+            .map(|error| Gap::from_error(format_args!("{} of topics", keys.join(" and ")), &error)),
     );
     values
 }

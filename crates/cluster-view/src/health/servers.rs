@@ -21,7 +21,11 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
     let worker = sources.services.get(ServiceKind::Connect);
     let server = sources.services.get(ServiceKind::Sql);
     let (connectors, catalog) = join(
-        await_service(sources, CONNECTORS, worker.map(|worker| (worker, connect::connectors(worker)))),
+        await_service(
+            sources,
+            CONNECTORS,
+            worker.map(|worker| (worker, connect::connectors(worker))),
+        ),
         await_service(sources, "queries", server.map(|server| (server, sql::catalog(server)))),
     )
     .await;
@@ -70,7 +74,9 @@ async fn await_service<T>(
     let is_optional = sources.optional.contains(&service.kind());
     let (reason, is_fault) = match timeout(WAIT_TIMEOUT, response).await {
         Ok(Ok(response)) => return Some(Ok(response)),
-        Ok(Err(ServiceError::Unavailable { source: HttpError::Connect { .. }, .. })) if is_optional => {
+        Ok(Err(ServiceError::Unavailable { source: HttpError::Connect { .. }, .. }))
+            if is_optional =>
+        {
             return None;
         }
         Ok(Err(error @ ServiceError::AuthenticationRequired { .. })) => {

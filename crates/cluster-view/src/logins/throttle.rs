@@ -75,9 +75,9 @@ impl LoginThrottle {
     /// # Errors
     /// Returns the remaining backoff if too many attempts have failed recently.
     pub fn check(&self, user: &str, address: IpAddr, now: Instant) -> Result<(), Duration> {
-        let delays = sources(user, address)
-            .into_iter()
-            .filter_map(|(source, free)| Some(self.failures.get(&source)?.remaining_delay(free, now)));
+        let delays = sources(user, address).into_iter().filter_map(|(source, free)| {
+            Some(self.failures.get(&source)?.remaining_delay(free, now))
+        });
         delays.max().filter(|delay| !delay.is_zero()).map_or(Ok(()), Err)
     }
 

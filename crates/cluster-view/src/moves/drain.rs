@@ -86,10 +86,11 @@ impl Drain {
     pub fn progress(&self, placement: &Placement) -> Progress {
         let partition_progress = |(key, size): (&TopicPartition, &i64)| {
             let holds = |partition: &&Partition| partition.replicas.contains(&self.broker);
-            let copied_bytes = placement.partitions.get(key).filter(holds).map_or(*size, |hosted| {
-                let copies = hosted.adding.len().max(1) as i64;
-                placement.progress(key, hosted).copied_bytes / copies
-            });
+            let copied_bytes =
+                placement.partitions.get(key).filter(holds).map_or(*size, |hosted| {
+                    let copies = hosted.adding.len().max(1) as i64;
+                    placement.progress(key, hosted).copied_bytes / copies
+                });
             Progress { copied_bytes, total_bytes: *size }
         };
         self.sizes.iter().map(partition_progress).sum()
@@ -126,7 +127,9 @@ impl Drain {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::moves::fixture::{start_reassignment, broker, cluster, key, partition, set_replicas};
+    use crate::moves::fixture::{
+        broker, cluster, key, partition, set_replicas, start_reassignment,
+    };
 
     /// Polls until the step is not `Wait`. Returns the partitions to move, or `None` when the drain
     /// is done.

@@ -32,13 +32,13 @@ pub enum ReassignmentError {
     },
     #[error("broker {broker} would receive {} but has only {} free", bytes(*needed_bytes), bytes(*free_bytes))]
     InsufficientSpace { broker: i32, needed_bytes: i64, free_bytes: i64 },
-    #[error("another move is under way for {}", some_of(.0))]
+    #[error("another move is under way for {}", format_names(.0))]
     Moving(Vec<TopicPartition>),
-    #[error("there is no leader to copy from for {}", some_of(.0))]
+    #[error("there is no leader to copy from for {}", format_names(.0))]
     Leaderless(Vec<TopicPartition>),
-    #[error("the move of {} was cancelled", some_of(.0))]
+    #[error("the move of {} was cancelled", format_names(.0))]
     Cancelled(Vec<TopicPartition>),
-    #[error("this user may not describe {}, which may have replicas on the broker", some_of(.0))]
+    #[error("this user may not describe {}, which may have replicas on the broker", format_names(.0))]
     Hidden(Vec<Arc<str>>),
 }
 
@@ -75,6 +75,7 @@ fn factors(topics: &BTreeMap<Arc<str>, usize>) -> String {
 }
 
 fn reasons(ineligible: &[(i32, &str)]) -> String {
-    let reasons = format_names(ineligible.iter().map(|(id, reason)| format!("broker {id} {reason}")));
+    let reasons =
+        format_names(ineligible.iter().map(|(id, reason)| format!("broker {id} {reason}")));
     if reasons.is_empty() { reasons } else { format!("; {reasons}") }
 }

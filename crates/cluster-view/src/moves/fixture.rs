@@ -50,7 +50,12 @@ pub(super) fn set_replicas(placement: &mut Placement, key: &TopicPartition, repl
 }
 
 /// Simulates an in-progress reassignment of one replica.
-pub(super) fn start_reassignment(placement: &mut Placement, key: &TopicPartition, from: i32, to: i32) {
+pub(super) fn start_reassignment(
+    placement: &mut Placement,
+    key: &TopicPartition,
+    from: i32,
+    to: i32,
+) {
     let partition = partition(placement, key);
     partition.replicas.push(to);
     partition.adding = vec![to];

@@ -179,7 +179,8 @@ impl<'p> Planner<'p> {
             let state = self.placement.brokers.get(&id).map(|broker| broker.state);
             state == Some(BrokerState::Unregistered) && !partition.in_sync.contains(&id)
         };
-        let staying = partition.replicas.iter().copied().filter(|id| !should_move(*id) && !is_gone(*id));
+        let staying =
+            partition.replicas.iter().copied().filter(|id| !should_move(*id) && !is_gone(*id));
         let mut others: Vec<i32> = staying.collect();
         let mut replicas = partition.replicas.clone();
         for replica in &mut replicas {
@@ -251,18 +252,25 @@ impl<'p> Planner<'p> {
         if !self.unplaceable.is_empty() {
             return Err(ReassignmentError::TooFewBrokers {
                 topics: self.unplaceable,
-                hindered: self.ineligible,
+                ineligible: self.ineligible,
             });
         }
         for id in self.loads.keys() {
-            let incoming =
-                self.plan.moves.iter().filter(|item| item.to.contains(id) && !item.from.contains(id));
+            let incoming = self
+                .plan
+                .moves
+                .iter()
+                .filter(|item| item.to.contains(id) && !item.from.contains(id));
             let needed_bytes: i64 =
                 incoming.filter_map(|item| self.placement.size(&item.partition)).sum();
             let open = self.placement.brokers[id].online().filter(|item| !item.is_cordoned);
             let free_bytes: Option<i64> = open.map(|directory| directory.usable_bytes).sum();
             if let Some(free_bytes) = free_bytes.filter(|free_bytes| *free_bytes < needed_bytes) {
-                return Err(ReassignmentError::InsufficientSpace { broker: *id, needed_bytes, free_bytes });
+                return Err(ReassignmentError::InsufficientSpace {
+                    broker: *id,
+                    needed_bytes,
+                    free_bytes,
+                });
             }
         }
         Ok(self.plan)

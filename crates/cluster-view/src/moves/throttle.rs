@@ -14,7 +14,7 @@ use ottla_client::admin::{
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
-use self::removal::{ThrottledReplicas, Removal};
+use self::removal::{Removal, ThrottledReplicas};
 use super::{Placement, Plan};
 use crate::timeouts::with_timeout;
 
@@ -140,7 +140,8 @@ pub(super) async fn set(
         transfers.add(&item.partition, item.from.iter().copied(), &item.to);
     }
     alter_topics(admin, &transfers.topic_alterations()).await?;
-    let is_responsive = |id: &i32| placement.brokers.get(id).is_some_and(super::Broker::is_responsive);
+    let is_responsive =
+        |id: &i32| placement.brokers.get(id).is_some_and(super::Broker::is_responsive);
     let limit = AlterConfigOp::Set(rate.to_string());
     let brokers = transfers.brokers().into_iter().filter(is_responsive);
     alter(admin, &brokers.map(|id| alteration(Broker, id, &RATES, &limit)).collect::<Vec<_>>())
@@ -181,14 +182,18 @@ pub async fn remove_if_idle(admin: &Admin) -> Result<bool, Error> {
 ///
 /// # Errors
 /// Fails if the cluster does not respond or rejects a request.
-pub async fn remove_completed(admin: &Admin, own: &BTreeSet<TopicPartition>) -> Result<bool, Error> {
+pub async fn remove_completed(
+    admin: &Admin,
+    own: &BTreeSet<TopicPartition>,
+) -> Result<bool, Error> {
     // Read the lists first. Otherwise, a reassignment that starts while the lists are being read
     // would lose its throttle.
     let lists = lists(admin).await?;
     let moving: HashMap<_, _> =
         admin.list_partition_reassignments(None).await?.into_iter().collect();
     let has_ended = |key: &TopicPartition| !moving.contains_key(key);
-    let is_removed = |key: &TopicPartition| moving.is_empty() || (own.contains(key) && has_ended(key));
+    let is_removed =
+        |key: &TopicPartition| moving.is_empty() || (own.contains(key) && has_ended(key));
     let removal = Removal::new(&lists, is_removed);
     if !removal.topics.is_empty() {
         // The user might not be authorized to see the throttled replica list for every topic being

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ottla_sql::datum::Datum;
 use ottla_sql::expression::{Compiler, Scope, Settings, TypedExpr};
-use ottla_sql::functions::{FunctionRegistry, FunctionContext};
+use ottla_sql::functions::{FunctionContext, FunctionRegistry};
 use ottla_sql::parser::syntax::{Comparison, Expr, Query, Statement};
 use ottla_sql::parser::{CustomTypes, parse};
 use ottla_sql::types::SqlType;
@@ -273,7 +273,8 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
     let is_null = |part: &Expr| matches!(part, Expr::Literal(Datum::Null));
     match part {
         Expr::Column(source, name, _) => {
-            let path = Path::parse_prefix(name).filter(|path| source.is_none() && path.text == *name);
+            let path =
+                Path::parse_prefix(name).filter(|path| source.is_none() && path.text == *name);
             path.map(Some).ok_or_else(|| {
                 let name = source
                     .iter()

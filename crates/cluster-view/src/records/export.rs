@@ -37,7 +37,8 @@ pub fn json_line(record: &Record) -> String {
 /// Formats a record as a CSV row (RFC 4180).
 #[must_use]
 pub fn csv_line(record: &Record) -> String {
-    let time = format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
+    let time =
+        format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {
         Content::Null => String::new(),
         _ => cell(&part.content.text()),

@@ -34,7 +34,8 @@ impl Filter {
         if !is_condition(text) {
             return Ok(Self { words: words(text), condition: None });
         }
-        let after_where = path::split_identifier(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
+        let after_where =
+            path::split_identifier(text).filter(|(word, _)| word.eq_ignore_ascii_case("where"));
         let condition = Condition::parse(after_where.map_or(text, |(_, rest)| rest), now_ms)
             .map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
@@ -77,7 +78,8 @@ fn is_condition(text: &str) -> bool {
     if text.starts_with(['"', '{', '[', '<']) {
         return false;
     }
-    let mut starts = text.match_indices([' ', '(']).map(|(index, _)| &text[index + 1..]).chain([text]);
+    let mut starts =
+        text.match_indices([' ', '(']).map(|(index, _)| &text[index + 1..]).chain([text]);
     starts.any(|rest| starts_with_path_predicate(rest) || starts_with_comparison(rest))
 }
 
@@ -94,7 +96,9 @@ fn starts_with_path_predicate(text: &str) -> bool {
 
 /// Returns true for `> 200`, `total>200` and `country='AT'`, but not for `user=bob`.
 fn starts_with_comparison(text: &str) -> bool {
-    let rest = text.trim_start_matches(|character: char| character.is_alphanumeric() || "_.".contains(character));
+    let rest = text.trim_start_matches(|character: char| {
+        character.is_alphanumeric() || "_.".contains(character)
+    });
     let remainder = rest.trim_start_matches(OPERATOR_CHARACTERS);
     let is_order = match &rest[..rest.len() - remainder.len()] {
         "=" | "==" | "!=" | "<>" => false,

@@ -129,8 +129,8 @@ impl LiveReader {
         if self.source.partitions().any(|partition| !self.cursor.0.contains_key(&partition)) {
             // Partitions whose leader does not respond are retried on the next refresh.
             for (partition, range) in self.source.ranges().await {
-                let is_new =
-                    usize::try_from(partition).is_ok_and(|index| index >= self.initial_partition_count);
+                let is_new = usize::try_from(partition)
+                    .is_ok_and(|index| index >= self.initial_partition_count);
                 self.cursor.0.entry(partition).or_insert(if is_new {
                     range.start
                 } else {

@@ -36,7 +36,9 @@ impl Masks {
                 entry.split_once(':').map(|(topic, field)| (topic.trim(), field.trim()))?;
             let mut name = topic.strip_suffix('*').unwrap_or(topic).chars();
             let is_topic = !topic.is_empty()
-                && name.all(|character| character.is_ascii_alphanumeric() || "._-".contains(character));
+                && name.all(|character| {
+                    character.is_ascii_alphanumeric() || "._-".contains(character)
+                });
             let is_field =
                 field.split('.').all(|step| !step.is_empty() && !step.contains(['*', '[', ':']));
             (is_topic && is_field).then(|| (topic.to_owned(), normalize_name(field)))
@@ -137,7 +139,9 @@ impl MaskedFields {
     fn column_paths(&self) -> impl Iterator<Item = &str> {
         self.paths.iter().map(|path| {
             let path = strip_path_prefix(path, "payload").unwrap_or(path);
-            strip_path_prefix(path, "after").or_else(|| strip_path_prefix(path, "before")).unwrap_or(path)
+            strip_path_prefix(path, "after")
+                .or_else(|| strip_path_prefix(path, "before"))
+                .unwrap_or(path)
         })
     }
 }

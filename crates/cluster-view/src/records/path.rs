@@ -116,7 +116,9 @@ pub(super) fn converted(value: &Datum) -> Datum {
             text => number(text.trim()).unwrap_or_else(|| value.clone()),
         },
         Datum::Timestamp(epoch_ms) => Datum::Bigint(*epoch_ms),
-        Datum::Bigint(_) | Datum::Decimal(_) | Datum::Boolean(_) => Datum::string(value.to_string()),
+        Datum::Bigint(_) | Datum::Decimal(_) | Datum::Boolean(_) => {
+            Datum::string(value.to_string())
+        }
         _ => value.clone(),
     }
 }
@@ -159,12 +161,17 @@ fn find_in_content(content: &Content, segments: &[String]) -> Option<Datum> {
 fn member<'j>(json: &'j Json, segment: &str) -> Option<&'j Json> {
     match json {
         Json::Array(items) => items.get(segment.parse::<usize>().ok()?.checked_sub(1)?),
-        _ => find_by_name(json.members().iter().map(|(name, value)| (name.as_str(), value)), segment),
+        _ => {
+            find_by_name(json.members().iter().map(|(name, value)| (name.as_str(), value)), segment)
+        }
     }
 }
 
 /// Finds an item by exact name, falling back to a case-insensitive match.
-fn find_by_name<'n, T>(items: impl Iterator<Item = (&'n str, T)> + Clone, requested: &str) -> Option<T> {
+fn find_by_name<'n, T>(
+    items: impl Iterator<Item = (&'n str, T)> + Clone,
+    requested: &str,
+) -> Option<T> {
     let is_alike = |name: &str| name.to_lowercase() == requested.to_lowercase();
     let exact = items.clone().find(|(name, _)| *name == requested);
     exact.or_else(|| items.clone().find(|(name, _)| is_alike(name))).map(|(_, item)| item)

@@ -52,7 +52,11 @@ impl Search {
     ///
     /// # Errors
     /// Fails if the client settings are invalid.
-    pub async fn open(source: &Source, start: StartPosition, cursor: &Cursor) -> Result<Self, Error> {
+    pub async fn open(
+        source: &Source,
+        start: StartPosition,
+        cursor: &Cursor,
+    ) -> Result<Self, Error> {
         let mut ranges = source.ranges().await;
         let times = match start {
             StartPosition::Time(time) => source.offsets(OffsetSpec::Timestamp(time)).await,
@@ -62,8 +66,8 @@ impl Search {
             !matches!(start, StartPosition::Time(_)) || times.contains_key(partition)
         });
         let is_backward = start == StartPosition::Newest;
-        let bytes_max =
-            (BUFFER_BYTES_MAX / ranges.len().max(1)).clamp(PARTITION_BUFFER_BYTES.start, PARTITION_BUFFER_BYTES.end);
+        let bytes_max = (BUFFER_BYTES_MAX / ranges.len().max(1))
+            .clamp(PARTITION_BUFFER_BYTES.start, PARTITION_BUFFER_BYTES.end);
         let mut search = Self {
             source: source.clone(),
             reader: RecordReader::new(source, bytes_max, POLL_TIMEOUT)?,
@@ -107,7 +111,10 @@ impl Search {
     ///
     /// # Errors
     /// Fails if the record cannot be read.
-    pub async fn first(source: &Source, start: StartPosition) -> Result<Option<ConsumerRecord>, Error> {
+    pub async fn first(
+        source: &Source,
+        start: StartPosition,
+    ) -> Result<Option<ConsumerRecord>, Error> {
         Self::open(source, start, &Cursor::default()).await?.next_record().await
     }
 
@@ -116,7 +123,8 @@ impl Search {
     /// # Errors
     /// Returns [`Error::Unreadable`] if the record is too large or corrupt, or a broker's error.
     pub async fn at(source: &Source, offset: i64) -> Result<Option<ConsumerRecord>, Error> {
-        let mut search = Self::open(source, StartPosition::Offset(offset), &Cursor::default()).await?;
+        let mut search =
+            Self::open(source, StartPosition::Offset(offset), &Cursor::default()).await?;
         let first = search.next_record().await?;
         match search.reader.first_skipped.take() {
             Some(error @ Error::Unreadable { offset: skipped, .. }) if skipped == offset => {
@@ -254,7 +262,8 @@ impl Search {
     /// Polls once for the awaited lanes.
     async fn read(&mut self) -> Result<(), Error> {
         let started_at = Instant::now();
-        let mut buffered_bytes: usize = self.scans.values().map(PartitionScan::buffered_bytes).sum();
+        let mut buffered_bytes: usize =
+            self.scans.values().map(PartitionScan::buffered_bytes).sum();
         for record in self.reader.poll(POLL_TIMEOUT).await? {
             if let Some(scan) = self.scans.get_mut(&record.partition) {
                 buffered_bytes -= scan.buffered_bytes();

@@ -61,8 +61,10 @@ pub async fn timeline(source: &Source, now_ms: i64) -> Option<Timeline> {
 /// record to now.
 fn scale(oldest_ms: i64, now_ms: i64, steps: i64) -> (i64, i64) {
     let min_step_ms = (now_ms - oldest_ms).max(0) / (steps - 1) + 1;
-    let round =
-        MINUTES.into_iter().map(|minutes| minutes * MINUTE_MS).find(|step_ms| *step_ms >= min_step_ms);
+    let round = MINUTES
+        .into_iter()
+        .map(|minutes| minutes * MINUTE_MS)
+        .find(|step_ms| *step_ms >= min_step_ms);
     let step_ms = round.unwrap_or((min_step_ms / DAY_MS + 1) * DAY_MS);
     ((now_ms / step_ms + 1 - steps) * step_ms, step_ms)
 }

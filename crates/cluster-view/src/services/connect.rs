@@ -159,7 +159,8 @@ impl ConnectorAction {
 /// Fails if the worker does not respond or rejects the request.
 pub async fn connectors(service: &Service) -> Result<Vec<Connector>, ServiceError> {
     let response = service.get("/connectors?expand=status&expand=info").await?;
-    let named = response.as_object().ok_or_else(|| service.invalid_response("it has no connectors"))?;
+    let named =
+        response.as_object().ok_or_else(|| service.invalid_response("it has no connectors"))?;
     let mut connectors: Vec<_> = named
         .iter()
         .map(|(name, item)| Connector::from_json(name, &item["status"], &item["info"]))
@@ -205,7 +206,11 @@ pub async fn offsets(service: &Service, name: &str) -> Result<Vec<(String, Strin
 ///
 /// # Errors
 /// Same as [`connector`].
-pub async fn perform(service: &Service, name: &str, action: ConnectorAction) -> Result<(), ServiceError> {
+pub async fn perform(
+    service: &Service,
+    name: &str,
+    action: ConnectorAction,
+) -> Result<(), ServiceError> {
     let (method, path) = action.request(name);
     service.send(method, &path, None).await.map(drop)
 }

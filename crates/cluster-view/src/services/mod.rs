@@ -1,8 +1,8 @@
 //! HTTP clients for Kafka Connect, the schema registry and the SQL server.
 
-mod answers;
 pub mod connect;
 pub mod registry;
+mod responses;
 mod service;
 pub mod sql;
 mod trust;

@@ -4,7 +4,7 @@
 //! - [`diff`]: line diff between two versions
 //! - [`naming`]: mapping between subjects and topics
 
-pub mod difference;
+pub mod diff;
 pub mod naming;
 
 use ottla_http_client::{Method, escaped};

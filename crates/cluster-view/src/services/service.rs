@@ -197,7 +197,8 @@ impl Service {
         match response.status() {
             status if !status.is_success() => Err(self.rejection(status, response.body())),
             _ if response.body().is_empty() => Ok(Value::Null),
-            _ => serde_json::from_slice(response.body()).map_err(|error| self.invalid_response(error)),
+            _ => serde_json::from_slice(response.body())
+                .map_err(|error| self.invalid_response(error)),
         }
     }
 
@@ -243,7 +244,8 @@ impl Service {
             if let Some(user_info) = &self.user_info {
                 request = request.header(header::AUTHORIZATION, authorization(user_info));
             }
-            let request = request.body(body.clone()).map_err(|error| self.invalid_response(error))?;
+            let request =
+                request.body(body.clone()).map_err(|error| self.invalid_response(error))?;
             match send(request).await {
                 // Trying the next instance is safe only if the request was never sent.
                 Err(HttpError::Connect { .. }) if urls.len() > 0 => {}

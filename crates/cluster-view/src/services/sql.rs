@@ -126,7 +126,8 @@ impl Query {
 
 impl Catalog {
     fn from_json(entities: &Value, service_id: &str) -> Self {
-        let all = |list: &'static str| elements(entities).flat_map(move |item| elements(&item[list]));
+        let all =
+            |list: &'static str| elements(entities).flat_map(move |item| elements(&item[list]));
         let source = |source: &Value| Source {
             name: text(&source["name"]),
             is_table: source["type"] == "TABLE",

@@ -11,7 +11,11 @@ impl Service {
     ///
     /// # Errors
     /// Same as [`Service::new`]. Also fails if the trust store cannot be read.
-    pub fn with_truststore(client: &Properties, kind: ServiceKind, urls: &str) -> Result<Self, String> {
+    pub fn with_truststore(
+        client: &Properties,
+        kind: ServiceKind,
+        urls: &str,
+    ) -> Result<Self, String> {
         let setting = |key: &str| {
             let value = client.get(key).filter(|_| key.starts_with("ssl.truststore."))?;
             let value = if key.ends_with("password") { value.as_str() } else { value.trim() };

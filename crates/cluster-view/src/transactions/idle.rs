@@ -52,13 +52,17 @@ pub struct IdleTransactions {
 ///
 /// # Errors
 /// Fails if the cluster does not respond.
-pub async fn find_idle(admin: &Admin, partitions: Vec<TopicPartition>) -> Result<IdleTransactions, Error> {
+pub async fn find_idle(
+    admin: &Admin,
+    partitions: Vec<TopicPartition>,
+) -> Result<IdleTransactions, Error> {
     let ends = blocked_partitions(admin, partitions).await;
     if ends.is_empty() {
         return Ok(IdleTransactions::default());
     }
     let blocked: Vec<_> = ends.keys().cloned().collect();
-    let (mut found, api_error) = with_timeout("DescribeProducers", open_in_partitions(admin, &blocked, None)).await?;
+    let (mut found, api_error) =
+        with_timeout("DescribeProducers", open_in_partitions(admin, &blocked, None)).await?;
     let mut idle = IdleTransactions { transactions: Vec::new(), gap: api_error.map(Error::from) };
     let now_ms = admin.cluster().now_ms();
     found.retain(|part| part.idle_ms(now_ms) > IDLE_MS);
@@ -72,10 +76,15 @@ pub async fn find_idle(admin: &Admin, partitions: Vec<TopicPartition>) -> Result
         known.transactions.into_iter().map(|item| (item.producer_id, Arc::new(item))).collect();
     for part in found {
         let transaction = by_producer.get(&part.producer.producer_id);
-        let coordinator_view = transaction.filter(|item| part.belongs_to(item.producer_id, &item.partitions)).cloned();
+        let coordinator_view =
+            transaction.filter(|item| part.belongs_to(item.producer_id, &item.partitions)).cloned();
         if coordinator_view.is_some() || part.idle_ms(now_ms) > TRANSACTION_MS_MAX {
             let end_offset = ends.get(&part.partition).copied().unwrap_or(part.start_offset);
-            idle.transactions.push(IdleTransaction { transaction: part, end_offset, coordinator_view });
+            idle.transactions.push(IdleTransaction {
+                transaction: part,
+                end_offset,
+                coordinator_view,
+            });
         }
     }
     if idle.transactions.iter().any(|item| item.coordinator_view.is_none()) {
@@ -84,14 +93,18 @@ pub async fn find_idle(admin: &Admin, partitions: Vec<TopicPartition>) -> Result
             None => with_timeout("DescribeProducers", confirmed(admin, &blocked)).await,
         };
         let still = confirmed.as_deref().unwrap_or_default();
-        idle.transactions.retain(|item| item.coordinator_view.is_some() || still.contains(&item.transaction));
+        idle.transactions
+            .retain(|item| item.coordinator_view.is_some() || still.contains(&item.transaction));
         idle.gap = confirmed.err().or(idle.gap);
     }
     Ok(idle)
 }
 
 /// Returns the high watermarks of the partitions in which `read_committed` consumers are blocked.
-async fn blocked_partitions(admin: &Admin, partitions: Vec<TopicPartition>) -> HashMap<TopicPartition, i64> {
+async fn blocked_partitions(
+    admin: &Admin,
+    partitions: Vec<TopicPartition>,
+) -> HashMap<TopicPartition, i64> {
     let queries = partitions.into_iter().map(|key| (key, OffsetSpec::Latest)).collect();
     // Fetch the high watermark first, so that records appended between the two requests do not look
     // like an open transaction.
@@ -105,7 +118,10 @@ async fn blocked_partitions(admin: &Admin, partitions: Vec<TopicPartition>) -> H
 /// Returns the parts that are still open. This second check is needed because a transaction that
 /// just ended is also missing from its coordinator's list. Fails if the coordinators' lists may be
 /// incomplete.
-async fn confirmed(admin: &Admin, blocked: &[TopicPartition]) -> Result<Vec<PartitionTransaction>, Error> {
+async fn confirmed(
+    admin: &Admin,
+    blocked: &[TopicPartition],
+) -> Result<Vec<PartitionTransaction>, Error> {
     let image = admin.cluster().metadata();
     let state = image.topic("__transaction_state");
     if state.is_some_and(|topic| topic.partitions.iter().any(|item| item.leader.is_none())) {

@@ -34,7 +34,9 @@ impl Schema {
     /// must be equal or have the same struct ID.
     pub fn takes(&self, value_schema: &Schema) -> bool {
         let is_same = |id| value_schema.struct_id() == Some(id);
-        std::ptr::eq(self, value_schema) || self == value_schema || self.struct_id().is_some_and(is_same)
+        std::ptr::eq(self, value_schema)
+            || self == value_schema
+            || self.struct_id().is_some_and(is_same)
     }
 }
 
@@ -83,7 +85,11 @@ pub fn alone(schema: &Arc<Schema>, scope: Option<&Around<'_>>) -> Arc<Schema> {
 
 /// Replaces placeholders for structs in `scope`, and returns the same `Arc` if there are none.
 /// `within` holds the IDs of structs that the extracted schema already contains.
-fn inline_placeholders(schema: &Arc<Schema>, scope: &Around<'_>, within: &mut Vec<String>) -> Arc<Schema> {
+fn inline_placeholders(
+    schema: &Arc<Schema>,
+    scope: &Around<'_>,
+    within: &mut Vec<String>,
+) -> Arc<Schema> {
     if let Some(id) = schema.repeats() {
         if within.iter().any(|known| known == id) {
             return Arc::clone(schema);

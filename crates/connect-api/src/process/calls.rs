@@ -84,7 +84,10 @@ impl Call {
         let content = json.get(name)?;
         Some(match *name {
             ASSIGNED => parse_partitions(items(content, "given")).and_then(|assigned| {
-                Ok(Call::Assigned { given: assigned, taken: parse_partitions(items(content, "taken"))? })
+                Ok(Call::Assigned {
+                    given: assigned,
+                    taken: parse_partitions(items(content, "taken"))?,
+                })
             }),
             TICK => Ok(Call::Tick),
             COMMITTABLE => parse_offsets(content).map(Call::Committable),
@@ -234,10 +237,15 @@ fn parse_offsets(json: &Json) -> Result<SinkOffsets, ConnectError> {
 
 /// Adds the records' original positions to an encoded `put` request if a transform changed any of
 /// them.
-pub fn with_places(request: &str, records: &[ConnectRecord], positions: &[RecordPosition]) -> String {
+pub fn with_places(
+    request: &str,
+    records: &[ConnectRecord],
+    positions: &[RecordPosition],
+) -> String {
     let is_same = |(record, position): (&ConnectRecord, &RecordPosition)| {
         *record.topic == *position.topic
-            && (record.partition, record.offset) == (Some(position.partition), Some(position.offset))
+            && (record.partition, record.offset)
+                == (Some(position.partition), Some(position.offset))
     };
     match request.strip_prefix('{') {
         Some(rest) if !records.iter().zip(positions).all(is_same) => {

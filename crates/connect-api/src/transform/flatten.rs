@@ -75,8 +75,12 @@ impl Flatten {
             let name = self.name(prefix, &field.name);
             let is_optional = at.is_optional || field.schema.optional;
             let parent_default = at.default.and_then(|default| default.get(&field.name));
-            let default =
-                field.schema.default.as_ref().or(parent_default).filter(|default| !default.is_null());
+            let default = field
+                .schema
+                .default
+                .as_ref()
+                .or(parent_default)
+                .filter(|default| !default.is_null());
             let value = at.record.map(|record| &record.values[index]);
             match field.schema.kind {
                 SchemaType::Struct if field.schema.repeats().is_some() => {

@@ -156,7 +156,10 @@ impl TimestampConverter {
                 "seconds" => number.saturating_mul(1000),
                 _ => *number,
             }),
-            (TimestampType::Date | TimestampType::Time | TimestampType::Timestamp, Value::Date(ms)) => Ok(*ms),
+            (
+                TimestampType::Date | TimestampType::Time | TimestampType::Timestamp,
+                Value::Date(ms),
+            ) => Ok(*ms),
             (_, other) => Err(ConnectError::data(format!(
                 "TimestampConverter does not support {} objects as timestamps",
                 other.java_class()

@@ -8,8 +8,8 @@ use ottla_connect_api::json::Json;
 use ottla_http_client::HttpClient;
 
 use super::signature::{self, Signature};
-use crate::herder::{RestResult, RestError};
-use crate::rest::{RestResponse, Request};
+use crate::herder::{RestError, RestResult};
+use crate::rest::{Request, RestResponse};
 
 /// The overall request timeout. Each operation on the other worker has its own, shorter timeout.
 const TIMEOUT: Duration = Duration::from_mins(5);
@@ -62,7 +62,11 @@ pub fn authority(url: &str) -> &str {
 ///
 /// # Errors
 /// Fails if the worker is unreachable.
-pub async fn send(client: &HttpClient, url: &str, message: Message<'_>) -> RestResult<RestResponse> {
+pub async fn send(
+    client: &HttpClient,
+    url: &str,
+    message: Message<'_>,
+) -> RestResult<RestResponse> {
     let failed = |error: &dyn std::fmt::Display| {
         RestError::internal(format!("IO Error trying to forward REST request: {url}: {error}"))
     };

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::forward::{Message, authority, send};
 use super::member::Membership;
 use super::signature::sign;
-use crate::herder::{RestResult, Herder, RestError};
+use crate::herder::{Herder, RestError, RestResult};
 use crate::runtime::Fencing;
 use crate::store::{TaskId, Unit, records};
 

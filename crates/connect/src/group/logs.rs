@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use crate::client_settings;
 use crate::settings::{ClusterConfig, Mode, WorkerConfig};
 use crate::store::{
-    Change, Configs, OffsetCache, LogRecord, OffsetEntry, OffsetLog, OffsetStore, STATUSES_MAX,
+    Change, Configs, LogRecord, OffsetCache, OffsetEntry, OffsetLog, OffsetStore, STATUSES_MAX,
     StatusRecord, StatusStore, TopicLog, create_topic,
 };
 

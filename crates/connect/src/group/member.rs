@@ -17,9 +17,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::assignor::{Assignor, AssignmentDelta};
-use super::probe::CoordinatorProbe;
+use super::assignor::{AssignmentDelta, Assignor};
 use super::forward::authority;
+use super::probe::CoordinatorProbe;
 use super::protocol::{MemberAssignment, MemberMetadata, PROTOCOL_TYPE, PROTOCOLS};
 use super::{ConfigWriter, Leader, signature};
 use crate::client_settings;
@@ -176,7 +176,10 @@ impl GroupProtocolHandler for Protocol {
                      config topic: give it a separate `group.id` or the same \
                      `config.storage.topic`"
                 );
-                (member_id, AssignmentDelta { assigned: Assignment::new(), revoked: metadata.owned })
+                (
+                    member_id,
+                    AssignmentDelta { assigned: Assignment::new(), revoked: metadata.owned },
+                )
             });
             Ok(round.deltas.into_iter().chain(mismatched_members).map(encode).collect())
         })
@@ -422,7 +425,12 @@ async fn apply_assignment(components: &WorkerComponents, assignment: MemberAssig
 }
 
 /// Logs a problem if workers share a group but use different config topics.
-fn check_topics(components: &WorkerComponents, leaders: &str, leader_url: &str, owned: &Assignment) {
+fn check_topics(
+    components: &WorkerComponents,
+    leaders: &str,
+    leader_url: &str,
+    owned: &Assignment,
+) {
     let own = components.config_log.topic();
     let mismatch = (!leaders.is_empty() && leaders != own).then(|| {
         format!(

@@ -13,11 +13,11 @@
 
 mod assignor;
 mod config_writer;
-mod contact;
 mod forward;
 mod leader;
 mod logs;
 mod member;
+mod probe;
 mod protocol;
 mod signature;
 

@@ -43,7 +43,9 @@ impl CoordinatorProbe {
             let request = self.admin.list_group_offsets(&self.group, Some(&[]));
             let has_responded = match timeout_at(last_response_at + self.session, request).await {
                 Ok(Ok(_)) => true,
-                Ok(Err(error)) => error.code().is_some_and(|code| AUTHORIZATION_ERRORS.contains(&code)),
+                Ok(Err(error)) => {
+                    error.code().is_some_and(|code| AUTHORIZATION_ERRORS.contains(&code))
+                }
                 Err(_) => false,
             };
             if has_responded {

@@ -206,8 +206,12 @@ mod tests {
         for len in 0..bytes.len() {
             assert_eq!(MemberAssignment::decode(bytes.slice(..len)), None);
         }
-        let with_topic = MemberAssignment { config_topic: "configs".to_owned(), ..assignment.clone() };
-        assert!(with_topic.encode(2).starts_with(&bytes), "Apache Kafka workers can read the message");
+        let with_topic =
+            MemberAssignment { config_topic: "configs".to_owned(), ..assignment.clone() };
+        assert!(
+            with_topic.encode(2).starts_with(&bytes),
+            "Apache Kafka workers can read the message"
+        );
         assert_eq!(MemberAssignment::decode(with_topic.encode(2)), Some(with_topic));
         assert_eq!(MemberAssignment::decode(bytes), Some(assignment));
     }

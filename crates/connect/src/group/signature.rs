@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-use crate::herder::{RestResult, RestError};
+use crate::herder::{RestError, RestResult};
 use crate::store::SessionKey;
 
 /// The algorithm used for all keys and signatures.
@@ -51,12 +51,17 @@ pub fn sign(key: &SessionKey, body: &[u8]) -> Signature {
 ///
 /// # Errors
 /// Fails if the signature is missing or invalid, or the session key is not known yet.
-pub fn check(key: Option<&SessionKey>, signature: Option<&Signature>, body: &[u8]) -> RestResult<()> {
+pub fn check(
+    key: Option<&SessionKey>,
+    signature: Option<&Signature>,
+    body: &[u8],
+) -> RestResult<()> {
     let Some(signature) = signature else {
         return Err(RestError::bad_request("Internal request missing required signature"));
     };
-    let value =
-        BASE64.decode(&signature.value).map_err(|error| RestError::bad_request(error.to_string()))?;
+    let value = BASE64
+        .decode(&signature.value)
+        .map_err(|error| RestError::bad_request(error.to_string()))?;
     if !signature.algorithm.eq_ignore_ascii_case(ALGORITHM) {
         return Err(RestError::bad_request(format!(
             "This worker does not support the '{}' key signing algorithm used by other workers. This worker is currently \

@@ -3,7 +3,7 @@
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
-use super::{RestResult, Herder, RestError};
+use super::{Herder, RestError, RestResult};
 use crate::plugins::ConnectorPlugin;
 use crate::store::{ConfigRecord, RestartRequest, RunState, TargetState, TaskId, records};
 use crate::validation::{
@@ -130,7 +130,9 @@ impl Herder {
         target: Option<TargetState>,
         may_exist: bool,
     ) -> RestResult<PutResult> {
-        self.validate_from(origin, name, &submitted)?.into_result().map_err(RestError::bad_request)?;
+        self.validate_from(origin, name, &submitted)?
+            .into_result()
+            .map_err(RestError::bad_request)?;
         // Validation has already rejected null values.
         let config: Properties =
             submitted.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
@@ -210,8 +212,9 @@ impl Herder {
             self.context.resolve(properties).unwrap_or_else(|_| properties.clone())
         };
         let worker = &self.context.config;
-        let is_disallowed =
-            |task: &Properties| is_disallowed_for_task(worker, plugin, config, task, &resolve(task));
+        let is_disallowed = |task: &Properties| {
+            is_disallowed_for_task(worker, plugin, config, task, &resolve(task))
+        };
         if tasks.iter().any(is_disallowed) {
             Err(RestError::bad_request(format!(
                 "A task uses a different file than its connector, and {PATHS} in the worker's \

@@ -11,7 +11,7 @@
 
 use ottla_client::Admin;
 
-use super::{RestResult, Herder, RestError};
+use super::{Herder, RestError, RestResult};
 use crate::plugins::ConnectorPlugin;
 use crate::store::{TaskId, records};
 

@@ -8,13 +8,13 @@
 //! - `states`: connector states and task configurations
 //! - `responses`: REST responses about connectors and tasks
 
-mod answers;
 mod connectors;
 mod fencing;
 mod offsets;
+mod responses;
 mod states;
 
-pub use connectors::{SubmittedConfig, PutResult};
+pub use connectors::{PutResult, SubmittedConfig};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceConnector, SourceOffsets as _};
 use tokio::task::spawn_blocking;
 
-use super::{RestResult, Herder, RestError};
+use super::{Herder, RestError, RestResult};
 use crate::client_settings;
 use crate::plugins::ConnectorPlugin;
 use crate::settings::ExactlyOnce;
@@ -41,7 +41,11 @@ impl Herder {
         Ok(Json::object([("offsets", Json::Array(pairs.into_iter().map(pair).collect()))]))
     }
 
-    async fn source_offsets(&self, name: &str, config: &Properties) -> RestResult<ConnectorOffsets> {
+    async fn source_offsets(
+        &self,
+        name: &str,
+        config: &Properties,
+    ) -> RestResult<ConnectorOffsets> {
         let config = self.context.resolve(config)?;
         let worker = &self.context.config;
         let shared = &self.context.offsets;
@@ -226,7 +230,9 @@ fn group_error(operation: &str, name: &str, error: &ApiError) -> RestError {
 }
 
 /// Parses a sink's offsets by partition. `None` deletes the partition's offset.
-fn sink_offsets(submitted: Vec<SubmittedOffset>) -> RestResult<BTreeMap<TopicPartition, Option<i64>>> {
+fn sink_offsets(
+    submitted: Vec<SubmittedOffset>,
+) -> RestResult<BTreeMap<TopicPartition, Option<i64>>> {
     let result = |message: &str| RestError::bad_request(message);
     let text = |json: &Json| json.as_str().map_or_else(|| json.to_string(), str::to_owned);
     let mut offsets = BTreeMap::new();

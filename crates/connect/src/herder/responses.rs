@@ -3,7 +3,7 @@
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
-use super::{RestResult, Herder, RestError};
+use super::{Herder, RestError, RestResult};
 use crate::store::{Configs, RunState, Status, TaskId, records};
 
 fn task_id(connector: &str, task: usize) -> Json {
@@ -33,7 +33,11 @@ impl Herder {
         self.context.plugins.find(class).map_or("unknown", |plugin| plugin.kind())
     }
 
-    pub(super) fn config_of<'a>(&self, configs: &'a Configs, name: &str) -> RestResult<&'a Properties> {
+    pub(super) fn config_of<'a>(
+        &self,
+        configs: &'a Configs,
+        name: &str,
+    ) -> RestResult<&'a Properties> {
         let missing = || RestError::not_found(format!("Connector {name} not found"));
         configs.connector(name).ok_or_else(missing)
     }

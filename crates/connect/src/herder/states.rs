@@ -41,7 +41,8 @@ pub(super) async fn task_configs(
     let tasks_max = config.get("tasks.max").and_then(|max| max.trim().parse().ok()).unwrap_or(1);
     let task_class = plugin.connector().task_class();
     let own = config.clone();
-    let task_configs = spawn_blocking(move || plugin.connector().task_configs(&own, tasks_max)).await;
+    let task_configs =
+        spawn_blocking(move || plugin.connector().task_configs(&own, tasks_max)).await;
     let mut tasks = task_configs
         .map_err(|error| ConnectError::connect(format!("the connector panicked: {error}")))??;
     let is_enforced = config

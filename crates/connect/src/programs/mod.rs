@@ -7,9 +7,9 @@
 //! - `channel`: the line-based channel to a running program
 //! - `connector`: adapters for the source and sink traits
 
-mod answer;
 mod channel;
 mod connector;
+mod invoke;
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
@@ -19,9 +19,9 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::process::{DESCRIBE, Description, calls_of};
 
 use crate::plugins::Plugins;
-use invoke::run_program;
 pub use channel::wait_for_exits;
 use connector::{Program, ProgramSink, ProgramSource};
+use invoke::run_program;
 
 /// The file name prefix for connector programs.
 const PREFIX: &str = "ottla-connector-";

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
-use crate::herder::{RestResult, RestError, SubmittedConfig};
+use crate::herder::{RestError, RestResult, SubmittedConfig};
 use crate::json_syntax::{self, Parser};
 use crate::store::TargetState;
 
@@ -21,7 +21,9 @@ fn object(body: &Bytes, parser: Parser) -> RestResult<Vec<(String, Json)>> {
     }
     match json_syntax::parse(body, parser) {
         Ok(Json::Object(members)) => Ok(members),
-        Ok(_) => Err(RestError::internal("Cannot deserialize value: the body is not a JSON object")),
+        Ok(_) => {
+            Err(RestError::internal("Cannot deserialize value: the body is not a JSON object"))
+        }
         Err(error) => Err(RestError::internal(error)),
     }
 }
@@ -71,7 +73,9 @@ pub fn new_connector(body: &Bytes) -> RestResult<NewConnector> {
             }
             ("name" | "config" | "initial_state", Json::Null) => {}
             ("name" | "config" | "initial_state", _) => {
-                return Err(RestError::internal(format!("Cannot deserialize value of \"{member}\"")));
+                return Err(RestError::internal(format!(
+                    "Cannot deserialize value of \"{member}\""
+                )));
             }
             _ => {
                 return Err(RestError::internal(format!(
@@ -90,11 +94,14 @@ pub fn new_connector(body: &Bytes) -> RestResult<NewConnector> {
 /// Parses task configurations sent by another worker.
 pub fn tasks(body: &Bytes) -> RestResult<Vec<Properties>> {
     let Ok(Json::Array(tasks)) = Json::parse(body) else {
-        return Err(RestError::internal("Cannot deserialize value: the body is not a list of tasks"));
+        return Err(RestError::internal(
+            "Cannot deserialize value: the body is not a list of tasks",
+        ));
     };
     let task = |task: Json| match task {
         Json::Object(members) => {
-            let settings = members.into_iter().map(setting).collect::<RestResult<SubmittedConfig>>()?;
+            let settings =
+                members.into_iter().map(setting).collect::<RestResult<SubmittedConfig>>()?;
             Ok(settings.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
         }
         _ => Err(RestError::internal("Cannot deserialize value: a task is not a JSON object")),

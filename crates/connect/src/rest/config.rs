@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 use ottla_http_client::{HttpClient, authority};
 use ottla_http_server::{
-    Address, ConfigError, CorsPolicy, HttpConfig, HttpListener, Https, BasicAuth, ResponseHeaders,
+    Address, BasicAuth, ConfigError, CorsPolicy, HttpConfig, HttpListener, Https, ResponseHeaders,
     tls_settings,
 };
 use ottla_settings::Values;

@@ -8,7 +8,7 @@ use ottla_connect_api::json::Json;
 use parking_lot::Mutex;
 
 use super::RestResponse;
-use crate::herder::{RestResult, RestError};
+use crate::herder::{RestError, RestResult};
 use crate::json_syntax;
 
 const LEVELS: [&str; 7] = ["FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "OFF"];
@@ -47,7 +47,9 @@ impl Loggers {
     /// Lists all loggers.
     pub fn list(&self) -> RestResponse {
         let all = self.levels.all();
-        RestResponse::ok(Json::object(all.iter().map(|(name, level)| (name, self.logger(name, level)))))
+        RestResponse::ok(Json::object(
+            all.iter().map(|(name, level)| (name, self.logger(name, level))),
+        ))
     }
 
     /// Returns a logger's effective level.

@@ -9,9 +9,9 @@ use ottla_http_client::HttpClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use super::loggers::Loggers;
-use super::{RestResponse, Request, bodies, health};
+use super::{Request, RestResponse, bodies, health};
 use crate::group::{Membership, check_signature, forward};
-use crate::herder::{RestResult, Herder, RestError, PutResult};
+use crate::herder::{Herder, PutResult, RestError, RestResult};
 use crate::plugins::VERSION;
 use crate::store::{RestartRequest, TargetState, TaskId};
 use crate::validation;
@@ -160,9 +160,9 @@ impl Api {
                 herder.fence(name).await?;
                 RestResponse::empty(204)
             }
-            ("GET", ["connectors", name, "tasks", number, "status"]) => {
-                RestResponse::ok(herder.task_status(&task(name, number, "No status found for task")?)?)
-            }
+            ("GET", ["connectors", name, "tasks", number, "status"]) => RestResponse::ok(
+                herder.task_status(&task(name, number, "No status found for task")?)?,
+            ),
             ("POST", ["connectors", name, "tasks", number, "restart"]) => {
                 herder.restart_task(&task(name, number, "Unknown task:")?).await?;
                 RestResponse::empty(204)
@@ -200,7 +200,9 @@ impl Api {
                 herder.context.statuses.reset_topics(name);
                 RestResponse::empty(202)
             }
-            ("GET", ["connectors", name, "offsets"]) => RestResponse::ok(herder.offsets(name).await?),
+            ("GET", ["connectors", name, "offsets"]) => {
+                RestResponse::ok(herder.offsets(name).await?)
+            }
             ("PATCH", ["connectors", name, "offsets"]) => {
                 RestResponse::ok(herder.alter_offsets(name, Some(bodies::offsets(body)?)).await?)
             }
@@ -279,7 +281,9 @@ impl Api {
             if let Some(error) = validation::version_error(connector, &version) {
                 return Err(RestError::bad_request(error));
             }
-            return Ok(RestResponse::ok(validation::definitions(&validation::definition(connector))));
+            return Ok(RestResponse::ok(validation::definitions(&validation::definition(
+                connector,
+            ))));
         }
         match validation::definition_of_step(&self.herder.context.plugins, plugin) {
             Some(keys) => Ok(RestResponse::ok(validation::definitions(&keys))),
@@ -344,7 +348,9 @@ fn created(request: &Request, name: &str, written: PutResult) -> RestResponse {
     }
     let protocol = request.protocol;
     let host = &request.host;
-    let location =
-        format!("{protocol}://{host}/connectors/{}", utf8_percent_encode(name, LOCATION_ENCODE_SET));
+    let location = format!(
+        "{protocol}://{host}/connectors/{}",
+        utf8_percent_encode(name, LOCATION_ENCODE_SET)
+    );
     RestResponse { status: 201, location: Some(location), ..response }
 }

@@ -16,7 +16,7 @@ use ottla_http_server::{
 };
 use percent_encoding::percent_decode_str;
 
-use super::{RestResponse, Request, RestConfig, routes};
+use super::{Request, RestConfig, RestResponse, routes};
 use crate::group::{SIGNATURE_HEADERS, Signature};
 use crate::herder::RestError;
 
@@ -50,8 +50,12 @@ impl EndpointSet {
     fn methods(self, path: &[&str]) -> &'static [&'static str] {
         let is_admin = path.first() == Some(&"admin");
         match (self, path) {
-            (EndpointSet::Internal, [_, _, route @ ..]) if routes::is_internal("POST", route) => &["POST"],
-            (EndpointSet::Internal, [_, _, route @ ..]) if routes::is_internal("PUT", route) => &["PUT"],
+            (EndpointSet::Internal, [_, _, route @ ..]) if routes::is_internal("POST", route) => {
+                &["POST"]
+            }
+            (EndpointSet::Internal, [_, _, route @ ..]) if routes::is_internal("PUT", route) => {
+                &["PUT"]
+            }
             (EndpointSet::Internal, _) => &[],
             (EndpointSet::WithoutAdmin, _) if is_admin => &[],
             (EndpointSet::Admin, _) if !is_admin => &[],
@@ -79,9 +83,14 @@ impl RestServer {
         let admin =
             bind(config.admin_listeners.as_deref().unwrap_or_default(), &config.admin_http).await?;
         let (protocol, address) = config.advertised(&public);
-        let part = if config.admin_listeners.is_some() { EndpointSet::WithoutAdmin } else { EndpointSet::All };
+        let part = if config.admin_listeners.is_some() {
+            EndpointSet::WithoutAdmin
+        } else {
+            EndpointSet::All
+        };
         let public = public.into_iter().map(|listener| (listener, &config.http, part));
-        let admin = admin.into_iter().map(|listener| (listener, &config.admin_http, EndpointSet::Admin));
+        let admin =
+            admin.into_iter().map(|listener| (listener, &config.admin_http, EndpointSet::Admin));
         let serve = |(listener, http, part)| serve(listener, http, part, Arc::clone(&handler));
         Ok(RestServer { protocol, address, servers: public.chain(admin).map(serve).collect() })
     }
@@ -96,7 +105,8 @@ impl RestServer {
     ) -> Result<RestServer, ConnectError> {
         let listeners = bind(&config.listeners, &config.http).await?;
         let (protocol, address) = config.advertised(&listeners);
-        let serve = |listener| serve(listener, &config.http, EndpointSet::Internal, Arc::clone(&handler));
+        let serve =
+            |listener| serve(listener, &config.http, EndpointSet::Internal, Arc::clone(&handler));
         Ok(RestServer { protocol, address, servers: listeners.into_iter().map(serve).collect() })
     }
 
@@ -122,7 +132,12 @@ async fn bind(addresses: &[Address], http: &HttpConfig) -> Result<Vec<HttpListen
     Ok(listeners)
 }
 
-fn serve(listener: HttpListener, http: &HttpConfig, part: EndpointSet, handler: Handler) -> HttpServer {
+fn serve(
+    listener: HttpListener,
+    http: &HttpConfig,
+    part: EndpointSet,
+    handler: Handler,
+) -> HttpServer {
     let gate = http.gate(&listener, OriginPolicy::SameOrigin);
     let protocol = if listener.is_secure() { "https" } else { "http" };
     let http = Arc::new(http.clone());
@@ -229,7 +244,8 @@ fn options(methods: &[&str]) -> Response {
     let head = methods.contains(&"GET").then_some("HEAD");
     let mut methods: Vec<&str> = methods.iter().copied().chain(head).chain(["OPTIONS"]).collect();
     sort_as_hash_map(&mut methods, |method| method);
-    let rest_response = RestResponse { status: 200, text: Some(methods.join(", ")), ..RestResponse::default() };
+    let rest_response =
+        RestResponse { status: 200, text: Some(methods.join(", ")), ..RestResponse::default() };
     let mut response = to_response(rest_response, true);
     if let Ok(allowed) = HeaderValue::from_str(&methods.join(",")) {
         response.headers_mut().insert(header::ALLOW, allowed);

@@ -8,14 +8,14 @@
 //! - `topics`: topic creation for sources
 //! - `plan`: decides which tasks to stop, start and pause
 
-mod acknowledged;
 mod dead_letters;
 mod errors;
-mod places;
 mod plan;
+mod positions;
 mod sink;
 mod source;
 mod stages;
+mod submitted_records;
 mod topics;
 mod transactions;
 
@@ -210,7 +210,8 @@ impl Tasks {
         self.context.statuses.set_task(&id, status);
         let first = if spec.is_paused { TaskTarget::Pause } else { TaskTarget::Run };
         let (target, target_receiver) = watch::channel(first);
-        let work = tokio::spawn(run(Arc::clone(&self.context), id.clone(), spec.clone(), target_receiver));
+        let work =
+            tokio::spawn(run(Arc::clone(&self.context), id.clone(), spec.clone(), target_receiver));
         let abort = work.abort_handle();
         let context = Arc::clone(&self.context);
         let task_id = id.clone();
@@ -273,7 +274,9 @@ async fn run(
         }
     }
     match plugin {
-        ConnectorPlugin::Source(source) => source::run(context, id, source, spec, target_receiver).await,
+        ConnectorPlugin::Source(source) => {
+            source::run(context, id, source, spec, target_receiver).await
+        }
         ConnectorPlugin::Sink(sink) => sink::run(context, id, sink, spec, target_receiver).await,
     }
 }

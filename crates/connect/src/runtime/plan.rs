@@ -39,14 +39,19 @@ pub struct TaskPlan {
 }
 
 /// Plans the steps. A task continues undisturbed while its configuration stays the same.
-pub fn plan(running: &BTreeMap<TaskId, TaskSpec>, desired: &BTreeMap<TaskId, TaskSpec>) -> TaskPlan {
+pub fn plan(
+    running: &BTreeMap<TaskId, TaskSpec>,
+    desired: &BTreeMap<TaskId, TaskSpec>,
+) -> TaskPlan {
     let mut plan = TaskPlan::default();
     for (id, spec) in running {
         match desired.get(id) {
             Some(new) if new.has_same_config(spec) => {
                 if new.is_paused != spec.is_paused {
-                    plan.switch
-                        .push((id.clone(), if new.is_paused { TaskTarget::Pause } else { TaskTarget::Run }));
+                    plan.switch.push((
+                        id.clone(),
+                        if new.is_paused { TaskTarget::Pause } else { TaskTarget::Run },
+                    ));
                 }
             }
             _ => plan.stop.push(id.clone()),

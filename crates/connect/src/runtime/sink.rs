@@ -21,7 +21,7 @@ use super::dead_letters::DeadLetterQueue;
 use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, Stage};
 use super::positions::{with_positions, with_stage};
 use super::stages::Stages;
-use super::{Context, TaskTarget, TaskSpec};
+use super::{Context, TaskSpec, TaskTarget};
 use crate::client_settings;
 use crate::store::TaskId;
 
@@ -293,8 +293,10 @@ impl SinkRunner {
         self.origins.retain(is_read);
         let lost: Vec<SinkPartition> =
             self.assigned.iter().filter(|key| !is_kept(key)).map(to_sink_partition).collect();
-        let is_new = |key: &&TopicPartition| !self.assigned.contains(*key) || revoked.contains(*key);
-        let added: Vec<SinkPartition> = assigned.iter().filter(is_new).map(to_sink_partition).collect();
+        let is_new =
+            |key: &&TopicPartition| !self.assigned.contains(*key) || revoked.contains(*key);
+        let added: Vec<SinkPartition> =
+            assigned.iter().filter(is_new).map(to_sink_partition).collect();
         for key in &lost {
             self.accepted.remove(key);
             self.committable.remove(key);

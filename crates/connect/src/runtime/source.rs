@@ -11,12 +11,12 @@ use ottla_connect_api::{ConnectError, SourceConnector, SourceRecord, SourceTask,
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::submitted_records::{SubmittedRecords, SendResult};
 use super::errors::{ErrorPolicy, FailedRecord, RecordFailure};
 use super::stages::Stages;
+use super::submitted_records::{SendResult, SubmittedRecords};
 use super::topics::TopicCreation;
 use super::transactions::{Boundary, Transactions};
-use super::{Context, TaskTarget, TaskSpec, stopped};
+use super::{Context, TaskSpec, TaskTarget, stopped};
 use crate::client_settings;
 use crate::settings::ExactlyOnce;
 use crate::store::{ConnectorOffsets, TaskId};
@@ -94,7 +94,11 @@ pub async fn run(
 ///
 /// # Errors
 /// Fails if errors are not tolerated or the error is not specific to this record.
-pub fn handle_send_error(id: &TaskId, tolerates_all: bool, error: Error) -> Result<(), ConnectError> {
+pub fn handle_send_error(
+    id: &TaskId,
+    tolerates_all: bool,
+    error: Error,
+) -> Result<(), ConnectError> {
     if tolerates_all && !error.is_retriable() {
         tracing::warn!(task = %id, %error, "record skipped: it cannot be written");
         return Ok(());
@@ -158,7 +162,8 @@ impl SourceRunner {
             Ok(Some(offsets)) => offsets,
             unopened => {
                 // A transaction left open would block every reader of the offsets topic.
-                let limit = if is_exactly_once { worker.offset_flush_timeout } else { Duration::ZERO };
+                let limit =
+                    if is_exactly_once { worker.offset_flush_timeout } else { Duration::ZERO };
                 let _ = producer.close(limit).await;
                 return unopened.map(|_| None);
             }
@@ -385,7 +390,9 @@ impl SourceRunner {
         }
         match self.send_when_available(record).await {
             Ok(sent) => Ok(Some(sent)),
-            Err(error) => handle_send_error(&self.id, self.policy.tolerates_all, error).map(|()| None),
+            Err(error) => {
+                handle_send_error(&self.id, self.policy.tolerates_all, error).map(|()| None)
+            }
         }
     }
 

@@ -14,7 +14,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceTask};
 use tokio::time::Instant;
 
-use super::submitted_records::{InFlight, notify_committed, record_position, set, expand_offsets};
+use super::submitted_records::{InFlight, expand_offsets, notify_committed, record_position, set};
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
 /// The record count at which a transaction is committed before its interval ends, because each

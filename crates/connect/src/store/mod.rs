@@ -21,7 +21,7 @@ pub use configs::{
 pub use java_map::MapEntry as OffsetEntry;
 pub use offsets::{OffsetCache, OffsetLog, OffsetPair, OffsetStore};
 pub use source_offsets::ConnectorOffsets;
-pub use statuses::{STATUSES_MAX, RunState, Status, StatusRecord, StatusStore};
+pub use statuses::{RunState, STATUSES_MAX, Status, StatusRecord, StatusStore};
 pub use topic_log::{LogRecord, TopicLog, create as create_topic};
 
 use std::collections::BTreeSet;

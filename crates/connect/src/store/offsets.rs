@@ -230,8 +230,9 @@ mod tests {
     async fn the_file_has_every_offset_that_is_known() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("offsets");
-        let offsets =
-            Arc::new(OffsetStore::from_file(path.clone()).expect("a missing file is an empty store"));
+        let offsets = Arc::new(
+            OffsetStore::from_file(path.clone()).expect("a missing file is an empty store"),
+        );
         let names = ["a", "b", "c"];
         let last = 30;
         let mut commits = tokio::task::JoinSet::new();

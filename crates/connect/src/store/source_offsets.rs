@@ -43,7 +43,8 @@ impl ConnectorOffsets {
     ) -> Result<ConnectorOffsets, ConnectError> {
         shared.read_to_end().await?;
         let shared_topic = worker.cluster.as_ref().map(|cluster| &cluster.offset_topic);
-        let name = config.get(OFFSETS_TOPIC).map(|name| name.trim()).filter(|name| !name.is_empty());
+        let name =
+            config.get(OFFSETS_TOPIC).map(|name| name.trim()).filter(|name| !name.is_empty());
         let own = match (shared_topic, name) {
             (Some(shared), Some(name)) if shared.name != name => {
                 let topic = InternalTopic { name: name.to_owned(), ..shared.clone() };

@@ -7,10 +7,10 @@
 //! - `versions`: plugin version ranges
 //! - `response`: JSON for definitions and results
 
-mod answer;
 mod files;
 mod keys;
 mod overrides;
+mod response;
 mod versions;
 
 use ottla_connect_api::config::{
@@ -26,8 +26,8 @@ use crate::connector_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::{ExactlyOnce, WorkerConfig};
 
+pub use files::{PATHS, disallowed_file, is_disallowed_for_task, keeps_file};
 pub use response::definitions;
-pub use files::{PATHS, is_disallowed_for_task, keeps_file, disallowed_file};
 
 /// The validation results for all of a connector's settings.
 pub struct Validation {
@@ -138,7 +138,8 @@ pub fn validate(
         validation.add_converter(plugins, config, side);
     }
     let unread = unread::refused(plugin.connector(), config);
-    let logins = connector_clients::disallowed_settings(plugins, worker, plugin.connector(), config);
+    let logins =
+        connector_clients::disallowed_settings(plugins, worker, plugin.connector(), config);
     for (key, message) in unread.into_iter().chain(logins) {
         validation.add_unknown(key, config.get(key).cloned(), message);
     }
@@ -210,7 +211,8 @@ impl Validation {
     /// wrote.
     pub fn hide_resolved(&mut self, submitted: &Properties, resolved: &Properties) {
         let hide = |name: &str, errors: &mut Vec<String>| {
-            let written = submitted.get(name).filter(|written| resolved.get(name) != Some(*written))?;
+            let written =
+                submitted.get(name).filter(|written| resolved.get(name) != Some(*written))?;
             if !errors.is_empty() {
                 *errors = vec![redacted_error(name)];
             }

@@ -100,7 +100,8 @@ impl Issuer {
                             "failed to refresh the access token; using the old token until it \
                              expires: {error}"
                         );
-                        current.refresh_at_ms = current.expires_at_ms.min(now_ms + REFRESH_BACKOFF_MS);
+                        current.refresh_at_ms =
+                            current.expires_at_ms.min(now_ms + REFRESH_BACKOFF_MS);
                         Ok(current.token.clone())
                     }
                     _ => Err(error),
@@ -148,7 +149,8 @@ impl Issuer {
                 .map_err(|error| TokenRequestError::Fatal(error.to_string())),
             status => {
                 // According to the OAuth standard, an error response contains no secrets.
-                let body: String = response.body().chars().take(ERROR_BODY_CHARACTERS_MAX).collect();
+                let body: String =
+                    response.body().chars().take(ERROR_BODY_CHARACTERS_MAX).collect();
                 let error = format!(
                     "The response code {} and error response {body} was encountered reading the token endpoint \
                      response",
@@ -183,10 +185,11 @@ mod tests {
         let endpoint = Endpoint::new(&url, || Err("no TLS".to_owned()), connect, respond);
         let module = LoginModule::parse(r#"a.B required clientId="id" clientSecret="hush";"#);
         let credentials = ClientCredentials::new(&module.expect("valid"), |_| None);
-        let issuer =
-            Issuer::new(endpoint.expect("a URL"), credentials.expect("complete credentials"), &|key| {
-                (key == "sasl.login.retry.backoff.max.ms").then(|| "1".to_owned())
-            });
+        let issuer = Issuer::new(
+            endpoint.expect("a URL"),
+            credentials.expect("complete credentials"),
+            &|key| (key == "sasl.login.retry.backoff.max.ms").then(|| "1".to_owned()),
+        );
         let now_ms = SystemClock::new().now_ms();
         for (lifetime_ms, backoff_ms) in [(3_600_000, REFRESH_BACKOFF_MS), (5_000, 5_000)] {
             let expires_at_ms = now_ms + lifetime_ms;
@@ -195,7 +198,10 @@ mod tests {
             assert_eq!(issuer.token().await.as_deref(), Ok("old"));
             let refresh_at_ms = issuer.current.lock().await.as_ref().map(|old| old.refresh_at_ms);
             let refresh_at_ms = refresh_at_ms.expect("the old token");
-            assert!((now_ms + backoff_ms..=expires_at_ms).contains(&refresh_at_ms), "{lifetime_ms}");
+            assert!(
+                (now_ms + backoff_ms..=expires_at_ms).contains(&refresh_at_ms),
+                "{lifetime_ms}"
+            );
         }
     }
 }

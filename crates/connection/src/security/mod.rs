@@ -19,9 +19,9 @@ mod error;
 mod issuer;
 pub mod keys;
 mod login;
+mod reauthentication;
 #[cfg(feature = "oauth")]
 mod refresh;
-mod renewal;
 #[cfg_attr(not(feature = "oauth"), path = "tokens_disabled.rs")]
 mod tokens;
 mod values;
@@ -146,8 +146,8 @@ mod tests {
             assert_eq!((security.tls.is_some(), security.login.is_some()), (false, has_sasl));
             assert!(!format!("{security:?}").contains("secret"));
         }
-        let error =
-            read(&[&common[..], &[("security.protocol", "SSL")]].concat()).expect_err("the trust store is absent");
+        let error = read(&[&common[..], &[("security.protocol", "SSL")]].concat())
+            .expect_err("the trust store is absent");
         assert!(error.to_string().contains("/absent"), "{error}");
     }
 

@@ -25,7 +25,7 @@ mod simulation;
 mod snapshots;
 mod statements;
 
-pub use chunk::{Cell, Change, Chunk, WindowEnd, Row};
-pub use progress::{Key, SnapshotProgress, Range, Request, TABLES};
+pub use chunk::{Cell, Change, Chunk, Row, WindowEnd};
+pub use progress::{Key, Range, Request, SnapshotProgress, TABLES};
 pub use snapshots::Snapshots;
 pub use statements::{Column, Layout, Order, Statements};

@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use ottla_connect_api::json::Json;
 
-use super::{Cell, Change, Chunk, WindowEnd, Layout, SnapshotProgress, Range, Snapshots, TABLES};
+use super::{Cell, Change, Chunk, Layout, Range, SnapshotProgress, Snapshots, TABLES, WindowEnd};
 use crate::signals::Signal;
 
 const SEEDS: u64 = 150;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use super::chunk::{Cell, Change, Chunk, WindowEnd, Row};
-use super::progress::{SnapshotProgress, Range, Request};
+use super::chunk::{Cell, Change, Chunk, Row, WindowEnd};
+use super::progress::{Range, Request, SnapshotProgress};
 use crate::signals::{Action, Execute, Pattern, Signal};
 
 /// Maximum size of the table list, which must fit in an offset record.
@@ -110,7 +110,9 @@ impl<C: Cell, E> Snapshots<C, E> {
     pub fn reach(&mut self, reached: &WindowEnd) {
         let Some((_, window_end)) = &mut self.window else { return };
         window_end.take_if(|window_end| match (&*window_end, reached) {
-            (WindowEnd::LogPosition(position), WindowEnd::LogPosition(reached)) => position <= reached,
+            (WindowEnd::LogPosition(position), WindowEnd::LogPosition(reached)) => {
+                position <= reached
+            }
             (window_end, reached) => window_end == reached,
         });
     }

@@ -124,7 +124,9 @@ impl SignalConfig {
             table,
             reads_table: has("source"),
             is_read_only: settings.flag("read.only"),
-            deletes_watermarks: settings.string(WATERMARK_STRATEGY).eq_ignore_ascii_case("insert_delete"),
+            deletes_watermarks: settings
+                .string(WATERMARK_STRATEGY)
+                .eq_ignore_ascii_case("insert_delete"),
             chunk_size: settings.number(CHUNK_SIZE).unwrap_or(1).max(1) as usize,
             topic: match settings.string(TOPIC) {
                 topic if topic.is_empty() => format!("{prefix}-signal"),

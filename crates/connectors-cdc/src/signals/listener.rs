@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep_until};
 
 use super::config::SignalConfig;
 use super::lists::TableLists;
-use super::reading::{self, CLOSE, Database, ChunkError, OPEN};
+use super::reading::{self, CLOSE, ChunkError, Database, OPEN};
 use super::signal::Signal;
 use super::topic::Topic;
 use crate::config::CdcConfig;
-use crate::incremental::{Cell, Change, WindowEnd, SnapshotProgress, Row, Snapshots, TABLES};
+use crate::incremental::{Cell, Change, Row, SnapshotProgress, Snapshots, TABLES, WindowEnd};
 
 /// Offset field that names the topic to which the stored signal offset refers.
 const TOPIC: &str = "incremental_snapshot_signal_topic";
@@ -63,7 +63,10 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         }
         if !config.is_enabled() && !progress.tables.is_empty() {
             tracing::warn!(connector, "incremental snapshot stopped: signals are turned off");
-            progress = SnapshotProgress { topic_offset: progress.topic_offset, ..SnapshotProgress::default() };
+            progress = SnapshotProgress {
+                topic_offset: progress.topic_offset,
+                ..SnapshotProgress::default()
+            };
         }
         let start = |settings| {
             Topic::start(settings, config.topic.as_str(), connector.as_str(), progress.topic_offset)
@@ -142,7 +145,8 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     /// take.
     pub fn is_due(&mut self) -> bool {
         if self.pending_signal.is_none() {
-            self.pending_signal = self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
+            self.pending_signal =
+                self.topic.as_mut().and_then(|topic| topic.signals.try_recv().ok());
         }
         self.pending_signal.is_some()
             || self.snapshots.is_closed()

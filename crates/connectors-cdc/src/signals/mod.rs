@@ -17,5 +17,5 @@ mod topic;
 pub use config::{SignalConfig, is_consumer_key, keys};
 pub use listener::Signals;
 pub use lists::TableLists;
-pub use reading::{Database, ChunkError, TextRow};
+pub use reading::{ChunkError, Database, TextRow};
 pub use signal::{Action, Execute, Pattern, Signal};

@@ -6,7 +6,7 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 
 use super::config::SignalConfig;
 use crate::attempts::now_ns;
-use crate::incremental::{Cell, Chunk, WindowEnd, Key, Layout, Range, Request, Statements};
+use crate::incremental::{Cell, Chunk, Key, Layout, Range, Request, Statements, WindowEnd};
 
 /// Watermark row types in the signaling table.
 pub const OPEN: &str = "snapshot-window-open";
@@ -71,8 +71,11 @@ pub async fn read_in_window<C: Cell, E: Send + Sync>(
     // With the `-close` suffix, the ID still fits in Debezium's `varchar(42)`.
     let id = format!("{:016x}-{:016x}", now_ns(), RandomState::new().hash_one(0));
     if let Some(table) = &marked {
-        write_watermark(database, format!("INSERT INTO {table} VALUES ('{id}-open', '{OPEN}', '{{}}')"))
-            .await?;
+        write_watermark(
+            database,
+            format!("INSERT INTO {table} VALUES ('{id}-open', '{OPEN}', '{{}}')"),
+        )
+        .await?;
     }
     let chunk = match read(database, request, range, config.chunk_size).await {
         Err(lost @ ChunkError::Disconnected(_)) => return Err(lost),
@@ -94,7 +97,10 @@ pub async fn read_in_window<C: Cell, E: Send + Sync>(
     Ok(chunk?.map(|chunk| (chunk, window_end)))
 }
 
-async fn write_watermark<C, E>(database: &mut dyn Database<C, E>, sql: String) -> Result<(), ChunkError> {
+async fn write_watermark<C, E>(
+    database: &mut dyn Database<C, E>,
+    sql: String,
+) -> Result<(), ChunkError> {
     let explained = |reason: String| format!("cannot write to signal.data.collection: {reason}");
     match database.query(&sql).await {
         Ok(_) => Ok(()),

@@ -120,7 +120,8 @@ impl Execute {
     /// # Errors
     /// Fails if no table matches, or if a filter applies to none of the matching tables.
     pub fn requests(&self, signal: &str, all: &[String]) -> Result<Vec<Request>, String> {
-        let pattern_index = |name: &str| self.tables.iter().position(|pattern| pattern.matches(name));
+        let pattern_index =
+            |name: &str| self.tables.iter().position(|pattern| pattern.matches(name));
         let mut names: Vec<(usize, &String)> =
             all.iter().filter_map(|name| Some((pattern_index(name)?, name))).collect();
         names.sort();

@@ -41,7 +41,8 @@ impl Backoff {
     /// Creates a backoff that starts at `initial_backoff` and doubles. It allows `retries_max` retries,
     /// or unlimited retries for `None`.
     pub fn new(initial_backoff: Duration, retries_max: Option<u64>) -> Backoff {
-        let delays = ExponentialBackoff::new(initial_backoff, EXPONENTIAL_DELAY_MAX.max(initial_backoff));
+        let delays =
+            ExponentialBackoff::new(initial_backoff, EXPONENTIAL_DELAY_MAX.max(initial_backoff));
         Backoff { delays, retries_max, failures: 0, paused: None }
     }
 
@@ -110,7 +111,10 @@ mod tests {
             backoff.delay(retry_after.map(Duration::from_secs), random).as_secs_f64().round() as u64
         };
         assert_eq!([1, 2, 3, 1000].map(|failures| seconds(failures, None, 0.0)), [10, 20, 30, 30]);
-        assert_eq!([1, 99, u64::MAX].map(|retry_after| seconds(1, Some(retry_after), 0.0)), [10, 99, 3600]);
+        assert_eq!(
+            [1, 99, u64::MAX].map(|retry_after| seconds(1, Some(retry_after), 0.0)),
+            [10, 99, 3600]
+        );
         assert_eq!(seconds(1, None, 1.0), 12);
     }
 

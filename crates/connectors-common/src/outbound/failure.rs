@@ -39,7 +39,10 @@ impl AttemptError {
         let colon = if shown.is_empty() { "" } else { ": " };
         let message = format!("{server} answered {}{colon}{shown}", response.status());
         let retry_after = retry_after(response.headers(), SystemTime::now());
-        AttemptError { error: connect_error(is_transient_status(response.status()), message), retry_after }
+        AttemptError {
+            error: connect_error(is_transient_status(response.status()), message),
+            retry_after,
+        }
     }
 }
 

@@ -182,8 +182,7 @@ fn structure(parts: &Struct, schema: &Schema) -> Option<Plain> {
             Some(Plain::Number(long_decimal::text(bytes, *scale)))
         }
         (_, _, Some(Value::Bytes(binary))) if name.starts_with("geometry.") => {
-            let srid =
-                if let Some(Value::Int32(srid)) = parts.get("srid") { *srid } else { 0 };
+            let srid = if let Some(Value::Int32(srid)) = parts.get("srid") { *srid } else { 0 };
             geometry(srid, binary).map(Plain::Bytes)
         }
         _ => None,

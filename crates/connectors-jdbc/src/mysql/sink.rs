@@ -10,8 +10,8 @@ use ottla_connectors_mysql::client::{Flavor, MySqlError, Row};
 use super::session::{MySql, cell};
 use super::{literals, types};
 use crate::sink::{
-    Action, ColumnTimes, ExistingColumn, WriteError, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
-    statements,
+    Action, ColumnTimes, ExistingColumn, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
+    WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -95,7 +95,10 @@ impl SinkDialect for MySql {
         self.run(&format!("SET SESSION sql_mode = 'STRICT_ALL_TABLES{zero}'")).await
     }
 
-    async fn existing(&mut self, table: &str) -> Result<BTreeMap<String, ExistingColumn>, MySqlError> {
+    async fn existing(
+        &mut self,
+        table: &str,
+    ) -> Result<BTreeMap<String, ExistingColumn>, MySqlError> {
         let rows = match self.connection.query(&format!("SHOW FULL COLUMNS FROM {table}")).await {
             Err(error) if error.code() == NO_SUCH_TABLE => Vec::new(),
             rows => rows?,
@@ -157,7 +160,8 @@ impl SinkDialect for MySql {
         // In a zone with daylight saving time, a string cannot identify an instant in the repeated
         // hour. The zone's current fixed offset has no such hour, and gives `NOW()` the same value
         // in defaults and triggers.
-        let broken = |error| WriteError::from_database_error(error, "cannot set the session's time zone");
+        let broken =
+            |error| WriteError::from_database_error(error, "cannot set the session's time zone");
         self.run(USE_CURRENT_OFFSET).await.map_err(broken)?;
         let written = self.write_rows(quotes, run).await;
         let restored = self.run(RESTORE_ZONE).await.map_err(broken);
@@ -169,7 +173,10 @@ impl MySql {
     async fn write_rows(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
         // Omit the statement, because row values must not appear in the task's status.
         let rejected = |error: MySqlError| {
-            WriteError::from_row_error(error, &format!("cannot write to {}", quotes.table(&run.table)))
+            WriteError::from_row_error(
+                error,
+                &format!("cannot write to {}", quotes.table(&run.table)),
+            )
         };
         let mut rows = run.rows.as_slice();
         let bytes_max = self.connection.statement_bytes_max();
@@ -293,7 +300,10 @@ mod tests {
     fn indexes_that_break_upserts_are_reported() {
         let columns = statements::example(Action::Upsert, &[]).columns;
         let warning = |other: &[&'static str]| {
-            index_warning(&BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]), &columns)
+            index_warning(
+                &BTreeMap::from([("PRIMARY", vec!["ID"]), ("other", other.to_vec())]),
+                &columns,
+            )
         };
         assert!(warning(&["a"]).is_some_and(|sentence| sentence.ends_with("index other")));
         assert_eq!([warning(&["id", "a"]), warning(&["counted"])], [None, None]);

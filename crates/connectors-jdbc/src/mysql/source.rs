@@ -18,8 +18,8 @@ use ottla_connectors_mysql::client::{self, Column, ColumnType, MySqlError};
 
 use super::session::{MySql, cell};
 use crate::source::{
-    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
-    TimeKind,
+    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect,
+    TableType, TimeKind,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -86,11 +86,7 @@ impl SourceDialect for MySql {
 
     fn value(column: &SourceColumn<ColumnType>, raw: &[u8]) -> Result<Value, String> {
         read(column.form, &column.schema, raw).ok_or_else(|| {
-            format!(
-                "{} is not a valid {}",
-                String::from_utf8_lossy(raw),
-                column.schema.kind.name()
-            )
+            format!("{} is not a valid {}", String::from_utf8_lossy(raw), column.schema.kind.name())
         })
     }
 

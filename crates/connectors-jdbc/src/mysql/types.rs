@@ -46,8 +46,10 @@ pub fn type_of(column: &SinkColumn, all: &[SinkColumn], collation: &str) -> Opti
         return Some(fixed);
     }
     // TEXT and BLOB columns cannot be part of a key.
-    let is_variable_length_key = |item: &&SinkColumn| item.is_key && fixed_type(&item.schema).is_none();
-    let length = KEY_LENGTH.min(KEYS_LENGTH / all.iter().filter(is_variable_length_key).count().max(1));
+    let is_variable_length_key =
+        |item: &&SinkColumn| item.is_key && fixed_type(&item.schema).is_none();
+    let length =
+        KEY_LENGTH.min(KEYS_LENGTH / all.iter().filter(is_variable_length_key).count().max(1));
     Some(match (schema.kind, column.is_key) {
         (SchemaType::String, true) => {
             format!("VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE {collation}")

@@ -11,7 +11,8 @@ use ottla_connectors_postgres::source::catalog::literal;
 
 use super::{Postgres, values};
 use crate::sink::{
-    Action, ColumnTimes, ExistingColumn, WriteError, Run, SinkColumn, SinkConfig, SinkDialect, statements,
+    Action, ColumnTimes, ExistingColumn, Run, SinkColumn, SinkConfig, SinkDialect, WriteError,
+    statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -94,7 +95,8 @@ impl SinkDialect for Postgres {
         let sql = statement(quotes, run);
         let written = self.connection.execute(&sql, &run.rows).await;
         written.map(drop).map_err(|error| WriteError {
-            lacks_unavailable_value: run.action == Action::Change && error.code() == NOT_NULL_VIOLATION,
+            lacks_unavailable_value: run.action == Action::Change
+                && error.code() == NOT_NULL_VIOLATION,
             ..WriteError::from_row_error(error, &format!("cannot run {sql}"))
         })
     }

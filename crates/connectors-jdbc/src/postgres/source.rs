@@ -7,14 +7,14 @@ use ottla_connectors_common::time::{self, DAY_US};
 use ottla_connectors_postgres::error::PgError;
 use ottla_connectors_postgres::source::catalog;
 use ottla_connectors_postgres::source::types::{
-    BinaryMode, DecimalMode, ColumnConverter, Modes, PgTypes, TimeMode, numeric,
+    BinaryMode, ColumnConverter, DecimalMode, Modes, PgTypes, TimeMode, numeric,
 };
 
 use super::Postgres;
 use super::values::in_utc;
 use crate::source::{
-    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect, TableType,
-    TimeKind,
+    Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect,
+    TableType, TimeKind,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -170,13 +170,20 @@ fn number_type(modifier: i32, numbers: NumericMapping) -> Option<&'static str> {
         ..=4 if is_whole => Some("int2"),
         ..=9 if is_whole => Some("int4"),
         _ if is_whole => Some("int8"),
-        _ if numbers == NumericMapping::All || (numbers == NumericMapping::BestFit && fits) => Some("float8"),
+        _ if numbers == NumericMapping::All || (numbers == NumericMapping::BestFit && fits) => {
+            Some("float8")
+        }
         _ => None,
     }
 }
 
 /// Returns a column's converter, using Kafka Connect's types for dates and times.
-fn kind_of(types: &PgTypes, id: u32, modifier: i32, numbers: NumericMapping) -> Option<ColumnConverter> {
+fn kind_of(
+    types: &PgTypes,
+    id: u32,
+    modifier: i32,
+    numbers: NumericMapping,
+) -> Option<ColumnConverter> {
     let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
     let is_open = is_numeric && numeric(modifier).is_none();
     let number = is_numeric
@@ -225,8 +232,9 @@ mod tests {
             (30, 2, "decimal", "decimal", "float8"),
             (5, -2, "decimal", "int4", "int4"),
         ] {
-            let found = [NumericMapping::PrecisionOnly, NumericMapping::BestFit, NumericMapping::All]
-                .map(|mode| kind(precision, scale, mode));
+            let found =
+                [NumericMapping::PrecisionOnly, NumericMapping::BestFit, NumericMapping::All]
+                    .map(|mode| kind(precision, scale, mode));
             assert_eq!(found, [whole, fitting, all], "numeric({precision},{scale})");
             assert_eq!(kind(precision, scale, NumericMapping::Decimals), "decimal");
         }

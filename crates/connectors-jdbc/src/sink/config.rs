@@ -7,7 +7,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
 };
-use ottla_connectors_common::placeholders::{self, Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{self, PLACEHOLDER, Placeholders};
 use ottla_connectors_common::zone::Zone;
 
 use super::zones::DatabaseZone;

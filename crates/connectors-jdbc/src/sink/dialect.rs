@@ -141,7 +141,10 @@ pub struct WriteError {
 impl WriteError {
     /// Wraps an error that may have been caused by the rows.
     pub fn from_row_error(error: impl DatabaseError, action: &str) -> WriteError {
-        WriteError { is_caused_by_record: error.is_row_error(), ..WriteError::from_database_error(error, action) }
+        WriteError {
+            is_caused_by_record: error.is_row_error(),
+            ..WriteError::from_database_error(error, action)
+        }
     }
 
     /// Wraps an error that was not caused by a record.
@@ -157,6 +160,9 @@ impl WriteError {
 
 impl From<ConnectError> for WriteError {
     fn from(error: ConnectError) -> WriteError {
-        WriteError { is_caused_by_record: !error.is_retriable(), ..WriteError::from_task_error(error) }
+        WriteError {
+            is_caused_by_record: !error.is_retriable(),
+            ..WriteError::from_task_error(error)
+        }
     }
 }

@@ -338,7 +338,8 @@ mod tests {
         let mut deletion = record();
         deletion.value = SchemaAndValue::NULL;
         assert!(check(&insert, &record()).is_ok());
-        let error = check(&insert, &deletion).expect_err("a record without a value should be rejected");
+        let error =
+            check(&insert, &deletion).expect_err("a record without a value should be rejected");
         assert!(error.message.ends_with("with a null value and null value schema."), "{error}");
         let delete =
             config(&[("pk.mode", "record_key"), ("delete.enabled", "true")]).expect("valid");

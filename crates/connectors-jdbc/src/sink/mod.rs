@@ -20,5 +20,5 @@ mod zones;
 
 pub use config::{KeyMode, SinkConfig};
 pub use connector::{AivenJdbcSink, JdbcSink};
-pub use dialect::{Action, ColumnTimes, ExistingColumn, WriteError, Run, SinkDialect};
+pub use dialect::{Action, ColumnTimes, ExistingColumn, Run, SinkDialect, WriteError};
 pub use fields::SinkColumn;

@@ -9,7 +9,7 @@ use ottla_connect_api::data::Schema;
 use ottla_connect_api::record::ConnectRecord;
 
 use super::config::{InsertMode, SinkConfig};
-use super::dialect::{ExistingColumn, WriteError, SinkDialect};
+use super::dialect::{ExistingColumn, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
 use crate::{DatabaseError, TableName};
@@ -103,13 +103,16 @@ impl TableCache {
     ) -> Result<(), WriteError> {
         let Some(existing) = self.existing.get_mut(table) else { return Ok(()) };
         let name = config.quotes::<D>().table(table);
-        TableEditor { connection, config, name, is_frozen: self.is_frozen }.make_nullable(existing, kept).await
+        TableEditor { connection, config, name, is_frozen: self.is_frozen }
+            .make_nullable(existing, kept)
+            .await
     }
 }
 
 /// Finds a column by name, falling back to a case-insensitive match.
 fn find<'a>(existing: &'a Columns, column_name: &str) -> Option<(&'a String, &'a ExistingColumn)> {
-    let is_same = |(name, _): &(&String, &ExistingColumn)| name.to_lowercase() == column_name.to_lowercase();
+    let is_same =
+        |(name, _): &(&String, &ExistingColumn)| name.to_lowercase() == column_name.to_lowercase();
     existing.get_key_value(column_name).or_else(|| existing.iter().find(is_same))
 }
 
@@ -139,7 +142,11 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         found.map_err(|error| read_error(error, &self.name))
     }
 
-    async fn create(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), WriteError> {
+    async fn create(
+        &mut self,
+        existing: &mut Columns,
+        all: &[SinkColumn],
+    ) -> Result<(), WriteError> {
         if !self.config.auto_create {
             let message = format!("Table {} is missing and auto-creation is disabled", self.name);
             return Err(ConnectError::connect(message).into());
@@ -192,7 +199,11 @@ impl<D: SinkDialect> TableEditor<'_, D> {
     }
 
     /// Makes columns nullable if the source has dropped them or this connector does not write them.
-    async fn make_nullable(&mut self, existing: &mut Columns, all: &[SinkColumn]) -> Result<(), WriteError> {
+    async fn make_nullable(
+        &mut self,
+        existing: &mut Columns,
+        all: &[SinkColumn],
+    ) -> Result<(), WriteError> {
         let quotes = self.config.quotes::<D>();
         for (name, column) in existing {
             if column.is_required && !all.iter().any(|item| item.name.eq_ignore_ascii_case(name)) {

@@ -9,7 +9,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
 
 use super::config::SinkConfig;
-use super::dialect::{Action, WriteError, Run, SinkDialect};
+use super::dialect::{Action, Run, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
 use super::tables::TableCache;
@@ -41,7 +41,13 @@ enum WriteStrategy {
 impl<D: SinkDialect> Writer<D> {
     /// Creates a writer, which connects when it writes its first batch.
     pub fn new(config: SinkConfig, server: D::Server) -> Writer<D> {
-        Writer { config, server, connection: None, tables: TableCache::default(), makes_nullable: false }
+        Writer {
+            config,
+            server,
+            connection: None,
+            tables: TableCache::default(),
+            makes_nullable: false,
+        }
     }
 
     /// Returns the task's settings.
@@ -58,7 +64,9 @@ impl<D: SinkDialect> Writer<D> {
         self.makes_nullable = false;
         for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
             let mut written = self.attempt(records, strategy).await;
-            if self.config.auto_evolve && written.as_ref().is_err_and(|failure| failure.lacks_unavailable_value) {
+            if self.config.auto_evolve
+                && written.as_ref().is_err_and(|failure| failure.lacks_unavailable_value)
+            {
                 self.makes_nullable = true;
                 written = self.attempt(records, strategy).await;
             }
@@ -107,12 +115,17 @@ impl<D: SinkDialect> Writer<D> {
             self.define_tables(connection, records).await?;
         }
         let initialized = connection.run("BEGIN").await;
-        initialized.map_err(|error| WriteError::from_database_error(error, "cannot begin a transaction"))?;
+        initialized.map_err(|error| {
+            WriteError::from_database_error(error, "cannot begin a transaction")
+        })?;
         let left_out = match strategy {
             WriteStrategy::Together => self.rows(connection, records).await.map(|()| Vec::new())?,
             _ => self.one_by_one(connection, records, strategy).await?,
         };
-        connection.run("COMMIT").await.map_err(|error| WriteError::from_row_error(error, "cannot commit"))?;
+        connection
+            .run("COMMIT")
+            .await
+            .map_err(|error| WriteError::from_row_error(error, "cannot commit"))?;
         Ok(left_out)
     }
 
@@ -160,8 +173,10 @@ impl<D: SinkDialect> Writer<D> {
                 && written.is_ok()
                 && strategy == WriteStrategy::Checked
             {
-                written =
-                    connection.run(check).await.map_err(|error| WriteError::from_row_error(error, action));
+                written = connection
+                    .run(check)
+                    .await
+                    .map_err(|error| WriteError::from_row_error(error, action));
             }
             let end = match written {
                 Ok(()) => "RELEASE SAVEPOINT one",
@@ -175,12 +190,19 @@ impl<D: SinkDialect> Writer<D> {
                 }
                 Err(failure) => return Err(failure),
             };
-            connection.run(end).await.map_err(|error| WriteError::from_database_error(error, action))?;
+            connection
+                .run(end)
+                .await
+                .map_err(|error| WriteError::from_database_error(error, action))?;
         }
         Ok(left_out)
     }
 
-    async fn rows(&mut self, connection: &mut D, records: &[ConnectRecord]) -> Result<(), WriteError> {
+    async fn rows(
+        &mut self,
+        connection: &mut D,
+        records: &[ConnectRecord],
+    ) -> Result<(), WriteError> {
         let quotes = self.config.quotes::<D>();
         let mut waiting: Option<Run> = None;
         for record in records {
@@ -201,7 +223,9 @@ impl<D: SinkDialect> Writer<D> {
                 if let Some(run) = waiting.take() {
                     connection.write(quotes, &run).await?;
                 }
-                self.tables.make_nullable(connection, &self.config, &next.table, &next.columns).await?;
+                self.tables
+                    .make_nullable(connection, &self.config, &next.table, &next.columns)
+                    .await?;
             }
             match &mut waiting {
                 Some(run) if continues(run, &next) && run.rows.len() < self.config.batch_max => {
@@ -231,7 +255,9 @@ impl<D: SinkDialect> Writer<D> {
         let is_deletion = record.value.value.is_null();
         // The source does not receive large values that an update left unchanged.
         let is_written = |column: &&SinkColumn| {
-            let is_placeholder = || config.placeholders.is_placeholder(&column.schema, &fields::value(column, record));
+            let is_placeholder = || {
+                config.placeholders.is_placeholder(&column.schema, &fields::value(column, record))
+            };
             column.is_key || !(is_deletion || is_placeholder())
         };
         let is_partial = !all.iter().all(|column| is_written(&column));

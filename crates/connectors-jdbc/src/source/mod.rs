@@ -16,7 +16,7 @@ mod config;
 mod connector;
 mod dialect;
 mod mode;
-mod place;
+mod position;
 mod reader;
 mod rows;
 mod tables;

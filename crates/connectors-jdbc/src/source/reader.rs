@@ -10,7 +10,7 @@ use ottla_connectors_common::time::SECOND_US;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::config::{StartPosition, SourceConfig};
+use super::config::{SourceConfig, StartPosition};
 use super::dialect::{Clock, Origin, SourceDialect};
 use super::position::Position;
 use super::rows::{QUERY, Rows, name_of};
@@ -159,7 +159,8 @@ impl Reader {
         connection: &mut D,
         rows: &Rows<D::Form>,
     ) -> Result<(), ConnectError> {
-        let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
+        let read_error =
+            |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
         let zone = self.config.zone.clone();
         let source_record = |record, position: Position| SourceRecord {
             record,

@@ -71,7 +71,12 @@ impl<Form> Rows<Form> {
     }
 
     /// Builds the query for the rows after `position` and before `limit_us`.
-    pub fn select<D: SourceDialect>(&self, position: Position, limit_us: i64, suffix: &str) -> String {
+    pub fn select<D: SourceDialect>(
+        &self,
+        position: Position,
+        limit_us: i64,
+        suffix: &str,
+    ) -> String {
         let selected: Vec<&str> = self
             .columns
             .iter()
@@ -127,12 +132,11 @@ impl<Form> Rows<Form> {
     ) -> Result<ConnectRecord, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, raw) in self.columns.iter().zip(row) {
-            let value = raw
-                .as_ref()
-                .map_or(Ok(Value::Null), |raw| D::value(column, raw))
-                .map_err(|reason| {
+            let value = raw.as_ref().map_or(Ok(Value::Null), |raw| D::value(column, raw)).map_err(
+                |reason| {
                     ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
-                })?;
+                },
+            )?;
             values.push(match (&self.zone, column.role) {
                 (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
                 (Some(zone), _) => in_utc(value, &column.schema, zone),

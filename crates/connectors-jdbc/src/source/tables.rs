@@ -117,7 +117,10 @@ impl TableFilter {
             && !is_in(&self.blacklist)
             && !self.exclude.matches(&full)
             && self.schemas.iter().all(|pattern| pattern.is_match(schema).unwrap_or(false))
-            && (self.default_database.as_deref().is_none_or(|default_database| default_database == schema)
+            && (self
+                .default_database
+                .as_deref()
+                .is_none_or(|default_database| default_database == schema)
                 || self.whitelist.contains(&full))
     }
 }

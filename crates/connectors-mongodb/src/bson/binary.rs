@@ -226,7 +226,8 @@ mod tests {
                 assert!(index > 3 || is_same == (damaged == bytes), "{index} {byte}");
             }
         }
-        let deep = (0..DEPTH_MAX).fold(Document::default(), |inner, _| Document::from_field("a", inner));
+        let deep =
+            (0..DEPTH_MAX).fold(Document::default(), |inner, _| Document::from_field("a", inner));
         assert_eq!(Document::decode(&deep.encode().expect("the document has no NUL bytes")), None);
         assert_eq!(Document::from_field("a\0", 1).encode(), None);
     }

@@ -124,8 +124,10 @@ fn write_scalar(out: &mut fmt::Formatter<'_>, value: &Bson, style: Style) -> fmt
             write!(out, r#"{{"$timestamp": {{"t": {seconds}, "i": {increment}}}}}"#)
         }
         (Bson::Pointer(namespace, id), _) => {
-            let parts = Document::from_field("$ref", namespace.as_str()).with("$id", Bson::ObjectId(*id));
-            let whole = if style == Canonical { Document::from_field("$dbPointer", parts) } else { parts };
+            let parts =
+                Document::from_field("$ref", namespace.as_str()).with("$id", Bson::ObjectId(*id));
+            let whole =
+                if style == Canonical { Document::from_field("$dbPointer", parts) } else { parts };
             write!(out, "{}", Styled(&whole, style))
         }
         (Bson::Boolean(flag), _) => write!(out, "{flag}"),

@@ -8,8 +8,8 @@ use ottla_connectors_common::keys::{flag, non_empty_text, text, unsupported};
 use ottla_connectors_common::outbound::{Address, client_tls};
 use ottla_tls::ClientTls;
 
-use super::dns::Resolver;
 use super::auth::authenticate;
+use super::dns::Resolver;
 use super::srv;
 use super::uri::{DEFAULT_PORT, URI};
 use super::{Connection, MongoError, Uri};

@@ -38,8 +38,11 @@ impl MongoError {
         let mut labels = report.items("errorLabels").iter().filter_map(Bson::as_str);
         let is_transient = TRANSIENT_CODES.iter().any(|codes| codes.contains(&code))
             || labels.any(|label| TRANSIENT_LABELS.contains(&label));
-        let error =
-            if is_transient { ConnectError::retriable(message) } else { ConnectError::connect(message) };
+        let error = if is_transient {
+            ConnectError::retriable(message)
+        } else {
+            ConnectError::connect(message)
+        };
         MongoError { code, error }
     }
 }

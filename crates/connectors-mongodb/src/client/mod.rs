@@ -10,12 +10,12 @@
 //! - `cursor`: batched results
 //! - `error`: classifies server errors; no I/O
 
+mod auth;
 mod connection;
 mod cursor;
 mod deployment;
 mod dns;
 mod error;
-mod login;
 mod srv;
 mod uri;
 

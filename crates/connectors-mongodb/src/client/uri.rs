@@ -222,10 +222,7 @@ mod tests {
         let uri = Uri::parse(text).expect("valid");
         assert_eq!(uri.hosts, ["[::1]", "b:1"]);
         assert_eq!(uri.seeds[1].to_string(), "[::1]:27017");
-        assert_eq!(
-            [&uri.user, uri.password.reveal(), &uri.auth_source],
-            ["ann", "p@ss", "shop"]
-        );
+        assert_eq!([&uri.user, uri.password.reveal(), &uri.auth_source], ["ann", "p@ss", "shop"]);
         assert!(uri.is_encrypted && uri.replica_set.as_deref() == Some("rs"));
         assert_eq!(uri.write_concern.number("w"), Some(2));
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, Properties, Settings};
-use ottla_connectors_common::keys::{non_empty_text, is_set_to};
-use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::keys::{is_set_to, non_empty_text};
+use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 
 use super::keys::{DELETIONS, HANDLERS, MAPPERS, MODELS, topic_keys};
 use super::processors::{Chain, IdStrategy, Side};
@@ -102,7 +102,8 @@ impl TopicConfig {
                 Some(writes @ 1..) => writes as usize,
                 _ => usize::MAX,
             },
-            tolerates_errors: tolerance.map(|_| !is_set_to(settings, "mongo.errors.tolerance", "none")),
+            tolerates_errors: tolerance
+                .map(|_| !is_set_to(settings, "mongo.errors.tolerance", "none")),
         })
     }
 }
@@ -115,8 +116,14 @@ impl Name {
         let mut fields =
             [Side::Key, Side::Value].into_iter().filter_map(field).filter(|_| is_mapped);
         match (fields.next(), fields.next()) {
-            (field, None) => Ok(Name { field, default: non_empty_text(settings, part).map(str::to_owned) }),
-            _ => Err(invalid_value(settings, &key(Side::Key), &format!("{} is set too", key(Side::Value)))),
+            (field, None) => {
+                Ok(Name { field, default: non_empty_text(settings, part).map(str::to_owned) })
+            }
+            _ => Err(invalid_value(
+                settings,
+                &key(Side::Key),
+                &format!("{} is set too", key(Side::Value)),
+            )),
         }
     }
 }

@@ -3,7 +3,7 @@
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::hash_map_order;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical};
-use ottla_connectors_common::placeholders::{Placeholders, PLACEHOLDER};
+use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 
 use crate::bson::{Bson, Decimal128, Document};
 
@@ -31,12 +31,14 @@ pub fn document(data: &SchemaAndValue) -> Result<Option<Document>, ConnectError>
 pub fn unavailable_fields<'a>(placeholders: &Placeholders, value: &'a Value) -> Vec<&'a str> {
     match value {
         Value::Struct(record) => {
-            let unavailable =
-                record.fields().filter(|(field, value)| placeholders.is_placeholder(&field.schema, value));
+            let unavailable = record
+                .fields()
+                .filter(|(field, value)| placeholders.is_placeholder(&field.schema, value));
             unavailable.map(|(field, _)| field.name.as_str()).collect()
         }
         Value::Map(entries) => {
-            let unavailable = entries.iter().filter(|(_, value)| value.as_str() == Some(PLACEHOLDER));
+            let unavailable =
+                entries.iter().filter(|(_, value)| value.as_str() == Some(PLACEHOLDER));
             unavailable.filter_map(|(name, _)| name.as_str()).collect()
         }
         _ => Vec::new(),

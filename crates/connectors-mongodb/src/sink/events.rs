@@ -37,15 +37,20 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
 fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectError> {
     let truncation = |array: &Bson| {
         let array = array.as_document()?;
-        let push =
-            Document::from_field("$each", Bson::Array(Vec::new())).with("$slice", array.number("newSize")?);
+        let push = Document::from_field("$each", Bson::Array(Vec::new()))
+            .with("$slice", array.number("newSize")?);
         Some((array.text("field")?.to_owned(), push.into()))
     };
-    let truncations: Option<Vec<_>> = description.items("truncatedArrays").iter().map(truncation).collect();
+    let truncations: Option<Vec<_>> =
+        description.items("truncatedArrays").iter().map(truncation).collect();
     let truncations = truncations.ok_or_else(|| missing("valid truncatedArrays"))?;
     let mut writes = Vec::new();
     if !truncations.is_empty() {
-        writes.push(Write::update(key.clone(), Document::from_field("$push", Document(truncations)), false)?);
+        writes.push(Write::update(
+            key.clone(),
+            Document::from_field("$push", Document(truncations)),
+            false,
+        )?);
     }
     let updated = description.document("updatedFields").ok_or_else(|| missing("updatedFields"))?;
     let mut change = Document::from_field("$set", updated.clone());

@@ -60,7 +60,10 @@ pub const MODELS: Classes<WriteModel> = Classes {
 /// The delete strategies. `true` means deleting by business key.
 pub const DELETIONS: Classes<bool> = Classes {
     package: MODELS.package,
-    supported: &[("DeleteOneDefaultStrategy", false), ("DeleteOneTombstoneBusinessKeyStrategy", true)],
+    supported: &[
+        ("DeleteOneDefaultStrategy", false),
+        ("DeleteOneTombstoneBusinessKeyStrategy", true),
+    ],
 };
 
 /// The namespace mappers. `true` means that record fields name the database or collection.

@@ -7,12 +7,12 @@ use std::time::UNIX_EPOCH;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::keys::{non_empty_text, is_set_to};
+use ottla_connectors_common::keys::{is_set_to, non_empty_text};
 
 use super::keys::{ID_STRATEGIES, PROCESSORS};
 use super::projection::Projection;
 use crate::bson::{Bson, Document};
-use crate::keys::{objects, invalid_value};
+use crate::keys::{invalid_value, objects};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -96,17 +96,20 @@ impl Chain {
         if !processors.contains(&Processor::AddId) {
             processors.insert(0, Processor::AddId);
         }
-        let strategy =
-            ID_STRATEGIES.selected(settings, "document.id.strategy").unwrap_or(IdStrategy::ObjectId);
+        let strategy = ID_STRATEGIES
+            .selected(settings, "document.id.strategy")
+            .unwrap_or(IdStrategy::ObjectId);
         let projection = |side: Side| {
             let key = format!("{}.projection.list", side.name());
             let is_used = strategy == IdStrategy::Partial(side)
                 || processors.contains(&Processor::Allow(side))
                 || processors.contains(&Processor::Block(side));
             match non_empty_text(settings, &key) {
-                Some(_) if !is_used => {
-                    Err(invalid_value(settings, &key, "post.processor.chain has no projector for it"))
-                }
+                Some(_) if !is_used => Err(invalid_value(
+                    settings,
+                    &key,
+                    "post.processor.chain has no projector for it",
+                )),
                 list => Ok(Projection::new(list.unwrap_or_default())),
             }
         };
@@ -122,8 +125,9 @@ impl Chain {
             projections: [projection(Side::Key)?, projection(Side::Value)?],
             processors,
             partial: partial(settings, strategy)?,
-            renamed: renamed
-                .ok_or_else(|| invalid_value(settings, key, "Each mapping needs oldName and newName"))?,
+            renamed: renamed.ok_or_else(|| {
+                invalid_value(settings, key, "Each mapping needs oldName and newName")
+            })?,
         })
     }
 
@@ -136,7 +140,11 @@ impl Chain {
     ///
     /// # Errors
     /// The record has no ID.
-    pub fn apply(&self, record: &ConnectRecord, documents: &mut Documents) -> Result<(), ConnectError> {
+    pub fn apply(
+        &self,
+        record: &ConnectRecord,
+        documents: &mut Documents,
+    ) -> Result<(), ConnectError> {
         // In the Java connector, `_id` aliases the key and changes along with it. A later delete
         // finds the document only if this behavior is matched.
         let mut id_is_key = false;
@@ -182,7 +190,8 @@ impl Chain {
     /// Fails if the record lacks the data that the strategy needs.
     pub fn id(&self, record: &ConnectRecord, documents: &Documents) -> Result<Bson, ConnectError> {
         let missing = |part: &str| ConnectError::data(format!("document.id.strategy needs {part}"));
-        let whole = |side: Side| documents.get(side)?.ok_or_else(|| missing(&format!("a {}", side.name())));
+        let whole =
+            |side: Side| documents.get(side)?.ok_or_else(|| missing(&format!("a {}", side.name())));
         let provided = |side: Side| {
             let id = whole(side)?.get("_id").filter(|id| **id != Bson::Null);
             id.cloned().ok_or_else(|| missing(&format!("the field _id in the {}", side.name())))
@@ -240,7 +249,13 @@ fn partial(settings: &Settings, strategy: IdStrategy) -> Result<(Projection, boo
     let keeps = match setting("type").to_ascii_lowercase().as_str() {
         "allowlist" | "whitelist" => true,
         "blocklist" | "blacklist" => false,
-        _ => return Err(invalid_value(settings, "document.id.strategy", "It needs a projection.type")),
+        _ => {
+            return Err(invalid_value(
+                settings,
+                "document.id.strategy",
+                "It needs a projection.type",
+            ));
+        }
     };
     Ok((Projection::new(setting("list")), keeps))
 }

@@ -245,7 +245,8 @@ impl MongoTask {
         }
         let index = report.number("index").and_then(|index| usize::try_from(index).ok());
         let index = index.filter(|index| *index < count).ok_or_else(|| connection.malformed())?;
-        let is_same_id = failure.code == DUPLICATE_KEY && report.get_path("keyPattern._id").is_some();
+        let is_same_id =
+            failure.code == DUPLICATE_KEY && report.get_path("keyPattern._id").is_some();
         let is_duplicate = is_same_id && self.queue[index].may_be_applied;
         Ok(if is_duplicate { index + 1 } else { self.reject(index, failure) })
     }

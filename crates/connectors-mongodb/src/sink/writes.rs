@@ -45,7 +45,8 @@ impl Write {
         change: Document,
         upserts: bool,
     ) -> Result<Write, ConnectError> {
-        let element = Document::from_field("q", literal(filter)?).with("u", change).with("upsert", upserts);
+        let element =
+            Document::from_field("q", literal(filter)?).with("u", change).with("upsert", upserts);
         Ok(Write { command: ("update", "updates"), element })
     }
 
@@ -87,9 +88,13 @@ pub fn writes(
     }
     config.chain.apply(record, &mut documents)?;
     let (model, value) = match (documents.value.take(), config.deletion) {
-        (Some(_), _) if config.model == WriteModel::Delete => (WriteModel::Delete, id_in_key(&documents)?),
+        (Some(_), _) if config.model == WriteModel::Delete => {
+            (WriteModel::Delete, id_in_key(&documents)?)
+        }
         (Some(value), _) => (config.model, value),
-        (None, Some(model)) => (model, Document::from_field("_id", config.chain.id(record, &documents)?)),
+        (None, Some(model)) => {
+            (model, Document::from_field("_id", config.chain.id(record, &documents)?))
+        }
         (None, None) => return Err(ConnectError::data("a null value needs delete.on.null.values")),
     };
     let is_partial = matches!(config.chain.strategy, IdStrategy::Partial(_));
@@ -125,7 +130,10 @@ fn write(
             } else {
                 value.get("_id").cloned()
             };
-            Document::from_field("_id", id.ok_or_else(|| ConnectError::data("the document has no _id"))?)
+            Document::from_field(
+                "_id",
+                id.ok_or_else(|| ConnectError::data("the document has no _id"))?,
+            )
         }
     };
     match model {
@@ -134,8 +142,9 @@ fn write(
             Write::replace(filter, value, true)
         }
         WriteModel::UpdateWithTimes | UpdateByBusinessKey => {
-            let change = Document::from_field("$set", value.with("_modifiedTS", Bson::Date(now_ms)))
-                .with("$setOnInsert", Document::from_field("_insertedTS", Bson::Date(now_ms)));
+            let change =
+                Document::from_field("$set", value.with("_modifiedTS", Bson::Date(now_ms)))
+                    .with("$setOnInsert", Document::from_field("_insertedTS", Bson::Date(now_ms)));
             Write::update(filter, change, true)
         }
         _ => Write::update(filter, Document::from_field("$set", value), true),
@@ -144,7 +153,8 @@ fn write(
 
 /// Returns a document whose `_id` is the key's `_id` or, failing that, the entire key.
 fn id_in_key(documents: &Documents) -> Result<Document, ConnectError> {
-    let key = documents.get(Side::Key)?.ok_or_else(|| ConnectError::data("a deletion needs a key"))?;
+    let key =
+        documents.get(Side::Key)?.ok_or_else(|| ConnectError::data("a deletion needs a key"))?;
     Ok(Document::from_field("_id", key.get("_id").cloned().unwrap_or_else(|| key.clone().into())))
 }
 

@@ -7,12 +7,12 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::json::Json;
 use ottla_connectors_common::instants::parse_instant;
-use ottla_connectors_common::keys::{duration, non_empty_text, is_set_to};
+use ottla_connectors_common::keys::{duration, is_set_to, non_empty_text};
 
 use super::fragments::SPLIT_STAGE;
 use crate::bson::{Bson, Document};
 use crate::client::Uri;
-use crate::keys::{object, objects, invalid_value};
+use crate::keys::{invalid_value, object, objects};
 
 /// The source's read settings.
 pub struct SourceConfig {
@@ -47,7 +47,10 @@ pub fn partition(uri: &Uri, settings: &Settings) -> Json {
     let namespace = names.into_iter().flatten().collect::<Vec<_>>().join(".");
     let scheme = if uri.srv.is_some() { "mongodb+srv" } else { "mongodb" };
     let default = format!("{scheme}://{}/{namespace}", uri.hosts.join(","));
-    Json::object([("ns", non_empty_text(settings, "offset.partition.name").unwrap_or(&default).into())])
+    Json::object([(
+        "ns",
+        non_empty_text(settings, "offset.partition.name").unwrap_or(&default).into(),
+    )])
 }
 
 impl SourceConfig {
@@ -119,7 +122,8 @@ impl SourceConfig {
         }
         let target =
             if self.collection.is_empty() { 1.into() } else { self.collection.as_str().into() };
-        let mut stages = [&[Document::from_field("$changeStream", options)], &self.pipeline[..]].concat();
+        let mut stages =
+            [&[Document::from_field("$changeStream", options)], &self.pipeline[..]].concat();
         if self.splits_events {
             stages.push(Document::from_field(SPLIT_STAGE, Document::default()));
         }
@@ -133,12 +137,16 @@ impl SourceConfig {
     /// Builds the command that reads each document in a collection as an insert event.
     pub fn read(&self, copy: &SnapshotConfig, database: &str, collection: &str) -> Document {
         let namespace = Document::from_field("db", database).with("coll", collection);
-        let event = Document::from_field("_id", Document::from_field("_id", "$_id").with("copyingData", true))
-            .with("operationType", "insert")
-            .with("documentKey", Document::from_field("_id", "$_id"))
-            .with("fullDocument", "$$ROOT")
-            .with("ns", Document::from_field("$literal", namespace));
-        let as_event = [Document::from_field("$replaceRoot", Document::from_field("newRoot", event))];
+        let event = Document::from_field(
+            "_id",
+            Document::from_field("_id", "$_id").with("copyingData", true),
+        )
+        .with("operationType", "insert")
+        .with("documentKey", Document::from_field("_id", "$_id"))
+        .with("fullDocument", "$$ROOT")
+        .with("ns", Document::from_field("$literal", namespace));
+        let as_event =
+            [Document::from_field("$replaceRoot", Document::from_field("newRoot", event))];
         let stages = [&copy.pipeline[..], &as_event, &self.pipeline].concat();
         aggregate(collection.into(), stages, self.batch_size)
             .with("allowDiskUse", copy.allows_disk_use)
@@ -178,7 +186,11 @@ fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
     ] {
         match choices.into_iter().find(|choice| is_set_to(settings, key, choice)) {
             None if non_empty_text(settings, key).is_some() => {
-                return Err(invalid_value(settings, key, &format!("Expected {}", choices.join(", "))));
+                return Err(invalid_value(
+                    settings,
+                    key,
+                    &format!("Expected {}", choices.join(", ")),
+                ));
             }
             None | Some("default") => {}
             Some(choice) => options.set(option, choice),
@@ -195,12 +207,17 @@ fn stream_options(settings: &Settings) -> Result<Document, ConnectError> {
 
 fn start_time(settings: &Settings) -> Result<Option<Bson>, ConnectError> {
     let key = "startup.mode.timestamp.start.at.operation.time";
-    let text = non_empty_text(settings, key).filter(|_| is_set_to(settings, "startup.mode", "timestamp"));
+    let text =
+        non_empty_text(settings, key).filter(|_| is_set_to(settings, "startup.mode", "timestamp"));
     let Some(text) = text else { return Ok(None) };
     let seconds = text.parse().ok().or_else(|| u32::try_from(parse_instant(text)? / 1000).ok());
     match (seconds, Bson::parse(text)) {
         (Some(seconds), _) => Ok(Some(Bson::Timestamp(seconds, 0))),
         (None, Ok(time @ Bson::Timestamp(..))) => Ok(Some(time)),
-        _ => Err(invalid_value(settings, key, "Expected seconds since 1970, ISO 8601 or a $timestamp")),
+        _ => Err(invalid_value(
+            settings,
+            key,
+            "Expected seconds since 1970, ISO 8601 or a $timestamp",
+        )),
     }
 }

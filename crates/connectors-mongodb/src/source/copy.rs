@@ -35,7 +35,9 @@ impl Snapshot {
         let Some((database, collection)) = left.front() else { return Ok(None) };
         let mut cursor = match self.cursor.take() {
             Some(cursor) => {
-                cursor.next(connection, Document::from_field("batchSize", config.batch_size)).await?
+                cursor
+                    .next(connection, Document::from_field("batchSize", config.batch_size))
+                    .await?
             }
             None => {
                 tracing::info!(database, collection, "copying a MongoDB collection");

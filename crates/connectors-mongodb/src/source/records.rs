@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connectors_common::keys::{non_empty_text, is_set_to, tolerates_errors};
+use ottla_connectors_common::keys::{is_set_to, non_empty_text, tolerates_errors};
 
 use super::keys::FORMATTERS;
 use super::topics::TopicMapper;
@@ -40,7 +40,10 @@ impl RecordBuilder {
     ///
     /// # Errors
     /// A schema or the topic map is invalid.
-    pub fn new(properties: &Properties, settings: &Settings) -> Result<RecordBuilder, ConnectError> {
+    pub fn new(
+        properties: &Properties,
+        settings: &Settings,
+    ) -> Result<RecordBuilder, ConnectError> {
         let worker_topic = properties.get("errors.deadletterqueue.topic.name").map(String::as_str);
         let topic = settings.text("mongo.errors.deadletterqueue.topic.name").or(worker_topic);
         Ok(RecordBuilder {
@@ -118,13 +121,22 @@ impl RecordBuilder {
 }
 
 impl Format {
-    fn new(settings: &Settings, side: &str, default: fn() -> Schema) -> Result<Format, ConnectError> {
+    fn new(
+        settings: &Settings,
+        side: &str,
+        default: fn() -> Schema,
+    ) -> Result<Format, ConnectError> {
         let format = format!("output.format.{side}");
         let key = format!("output.schema.{side}");
         if !is_set_to(settings, &format, "schema") {
-            return Ok(if is_set_to(settings, &format, "bson") { Format::Bson } else { Format::Json });
+            return Ok(if is_set_to(settings, &format, "bson") {
+                Format::Bson
+            } else {
+                Format::Json
+            });
         }
-        let schema = non_empty_text(settings, &key).map_or_else(|| Ok(default()), schemas::from_avro);
+        let schema =
+            non_empty_text(settings, &key).map_or_else(|| Ok(default()), schemas::from_avro);
         Ok(Format::Schema(schema.map_err(|reason| invalid_value(settings, &key, &reason))?.into()))
     }
 

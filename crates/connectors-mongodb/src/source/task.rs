@@ -101,7 +101,11 @@ impl SourceTask for MongoTask {
     }
 
     fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
-        self.pending_offset.take().map(|offset| (self.partition.clone(), offset)).into_iter().collect()
+        self.pending_offset
+            .take()
+            .map(|offset| (self.partition.clone(), offset))
+            .into_iter()
+            .collect()
     }
 }
 

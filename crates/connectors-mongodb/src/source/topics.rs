@@ -6,7 +6,7 @@ use ottla_connect_api::config::Settings;
 use ottla_connectors_common::keys::non_empty_text;
 
 use crate::bson::Document;
-use crate::keys::{object, invalid_value};
+use crate::keys::{invalid_value, object};
 
 const MAP: &str = "topic.namespace.map";
 
@@ -30,8 +30,9 @@ impl TopicMapper {
         let map = object(settings, MAP)?;
         let mut templates = Vec::new();
         for (pattern, topic) in &map.0 {
-            let topic =
-                topic.as_str().ok_or_else(|| invalid_value(settings, MAP, "Topics must be strings"))?;
+            let topic = topic
+                .as_str()
+                .ok_or_else(|| invalid_value(settings, MAP, "Topics must be strings"))?;
             let Some(expression) = pattern.strip_prefix('/') else { continue };
             if render(topic, "", "", "").contains(['{', '}']) {
                 let reason =

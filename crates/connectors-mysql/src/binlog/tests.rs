@@ -85,7 +85,8 @@ fn old_times_and_vectors_are_read() {
     let rows = [&head[..], time, &date_time, &[9, 0, 0, 0], &[4, 0, 0, 0, 0, 0, 128, 63]].concat();
     let shown = decode(&[(19, map), (23, rows)]).expect("valid");
     assert!(shown[0].contains("dimensions: Some(1)"), "{shown:?}");
-    let date_time = format!("{:?}", Value::DateTime(DateTime::parse(b"2026-01-02 03:04:05").unwrap()));
+    let date_time =
+        format!("{:?}", Value::DateTime(DateTime::parse(b"2026-01-02 03:04:05").unwrap()));
     assert_eq!(
         shown[1..],
         ["Time(-3723000000)", &date_time, "Timestamp(9000000)", "Vector([0, 0, 128, 63])"]
@@ -96,7 +97,9 @@ fn old_times_and_vectors_are_read() {
 fn corruption_and_unsupported_formats_are_reported() {
     let mut damaged = event(2, &bytes(BEGIN)).to_vec();
     damaged[30] ^= 1;
-    let error = Decoder::new(Flavor::MySql).decode(damaged.into()).expect_err("damaged input should be rejected");
+    let error = Decoder::new(Flavor::MySql)
+        .decode(damaged.into())
+        .expect_err("damaged input should be rejected");
     assert!(error.to_string().contains("checksum"), "{error}");
     let partial = bytes(&ROWS.replacen("0bffff", "0bffffffff", 1));
     for (events, words) in [
@@ -112,7 +115,12 @@ fn corruption_and_unsupported_formats_are_reported() {
         decode(&[(26, b"\x01\0\x04lost".to_vec())]).expect("valid"),
         [r#"Incident("lost")"#]
     );
-    assert!(Charset::from_collation(999).expect_err("an unknown value should be rejected").to_string().contains("999"));
+    assert!(
+        Charset::from_collation(999)
+            .expect_err("an unknown value should be rejected")
+            .to_string()
+            .contains("999")
+    );
 }
 
 #[test]

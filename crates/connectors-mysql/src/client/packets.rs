@@ -160,7 +160,9 @@ impl Packets {
         let since = *self.waits_since.get_or_insert_with(Instant::now);
         let reading = self.socket.read_buf(&mut self.input);
         let count = match self.read_timeout {
-            Some(limit) => timeout_at(since + limit, reading).await.map_err(|_| timed_out(limit))?,
+            Some(limit) => {
+                timeout_at(since + limit, reading).await.map_err(|_| timed_out(limit))?
+            }
             None => reading.await,
         };
         self.waits_since = None;

@@ -171,7 +171,9 @@ impl Server {
             "sessionvariables" => value.clone_into(&mut self.session_variables),
             "allowpublickeyretrieval" => self.retrieves_public_key = flag(name, value)?,
             "serverrsapublickeyfile" => self.public_key_file = Some(value.to_owned()),
-            other if UNSUPPORTED_PROPERTIES.contains(&other) => return Err(invalid(name, "it is not supported")),
+            other if UNSUPPORTED_PROPERTIES.contains(&other) => {
+                return Err(invalid(name, "it is not supported"));
+            }
             other => return self.encryption.set(other, value),
         }
         Ok(true)

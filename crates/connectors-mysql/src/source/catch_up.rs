@@ -6,9 +6,9 @@
 
 use ottla_connect_api::ConnectError;
 
+use super::history_record;
 use super::position::Position;
 use super::reader::Reader;
-use super::history_record;
 use super::stream::StreamState;
 use crate::binlog::Body;
 
@@ -44,10 +44,12 @@ impl Reader {
         let partition = self.config.cdc.partition();
         let offset = &self.position;
         let mut positions = Vec::from_iter(offset.is_snapshotting.then(|| offset.clone()));
-        let is_ahead = |position: &Position| position.is_snapshotting && !offset.has_passed(position);
+        let is_ahead =
+            |position: &Position| position.is_snapshotting && !offset.has_passed(position);
         self.history
             .read(|record| {
-                positions.extend(history_record::record_position(record, &partition).filter(is_ahead));
+                positions
+                    .extend(history_record::record_position(record, &partition).filter(is_ahead));
                 positions.dedup();
             })
             .await?;

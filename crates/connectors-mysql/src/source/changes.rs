@@ -141,7 +141,9 @@ impl Reader {
                     if let Err(error) = images.read(&mut cells) {
                         return self.skip_unreadable(ConnectError::connect(error.to_string()));
                     }
-                    first.and_then(|before| Ok((Some(before), Some(table.convert_binlog_row(&cells)?))))
+                    first.and_then(|before| {
+                        Ok((Some(before), Some(table.convert_binlog_row(&cells)?)))
+                    })
                 }
             };
             if row < self.position.row {
@@ -197,10 +199,11 @@ impl Reader {
             return Ok(None);
         }
         let recovers = self.config.snapshot_mode == SnapshotMode::Recovery;
-        let definition = match table_map::resolve_definition(self.catalog.table(&name).map(Arc::as_ref), map) {
-            Err(_) if recovers => self.recover_table(&name, map).await?,
-            checked => checked,
-        };
+        let definition =
+            match table_map::resolve_definition(self.catalog.table(&name).map(Arc::as_ref), map) {
+                Err(_) if recovers => self.recover_table(&name, map).await?,
+                checked => checked,
+            };
         let reason = match definition {
             Ok(definition) => {
                 return match Table::new(&self.config, &self.sources, &name, &definition, Some(map))
@@ -263,7 +266,11 @@ impl Reader {
         self.skip_or_fail(self.config.unreadable, error)
     }
 
-    fn skip_or_fail(&self, handling: FailureHandling, error: ConnectError) -> Result<(), ConnectError> {
+    fn skip_or_fail(
+        &self,
+        handling: FailureHandling,
+        error: ConnectError,
+    ) -> Result<(), ConnectError> {
         match handling {
             FailureHandling::Fail => return Err(error),
             FailureHandling::Warn => {
@@ -353,7 +360,8 @@ impl Reader {
         // The event contains no row, so the definition is optional.
         let definition = self.catalog.table(&name).cloned().unwrap_or_default();
         let table = Table::new(&self.config, &self.sources, &name, &definition, None)?;
-        let source = self.sources.for_table(&origin.transaction.source(origin.header, None), &table);
+        let source =
+            self.sources.for_table(&origin.transaction.source(origin.header, None), &table);
         let event = table.events.event(Operation::Truncate, None, None, source, now_ns());
         self.add(event, self.position.compact());
         Ok(())

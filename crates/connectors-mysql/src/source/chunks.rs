@@ -11,7 +11,7 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
-use ottla_connectors_cdc::signals::{self, Database, ChunkError, TextRow};
+use ottla_connectors_cdc::signals::{self, ChunkError, Database, TextRow};
 
 use super::catalog::{Catalog, SchemaChange, to_sql};
 use super::config::SourceConfig;
@@ -50,7 +50,10 @@ struct Queries<'a> {
 
 impl Reader {
     /// Executes a signal or reads a chunk, then emits the rows that are ready.
-    pub(super) async fn process_signals(&mut self, log: &mut StreamState) -> Result<(), ConnectError> {
+    pub(super) async fn process_signals(
+        &mut self,
+        log: &mut StreamState,
+    ) -> Result<(), ConnectError> {
         let (signals, mut database) = self.signals_with(&mut log.queries).await?;
         signals.work(&mut database).await?;
         let source = Source {
@@ -68,7 +71,8 @@ impl Reader {
             let table = &layout.events;
             if let Some(index) = cells.iter().position(Option::is_none) {
                 let reason = "the value cannot be represented in an event";
-                self.signals.log_skipped_row(&table.conversion_error(&table.columns[index], reason));
+                self.signals
+                    .log_skipped_row(&table.conversion_error(&table.columns[index], reason));
                 continue;
             }
             let row = cells.into_iter().collect();
@@ -225,7 +229,10 @@ impl Queries<'_> {
 
     /// Queries the definition of a table that the schema history omits or whose creation has not
     /// been streamed yet.
-    async fn current_definition(&mut self, name: &TableName) -> Result<Arc<Definition>, ChunkError> {
+    async fn current_definition(
+        &mut self,
+        name: &TableName,
+    ) -> Result<Arc<Definition>, ChunkError> {
         let sql = server::show_create_table(self.connection, name).await.map_err(failure)?;
         let mut catalog = Catalog::default();
         catalog.folds_case = self.catalog.folds_case;
@@ -354,7 +361,9 @@ fn bytes(digits: &str) -> String {
 
 fn failure(error: MySqlError) -> ChunkError {
     match error.code() {
-        0 => ChunkError::Disconnected(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        0 => ChunkError::Disconnected(
+            error.into_connect("cannot read a chunk of an incremental snapshot"),
+        ),
         // Waiting for a missing table or column would block the other tables.
         NO_COLUMN | NO_TABLE => ChunkError::Rejected(error.to_string()),
         _ if error.is_transient() => ChunkError::Transient(error.to_string()),

@@ -120,8 +120,11 @@ impl Table {
     ) -> Result<Table, ConnectError> {
         let TableName { database, table } = name;
         let names = definition.columns.iter().map(|column| column.name.as_str());
-        let key =
-            config.cdc.keys.for_table(database, table, names).unwrap_or_else(|| definition.key().to_vec());
+        let key = config
+            .cdc
+            .keys
+            .for_table(database, table, names)
+            .unwrap_or_else(|| definition.key().to_vec());
         let is_shown =
             |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
         let all = definition.columns.iter().enumerate();
@@ -182,7 +185,9 @@ impl Table {
             })?);
         }
         match self.columns.get(values.len()) {
-            Some(column) => Err(self.conversion_error(column, "the row has no value for this column")),
+            Some(column) => {
+                Err(self.conversion_error(column, "the row has no value for this column"))
+            }
             None => Ok(values),
         }
     }
@@ -206,7 +211,12 @@ impl Table {
                      schema.history.internal.kafka.topic"
                 }
             };
-            values.push(column.kind.convert_cell(cell).ok_or_else(|| self.conversion_error(column, reason()))?);
+            values.push(
+                column
+                    .kind
+                    .convert_cell(cell)
+                    .ok_or_else(|| self.conversion_error(column, reason()))?,
+            );
         }
         Ok(values)
     }
@@ -235,9 +245,10 @@ mod tests {
         let name = TableName::new("d", "t");
         catalog.apply(Statement::parse(&sql, "d", Dialect::default()), &sql);
         let definition = catalog.table(&name).expect("a table");
-        let table =
-            Table::new(&config, &SourceBuilder::new(&config), &name, definition, None).expect("the table should be supported");
-        let row = table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
+        let table = Table::new(&config, &SourceBuilder::new(&config), &name, definition, None)
+            .expect("the table should be supported");
+        let row =
+            table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
         let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
         let Value::Struct(value) = &event.value.value else { panic!("expected an envelope") };
         format!("{} {}", event.key.value, value.values[1])

@@ -33,11 +33,11 @@ pub(crate) mod ddl;
 mod definition;
 mod events;
 mod history;
+mod history_record;
 mod keys;
 mod labels;
 mod position;
 mod reader;
-mod recorded;
 mod reread;
 mod resume;
 mod schema_events;
@@ -51,8 +51,8 @@ mod types;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
-    SourceTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
+    SourceRecord, SourceTask,
 };
 use ottla_connectors_cdc::signals::TableLists;
 use tokio::sync::mpsc;
@@ -142,8 +142,13 @@ impl SourceConnector for BinlogSource {
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
             let mut background = JoinSet::new();
             background.spawn(Reader::new(config, position, signals, sender).run());
-            let task =
-                BinlogTask { partition, batches, pending_offset: None, lists, _background: background };
+            let task = BinlogTask {
+                partition,
+                batches,
+                pending_offset: None,
+                lists,
+                _background: background,
+            };
             Ok(Box::new(task) as Box<dyn SourceTask>)
         })
     }
@@ -178,7 +183,8 @@ impl SourceTask for BinlogTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
             let ended = || ConnectError::connect("the database reader stopped unexpectedly");
-            let Batch { records, pending_offset } = self.batches.recv().await.ok_or_else(ended)??;
+            let Batch { records, pending_offset } =
+                self.batches.recv().await.ok_or_else(ended)??;
             self.pending_offset = pending_offset;
             Ok(records)
         })
@@ -192,7 +198,12 @@ impl SourceTask for BinlogTask {
         (self.partition.clone(), position::expand_offset(self.lists.expand_offset(offset)))
     }
 
-    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _position: Option<&RecordPosition>) {
+    fn acknowledged(
+        &mut self,
+        _partition: &Json,
+        offset: &Json,
+        _position: Option<&RecordPosition>,
+    ) {
         self.lists.acknowledged(offset);
     }
 }

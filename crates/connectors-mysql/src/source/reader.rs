@@ -18,9 +18,9 @@ use super::config::{SnapshotMode, SourceConfig};
 use super::ddl::Dialect;
 use super::events::{Source, SourceBuilder};
 use super::history::History;
+use super::history_record;
 use super::labels::LabelLookups;
 use super::position::Position;
-use super::history_record;
 use super::schema_events::SchemaEvents;
 use super::server::{self, ServerInfo};
 use crate::client::{Connection, failed};
@@ -72,7 +72,8 @@ impl Reader {
         signals: Signals,
         out: mpsc::Sender<Result<Batch, ConnectError>>,
     ) -> Reader {
-        let position = position.unwrap_or(Position { is_snapshotting: true, ..Position::default() });
+        let position =
+            position.unwrap_or(Position { is_snapshotting: true, ..Position::default() });
         let sources = SourceBuilder::new(&config);
         Reader {
             history: History::new(config.history.clone()),
@@ -263,7 +264,9 @@ impl Reader {
     /// Sends the batch, waiting while the worker is busy. Without records, periodically sends only
     /// the offset.
     pub(super) async fn send_batch(&mut self) {
-        if !self.batch.is_empty() || self.next_offset_update().is_some_and(|time| time <= Instant::now()) {
+        if !self.batch.is_empty()
+            || self.next_offset_update().is_some_and(|time| time <= Instant::now())
+        {
             self.flush().await;
         }
     }

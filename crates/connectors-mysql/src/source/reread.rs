@@ -8,8 +8,10 @@ use ottla_connect_api::ConnectError;
 
 use super::reader::Reader;
 use super::server::{self, FIRST_POS};
-use super::stream::{StreamState, SERVER_HEARTBEAT};
-use super::transaction::{Assembler, BUFFERED_BYTES_MAX, TransactionOutcome, PreparedTransactions, Transaction};
+use super::stream::{SERVER_HEARTBEAT, StreamState};
+use super::transaction::{
+    Assembler, BUFFERED_BYTES_MAX, PreparedTransactions, Transaction, TransactionOutcome,
+};
 use crate::binlog::{Dump, Start, Stream};
 use crate::client::{Connection, failed};
 
@@ -96,7 +98,8 @@ impl Reader {
             match ended.outcome {
                 TransactionOutcome::Final => {}
                 TransactionOutcome::Prepare(xid) => prepared.insert(xid, ended.transaction),
-                TransactionOutcome::CommitPrepared(xid) | TransactionOutcome::RollBackPrepared(xid) => {
+                TransactionOutcome::CommitPrepared(xid)
+                | TransactionOutcome::RollBackPrepared(xid) => {
                     prepared.remove(&xid);
                 }
             }

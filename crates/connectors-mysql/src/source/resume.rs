@@ -35,7 +35,9 @@ impl Reader {
         if self.server_info.is_mariadb {
             self.check_mariadb(queries, read).await?;
         } else {
-            if let Some(gtid) = self.position.gtid.as_ref().filter(|_| self.position.is_mid_transaction()) {
+            if let Some(gtid) =
+                self.position.gtid.as_ref().filter(|_| self.position.is_mid_transaction())
+            {
                 read.add(gtid);
             }
             read.retain(|source| self.config.has_source(source));
@@ -113,7 +115,9 @@ impl Reader {
     pub(super) fn enter(&mut self, transaction: &Transaction) -> Result<(), ConnectError> {
         let has_annotations = self.server_info.is_mariadb && self.config.has_queries;
         let gtid = transaction.gtid.as_ref().map(|(gtid, _)| gtid);
-        if self.position.is_mid_transaction() && !self.position.is_within(transaction, has_annotations) {
+        if self.position.is_mid_transaction()
+            && !self.position.is_within(transaction, has_annotations)
+        {
             if let (Some(interrupted), Some(gtid)) = (&self.position.gtid, gtid)
                 && replaces(gtid, interrupted)
             {

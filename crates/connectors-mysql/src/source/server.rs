@@ -88,7 +88,9 @@ pub async fn server_info(queries: &mut Connection) -> Result<ServerInfo, Connect
         .collect();
     if !invalid.is_empty() {
         let invalid = invalid.join(", ");
-        return Err(ConnectError::connect(format!("the server does not log whole rows: {invalid}")));
+        return Err(ConnectError::connect(format!(
+            "the server does not log whole rows: {invalid}"
+        )));
     }
     let setting = |name: &str| settings.get(name).cloned().unwrap_or_default();
     let is_mariadb = queries.flavor() == Flavor::MariaDb;
@@ -103,7 +105,11 @@ pub async fn server_info(queries: &mut Connection) -> Result<ServerInfo, Connect
     })
 }
 
-fn snapshot_position(file: String, pos: &str, gtids: Option<GtidSet>) -> Result<Position, MySqlError> {
+fn snapshot_position(
+    file: String,
+    pos: &str,
+    gtids: Option<GtidSet>,
+) -> Result<Position, MySqlError> {
     let pos = pos
         .parse()
         .map_err(|_| MySqlError::protocol("the server did not report a binary log position"))?;
@@ -123,7 +129,11 @@ pub async fn begin_snapshot(
         queries.execute(BEGIN).await?;
         let mut status = by_name(queries, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
         let mut part = |name: &str| status.remove(name).unwrap_or_default();
-        return snapshot_position(part("binlog_snapshot_file"), &part("binlog_snapshot_position"), None);
+        return snapshot_position(
+            part("binlog_snapshot_file"),
+            &part("binlog_snapshot_position"),
+            None,
+        );
     }
     let name = if queries.version() >= (8, 2, 0) { "BINARY LOG" } else { "MASTER" };
     let status = first_row(queries, &format!("SHOW {name} STATUS")).await?;
@@ -215,6 +225,9 @@ pub async fn tables(queries: &mut Connection) -> Result<Vec<TableName>, MySqlErr
 }
 
 /// Returns the `CREATE TABLE` statement for a table's current definition.
-pub async fn show_create_table(queries: &mut Connection, name: &TableName) -> Result<String, MySqlError> {
+pub async fn show_create_table(
+    queries: &mut Connection,
+    name: &TableName,
+) -> Result<String, MySqlError> {
     Ok(text(&first_row(queries, &format!("SHOW CREATE TABLE {}", to_sql(name))).await?, 1))
 }

@@ -170,8 +170,11 @@ impl Reader {
         let list_failed = || failed("cannot list the tables");
         let databases = server::databases(queries).await.map_err(list_failed())?;
         let mut tables = server::tables(queries).await.map_err(list_failed())?;
-        let unmatched =
-            self.config.cdc.filter.unmatched(tables.iter().map(|name| (&*name.database, &*name.table)));
+        let unmatched = self
+            .config
+            .cdc
+            .filter
+            .unmatched(tables.iter().map(|name| (&*name.database, &*name.table)));
         if !unmatched.is_empty() {
             tracing::warn!(
                 connector = self.config.cdc.name,
@@ -210,7 +213,10 @@ impl Reader {
     }
 
     /// Updates the catalog with statements that the reader generated itself.
-    pub(super) fn apply_statements(&mut self, statements: Vec<(String, String)>) -> Vec<SchemaChange> {
+    pub(super) fn apply_statements(
+        &mut self,
+        statements: Vec<(String, String)>,
+    ) -> Vec<SchemaChange> {
         let dialect = self.dialect();
         let changes =
             |(database, sql): (String, String)| match Statement::parse(&sql, &database, dialect) {
@@ -253,7 +259,12 @@ impl Reader {
             }
         }
         if let Some(last) = waiting {
-            self.add_snapshot_row(last, Boundary { in_table: true, in_snapshot: true }, &head, source);
+            self.add_snapshot_row(
+                last,
+                Boundary { in_table: true, in_snapshot: true },
+                &head,
+                source,
+            );
         }
         Ok(())
     }
@@ -290,7 +301,13 @@ impl Reader {
         }
     }
 
-    fn add_snapshot_row(&mut self, waiting: PendingRow, is_last: Boundary, head: &str, source: Source<'_>) {
+    fn add_snapshot_row(
+        &mut self,
+        waiting: PendingRow,
+        is_last: Boundary,
+        head: &str,
+        source: Source<'_>,
+    ) {
         let PendingRow { table, row, is_first } = waiting;
         let source = Source { snapshot: snapshot_marker(is_first, is_last), ..source };
         let source = self.sources.for_table(&source, &table);

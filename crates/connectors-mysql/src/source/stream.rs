@@ -10,7 +10,10 @@ use tokio::time::{Instant, sleep_until};
 use super::changes::Tables;
 use super::ddl::Dialect;
 use super::reader::Reader;
-use super::transaction::{Assembler, EndedTransaction, BUFFERED_BYTES_MAX, TransactionOutcome, PreparedTransactions, Transaction};
+use super::transaction::{
+    Assembler, BUFFERED_BYTES_MAX, EndedTransaction, PreparedTransactions, Transaction,
+    TransactionOutcome,
+};
 use crate::binlog::{Body, Dump, Event, Stream};
 use crate::client::{Connection, failed};
 
@@ -58,7 +61,10 @@ impl Reader {
             }
             self.send_batch().await;
             let idle_deadline = Instant::now() + SERVER_HEARTBEAT;
-            let wake = next_heartbeat.into_iter().chain(self.next_offset_update()).fold(idle_deadline, Instant::min);
+            let wake = next_heartbeat
+                .into_iter()
+                .chain(self.next_offset_update())
+                .fold(idle_deadline, Instant::min);
             let event = tokio::select! {
                 biased;
                 event = stream.next() => event.map_err(|error| self.interrupted(error))?,
@@ -104,7 +110,11 @@ impl Reader {
         self.add(beat, self.position.compact());
     }
 
-    pub(super) async fn apply(&mut self, log: &mut StreamState, event: Event) -> Result<(), ConnectError> {
+    pub(super) async fn apply(
+        &mut self,
+        log: &mut StreamState,
+        event: Event,
+    ) -> Result<(), ConnectError> {
         if let Some(ended) = log.assembler.push(&event, &self.config, &self.catalog) {
             self.complete(log, ended).await?;
         }
@@ -112,7 +122,8 @@ impl Reader {
         match event.body {
             // An offset inside a transaction identifies that transaction by its file and position.
             Body::Rotate { file, position }
-                if !self.position.is_mid_transaction() && self.position.is_before(&file, position) =>
+                if !self.position.is_mid_transaction()
+                    && self.position.is_before(&file, position) =>
             {
                 self.position.file = file;
                 self.position.pos = position;
@@ -150,13 +161,19 @@ impl Reader {
 
     /// Adds the events for a transaction's committed changes, and moves the position past the
     /// transaction.
-    async fn complete(&mut self, log: &mut StreamState, ended: EndedTransaction) -> Result<(), ConnectError> {
+    async fn complete(
+        &mut self,
+        log: &mut StreamState,
+        ended: EndedTransaction,
+    ) -> Result<(), ConnectError> {
         let EndedTransaction { transaction, outcome, end_pos } = ended;
         self.enter(&transaction)?;
         match outcome {
             TransactionOutcome::Final => self.add_transaction(log, transaction).await?,
             TransactionOutcome::Prepare(xid) => log.prepared.insert(xid, transaction),
-            TransactionOutcome::CommitPrepared(xid) => self.commit_prepared(log, &transaction, &xid).await?,
+            TransactionOutcome::CommitPrepared(xid) => {
+                self.commit_prepared(log, &transaction, &xid).await?
+            }
             TransactionOutcome::RollBackPrepared(xid) => _ = log.prepared.remove(&xid),
         }
         self.position.leave_transaction(end_pos);

@@ -20,7 +20,10 @@ const CHARACTER_BYTES_MAX: u64 = 4;
 ///
 /// # Errors
 /// Returns the reason why the definition is unknown.
-pub fn resolve_definition(known: Option<&Definition>, map: &TableMap) -> Result<Definition, String> {
+pub fn resolve_definition(
+    known: Option<&Definition>,
+    map: &TableMap,
+) -> Result<Definition, String> {
     let known = known.ok_or("the schema history has no definition of it".to_owned());
     let fitting = known.clone().and_then(|known| difference(known, map).map_or(Ok(known), Err));
     let mut definition = match fitting {

@@ -206,7 +206,9 @@ impl Assembler {
             Body::Xid(_) | Body::XaPrepare { is_one_phase: true, .. } => {
                 ended = self.end(header, TransactionOutcome::Final);
             }
-            Body::XaPrepare { xid, .. } => ended = self.end(header, TransactionOutcome::Prepare(xid.clone())),
+            Body::XaPrepare { xid, .. } => {
+                ended = self.end(header, TransactionOutcome::Prepare(xid.clone()))
+            }
             _ => {}
         }
         if let Some(transaction) = &mut self.current {
@@ -260,7 +262,9 @@ impl Assembler {
             Statement::XaRollback(xid) if !is_open => {
                 return self.end(header, TransactionOutcome::RollBackPrepared(xid));
             }
-            Statement::Commit | Statement::XaCommit(_) => return self.end(header, TransactionOutcome::Final),
+            Statement::Commit | Statement::XaCommit(_) => {
+                return self.end(header, TransactionOutcome::Final);
+            }
             Statement::Rollback | Statement::XaRollback(_) => {
                 transaction.roll_back_from(0);
                 return self.end(header, TransactionOutcome::Final);

@@ -74,10 +74,15 @@ impl ColumnConverter {
     ///
     /// # Errors
     /// The column's character set is not supported.
-    pub fn new(column: &Column, collation: Option<u16>, modes: Modes) -> Result<ColumnConverter, String> {
+    pub fn new(
+        column: &Column,
+        collation: Option<u16>,
+        modes: Modes,
+    ) -> Result<ColumnConverter, String> {
         let (schema, form) = match column.stored_type() {
             DataType::Char | DataType::VarChar | DataType::Text => {
-                let declared = || Charset::from_name(column.charset.as_deref().unwrap_or("utf8mb4"));
+                let declared =
+                    || Charset::from_name(column.charset.as_deref().unwrap_or("utf8mb4"));
                 let charset = collation
                     .map_or_else(declared, Charset::from_collation)
                     .map_err(|error| error.to_string())?;
@@ -132,7 +137,9 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Con
             (schema, Conversion::Decimal(modes.decimal, scale))
         }
         DataType::Bit if size <= 1 => plain(SchemaType::Boolean, Conversion::Bits(0)),
-        DataType::Bit => (representations::bits_schema(length), Conversion::Bits(size.div_ceil(8) as usize)),
+        DataType::Bit => {
+            (representations::bits_schema(length), Conversion::Bits(size.div_ceil(8) as usize))
+        }
         DataType::Year => {
             (named(SchemaType::Int32, "io.debezium.time.Year"), Conversion::Integer { is_unsigned })
         }
@@ -140,9 +147,10 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Con
         DataType::Time => timed(modes.time.time(length), Conversion::Time),
         DataType::DateTime => timed(modes.time.timestamp(length), Conversion::DateTime),
         DataType::Timestamp => text("time.ZonedTimestamp", Conversion::Timestamp(size as usize)),
-        DataType::Binary => {
-            plain(modes.binary.kind(), Conversion::Binary(modes.binary, size.clamp(1, 255) as usize))
-        }
+        DataType::Binary => plain(
+            modes.binary.kind(),
+            Conversion::Binary(modes.binary, size.clamp(1, 255) as usize),
+        ),
         DataType::VarBinary | DataType::Blob => {
             plain(modes.binary.kind(), Conversion::Binary(modes.binary, 0))
         }
@@ -152,8 +160,12 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Con
         DataType::Enum => labelled("data.Enum", Conversion::Enum),
         DataType::Set => labelled("data.EnumSet", Conversion::Set),
         DataType::Json => text("data.Json", Conversion::Json),
-        DataType::Point => (representations::point_schema(), Conversion::Geometry { is_point: true }),
-        DataType::Geometry => (representations::geometry_schema(), Conversion::Geometry { is_point: false }),
+        DataType::Point => {
+            (representations::point_schema(), Conversion::Geometry { is_point: true })
+        }
+        DataType::Geometry => {
+            (representations::geometry_schema(), Conversion::Geometry { is_point: false })
+        }
         DataType::Vector => {
             let element = Some(Arc::new(Schema::new(SchemaType::Float32)));
             let schema = named(SchemaType::Array, "io.debezium.data.FloatVector");

@@ -14,8 +14,8 @@ use super::catalog::{self, identifier, literal};
 use super::commits::Commits;
 use super::definition;
 use super::events::{Source, Table};
-use super::pgoutput::{self, Cell, Lsn, Message, ReplicationMessage, Relation, Tuple};
-use super::position::{Position, DuplicateFilter};
+use super::pgoutput::{self, Cell, Lsn, Message, Relation, ReplicationMessage, Tuple};
+use super::position::{DuplicateFilter, Position};
 use super::reader::{Batch, Reader};
 use crate::connection::{Connection, Purpose};
 use crate::error::{PgError, failed};
@@ -88,7 +88,8 @@ impl Reader {
         tracing::info!(connector = self.config.cdc.name, from = %position.start(), "reading changes");
         self.signals.interrupt();
         let interval = self.config.status_interval;
-        let mut next_heartbeat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
+        let mut next_heartbeat =
+            self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
         loop {
             if stream.transaction.is_none() {
                 self.signals.reach(stream.received.0);
@@ -105,7 +106,8 @@ impl Reader {
             }
             if next_heartbeat.is_some_and(|time| time <= Instant::now()) {
                 self.emit_heartbeat(queries).await;
-                next_heartbeat = self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
+                next_heartbeat =
+                    self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
             }
             let at_once = stream.connection.next().now_or_never();
             let payload = match at_once {
@@ -261,13 +263,16 @@ impl Reader {
         lsn: Lsn,
         message: Message,
     ) -> Result<(), ConnectError> {
-        let is_in_snapshot = stream.transaction.is_some_and(|transaction| transaction.is_in_snapshot)
-            && match &message {
-                Message::Insert { relation, .. }
-                | Message::Update { relation, .. }
-                | Message::Delete { relation, .. } => self.is_snapshot_table(stream.tables.get(relation)),
-                _ => true,
-            };
+        let is_in_snapshot =
+            stream.transaction.is_some_and(|transaction| transaction.is_in_snapshot)
+                && match &message {
+                    Message::Insert { relation, .. }
+                    | Message::Update { relation, .. }
+                    | Message::Delete { relation, .. } => {
+                        self.is_snapshot_table(stream.tables.get(relation))
+                    }
+                    _ => true,
+                };
         let change = match message {
             Message::Begin { commit, commit_us, transaction } => {
                 let copied = self.position.as_ref().and_then(|position| position.snapshot_lsn);
@@ -299,7 +304,8 @@ impl Reader {
             Message::Other => return Ok(()),
             Message::Truncate { relations } => {
                 for relation in relations {
-                    let is_in_snapshot = is_in_snapshot && self.is_snapshot_table(stream.tables.get(&relation));
+                    let is_in_snapshot =
+                        is_in_snapshot && self.is_snapshot_table(stream.tables.get(&relation));
                     let operation = Operation::Truncate;
                     let old = None;
                     let new = None;
@@ -326,7 +332,8 @@ impl Reader {
             Message::Update { relation, old, mut new } => {
                 if let Some(old) = &old {
                     let table = stream.tables.get(&relation);
-                    fetch_toast_values(queries, &mut self.chunks.commits, table, old, &mut new).await?;
+                    fetch_toast_values(queries, &mut self.chunks.commits, table, old, &mut new)
+                        .await?;
                 }
                 let operation = Operation::Update;
                 let new = Some(new);

@@ -8,7 +8,7 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
-use ottla_connectors_cdc::signals::{self, Database, ChunkError, TextRow};
+use ottla_connectors_cdc::signals::{self, ChunkError, Database, TextRow};
 
 use super::catalog::{self, identifier, literal};
 use super::commits::Commits;
@@ -61,7 +61,10 @@ impl Reader {
         connection: &'a mut Connection,
     ) -> (&'a mut Signals, Queries<'a>) {
         let Reader { signals, config, types, chunks, via_partition_root, .. } = self;
-        (signals, Queries { connection, config, types, chunks, via_partition_root: *via_partition_root })
+        (
+            signals,
+            Queries { connection, config, types, chunks, via_partition_root: *via_partition_root },
+        )
     }
 
     /// Adds the signaling table to the publication, or warns that it is not published.
@@ -251,7 +254,9 @@ impl Database<Cell, Arc<Table>> for Queries<'_> {
 
 fn failure(error: PgError) -> ChunkError {
     match error.code() {
-        "" => ChunkError::Disconnected(error.into_connect("cannot read a chunk of an incremental snapshot")),
+        "" => ChunkError::Disconnected(
+            error.into_connect("cannot read a chunk of an incremental snapshot"),
+        ),
         // Waiting for a missing table or column would block the other tables.
         "42P01" | "42703" => ChunkError::Rejected(error.to_string()),
         _ if error.is_transient() => ChunkError::Transient(error.to_string()),

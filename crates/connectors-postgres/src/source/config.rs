@@ -112,7 +112,9 @@ impl SourceConfig {
             fetch_rows: settings.number("snapshot.fetch.size").unwrap_or(1),
             messages: NameFilter::new(&settings, "message.prefix")?,
             modes: modes(&settings),
-            placeholder: placeholders::placeholder(&settings.string("unavailable.value.placeholder"))?,
+            placeholder: placeholders::placeholder(
+                &settings.string("unavailable.value.placeholder"),
+            )?,
             via_partition_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
             checks_position: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]

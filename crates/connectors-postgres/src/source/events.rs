@@ -9,8 +9,8 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_cdc::envelope::{self, Operation, Origin, transaction_schema};
 use ottla_connectors_cdc::events::{EventColumn, TableEvents};
-use ottla_connectors_cdc::representations::{optional, required};
 use ottla_connectors_cdc::naming::Naming;
+use ottla_connectors_cdc::representations::{optional, required};
 
 use super::config::SourceConfig;
 use super::pgoutput::{Cell, Lsn};
@@ -79,7 +79,11 @@ impl Table {
     ) -> Result<Table, ConnectError> {
         let TableDefinition { schema, name, .. } = definition;
         let names = definition.columns.iter().map(|column| column.name.as_str());
-        let key = config.cdc.keys.for_table(schema, name, names).unwrap_or_else(|| definition.key.clone());
+        let key = config
+            .cdc
+            .keys
+            .for_table(schema, name, names)
+            .unwrap_or_else(|| definition.key.clone());
         let is_included =
             |column: &&Column| config.cdc.filter.has_column(schema, name, &column.name);
         let (included, excluded): (Vec<_>, Vec<_>) =
@@ -89,7 +93,9 @@ impl Table {
         let mut described = Vec::new();
         for column in included.into_iter().chain(key_only) {
             let declared = types.get(&column.type_id).map_or("", |found| found.name.as_str());
-            let Some(kind) = ColumnConverter::new(types, column.type_id, column.modifier, config.modes) else {
+            let Some(kind) =
+                ColumnConverter::new(types, column.type_id, column.modifier, config.modes)
+            else {
                 tracing::warn!(
                     table = format!("{schema}.{name}"),
                     column = column.name,

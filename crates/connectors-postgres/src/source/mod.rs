@@ -25,13 +25,13 @@ mod commits;
 mod config;
 mod definition;
 mod events;
+pub mod geometry;
 mod keys;
 pub(crate) mod pgoutput;
 mod position;
 mod preparation;
 mod publication;
 mod reader;
-pub mod shapes;
 mod snapshot;
 mod timeline;
 pub mod types;
@@ -40,8 +40,8 @@ pub mod vectors;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
-    SourceTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
+    SourceRecord, SourceTask,
 };
 use ottla_connectors_cdc::signals::TableLists;
 use tokio::sync::{mpsc, watch};
@@ -169,7 +169,12 @@ impl SourceTask for PostgresTask {
         (partition, self.lists.expand_offset(offset))
     }
 
-    fn acknowledged(&mut self, _partition: &Json, offset: &Json, _position: Option<&RecordPosition>) {
+    fn acknowledged(
+        &mut self,
+        _partition: &Json,
+        offset: &Json,
+        _position: Option<&RecordPosition>,
+    ) {
         self.lists.acknowledged(offset);
     }
 

@@ -204,7 +204,8 @@ mod tests {
         let first = start.after(Lsn(10), Operation::Create);
         let third = first.after(Lsn(20), Operation::Create).after(Lsn(20), Operation::Create);
         assert_eq!(third.same_lsn, 2);
-        let mut duplicates = DuplicateFilter::new(&third).expect("the position is within a transaction");
+        let mut duplicates =
+            DuplicateFilter::new(&third).expect("the position is within a transaction");
         let known = [(7, 10), (7, 20), (7, 20), (7, 20), (7, 30), (8, 5)]
             .map(|(transaction, lsn)| duplicates.is_duplicate(transaction, Lsn(lsn)));
         assert_eq!(known, [true, true, true, false, false, false]);

@@ -54,10 +54,14 @@ impl Reader {
         }
         let name = self.config.publication.clone();
         let all = catalog::relations(queries, &TABLES).await.map_err(read_error())?;
-        let unmatched =
-            self.config.cdc.filter.unmatched(all.iter().map(|table| (&*table.schema, &*table.name)));
+        let unmatched = self
+            .config
+            .cdc
+            .filter
+            .unmatched(all.iter().map(|table| (&*table.schema, &*table.name)));
         if !unmatched.is_empty() {
-            let known: Vec<String> = all.iter().take(SHOWN_MAX).map(ListedTable::full_name).collect();
+            let known: Vec<String> =
+                all.iter().take(SHOWN_MAX).map(ListedTable::full_name).collect();
             tracing::warn!(
                 connector = self.config.cdc.name,
                 tables = known.join(", "),
@@ -66,12 +70,16 @@ impl Reader {
                 unmatched.join(" and ")
             );
         }
-        if let Some(publication) = catalog::publication(queries, &name).await.map_err(read_error())? {
+        if let Some(publication) =
+            catalog::publication(queries, &name).await.map_err(read_error())?
+        {
             self.via_partition_root = publication.via_partition_root;
             self.tables = self.captured(&all)?;
             return self.add_missing_tables(queries, &publication, &all).await;
         }
-        let is_sent = |via_partition_root| publication::captured(&all, via_partition_root, self.is_included()).is_ok();
+        let is_sent = |via_partition_root| {
+            publication::captured(&all, via_partition_root, self.is_included()).is_ok()
+        };
         self.via_partition_root =
             self.config.via_partition_root.unwrap_or_else(|| !is_sent(false) && is_sent(true));
         self.tables = self.captured(&all)?;
@@ -111,7 +119,10 @@ impl Reader {
     }
 
     /// Checks the limit on the number of tables, and applies the configured replica identities.
-    pub(super) async fn apply_replica_identities(&self, queries: &mut Connection) -> Result<(), ConnectError> {
+    pub(super) async fn apply_replica_identities(
+        &self,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
         self.config.cdc.check_count(self.tables.len())?;
         for table in &self.tables {
             let full = table.full_name();

@@ -54,7 +54,8 @@ pub fn captured(
     is_included: impl Fn(&ListedTable) -> bool,
 ) -> Result<Vec<ListedTable>, &ListedTable> {
     let is_excluded = |table: &&ListedTable| {
-        let has_same_root = |other: &&ListedTable| other.is_sent(via_partition_root) && other.root == table.root;
+        let has_same_root =
+            |other: &&ListedTable| other.is_sent(via_partition_root) && other.root == table.root;
         !table.is_sent(via_partition_root)
             && is_included(table)
             && all.iter().filter(has_same_root).any(|other| !is_included(other))
@@ -62,7 +63,8 @@ pub fn captured(
     match all.iter().find(is_excluded) {
         Some(table) => Err(table),
         None => {
-            let read = all.iter().filter(|table| table.is_sent(via_partition_root) && is_included(table));
+            let read =
+                all.iter().filter(|table| table.is_sent(via_partition_root) && is_included(table));
             Ok(read.cloned().collect())
         }
     }
@@ -118,7 +120,8 @@ mod tests {
         let read = |via_partition_root, names: &[&str]| {
             let is_included =
                 |table: &ListedTable| names.is_empty() || names.contains(&table.name.as_str());
-            let found = captured(&all, via_partition_root, is_included).map_err(|table| table.name.clone());
+            let found =
+                captured(&all, via_partition_root, is_included).map_err(|table| table.name.clone());
             found.map(|tables| {
                 tables.into_iter().map(|table| table.name).collect::<Vec<_>>().join(" ")
             })

@@ -36,7 +36,8 @@ impl Reader {
     ) -> Result<Option<String>, ConnectError> {
         let timeline = current(queries).await?;
         let Some(position) = &self.position else { return Ok(None) };
-        let read = position.lsn.max(position.start()).max(position.snapshot_lsn.unwrap_or_default());
+        let read =
+            position.lsn.max(position.start()).max(position.snapshot_lsn.unwrap_or_default());
         let shared_end = match (position.timeline, timeline) {
             (_, None) => None,
             (Some(earlier), Some(timeline)) if earlier != timeline => {

@@ -7,8 +7,8 @@
 //! - [`read`]: parses values
 //! - [`fallbacks`]: substitutes for missing values, and column defaults
 
+mod fallbacks;
 mod read;
-mod stand_ins;
 #[cfg(test)]
 mod tests;
 
@@ -172,7 +172,10 @@ impl ColumnConverter {
             // Debezium declares the elements of enum arrays as non-nullable.
             let optional = element.labels.is_empty();
             let items = Arc::new(Schema { optional, ..(*kind.schema).clone() });
-            (Schema::array(Arc::clone(&items)), Conversion::Array(Box::new(kind.with_schema(items))))
+            (
+                Schema::array(Arc::clone(&items)),
+                Conversion::Array(Box::new(kind.with_schema(items))),
+            )
         } else {
             match from_name(&name, modifier, modes) {
                 Some(known) => known,

@@ -46,7 +46,8 @@ impl Fingerprint {
     /// Parses the fingerprint in a stored offset.
     pub fn from_offset(offset: &Json) -> Option<Fingerprint> {
         let number = |name: &str| offset.get(name)?.as_i64();
-        let last = || Some(LastLine { len: number("last")? as u64, hash: number("lasthash")? as u64 });
+        let last =
+            || Some(LastLine { len: number("last")? as u64, hash: number("lasthash")? as u64 });
         Some(Fingerprint {
             head: Head { len: number("head")? as usize, hash: number("hash")? as u64 },
             last: last(),
@@ -143,7 +144,9 @@ pub fn is_rotated_name(name: &str, original: &str) -> bool {
     starts.map(|(at, _)| name.split_at(at)).any(|(before, rest)| {
         let ending = original.strip_prefix(before);
         let added = ending.and_then(|ending| rest.strip_suffix(ending));
-        added.is_some_and(|added| added.len() > 1 && added.split(['.', '-', '_']).all(is_rotation_word))
+        added.is_some_and(|added| {
+            added.len() > 1 && added.split(['.', '-', '_']).all(is_rotation_word)
+        })
     })
 }
 
@@ -155,9 +158,14 @@ fn is_rotation_word(part: &str) -> bool {
 pub fn is_rotation(pattern: &str, name: &str) -> bool {
     let is_suffix = |suffix: &str| {
         suffix.len() > 1
-            && suffix[1..].chars().all(|character| character.is_ascii_digit() || "-_.".contains(character))
+            && suffix[1..]
+                .chars()
+                .all(|character| character.is_ascii_digit() || "-_.".contains(character))
     };
-    let ends = name.char_indices().filter(|(_, character)| matches!(character, '.' | '-')).map(|(at, _)| at);
+    let ends = name
+        .char_indices()
+        .filter(|(_, character)| matches!(character, '.' | '-'))
+        .map(|(at, _)| at);
     ends.into_iter().any(|at| is_suffix(&name[at..]) && matches(pattern, &name[..at]))
 }
 

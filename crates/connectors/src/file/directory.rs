@@ -256,7 +256,8 @@ impl Directory {
         let content = truncated.content;
         match self.find_copy(index)? {
             Some((inode, file)) => {
-                let copy = TailedFile { is_copy: true, ..TailedFile::new(path, inode, file, content) };
+                let copy =
+                    TailedFile { is_copy: true, ..TailedFile::new(path, inode, file, content) };
                 self.pending_offsets.push((copy.partition(), copy.offset()));
                 self.copies.remove(&inode);
                 self.tailed.push(copy);
@@ -475,7 +476,8 @@ mod tests {
                 offsets.insert(line.partition.to_string(), (line.partition, line.offset));
                 texts.push(line.text);
             }
-            let pending_offsets = pending_offsets.into_iter().map(|item| (item.0.to_string(), item));
+            let pending_offsets =
+                pending_offsets.into_iter().map(|item| (item.0.to_string(), item));
             offsets.extend(pending_offsets);
         }
     }
@@ -525,7 +527,8 @@ mod tests {
         let mut directory = Directory::new(&name, offsets.values().cloned().collect());
         let first = offsets.keys().next().cloned().expect("one file");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b1", "c1"]);
-        let ended_partitions: Vec<String> = directory.ended_partitions().iter().map(Json::to_string).collect();
+        let ended_partitions: Vec<String> =
+            directory.ended_partitions().iter().map(Json::to_string).collect();
         assert_eq!(ended_partitions, [first]);
         // If a file is deleted while being tailed, its remaining lines are read before it is
         // dropped.

@@ -11,7 +11,7 @@
 mod content;
 mod directory;
 mod lines;
-mod place;
+mod path_reader;
 mod single;
 mod sink;
 mod source;

@@ -64,7 +64,8 @@ impl SinkConnector for FileStreamSink {
 fn open(path: &str) -> Result<File, ConnectError> {
     OpenOptions::new().create(true).append(true).open(path).map_err(|error| {
         let message = format!("Couldn't find or create file '{path}' for FileStreamSinkTask");
-        let cause = ConnectError::with_class("java.nio.file.FileSystemException", error.to_string());
+        let cause =
+            ConnectError::with_class("java.nio.file.FileSystemException", error.to_string());
         ConnectError::connect(message).caused_by(cause)
     })
 }

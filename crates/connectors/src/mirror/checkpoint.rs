@@ -32,7 +32,8 @@ use super::formats::{Checkpoint, OffsetSync};
 use super::internal_topics::{self, TopicReader};
 use super::offsets;
 use super::settings::{
-    MirrorConfig, NameFilter, TaskShare, Side, definition, interval, patterns, replication_keys, task_configs,
+    MirrorConfig, NameFilter, Side, TaskShare, definition, interval, patterns, replication_keys,
+    task_configs,
 };
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(2);

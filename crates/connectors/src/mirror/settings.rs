@@ -352,7 +352,10 @@ impl TaskShare {
     /// Reads a task's configuration.
     pub fn new(config: &Properties) -> TaskShare {
         let number = |key: &str| config.get(key).and_then(|text| text.parse().ok());
-        TaskShare { index: number("task.index").unwrap_or(0), count: number("task.count").unwrap_or(1) }
+        TaskShare {
+            index: number("task.index").unwrap_or(0),
+            count: number("task.count").unwrap_or(1),
+        }
     }
 
     /// Returns whether this task owns partition `part` of the named topic or group.

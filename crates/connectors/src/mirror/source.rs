@@ -14,8 +14,8 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
-    SourceTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
+    SourceRecord, SourceTask,
 };
 use ottla_time::ExponentialBackoff;
 use tokio::sync::watch;
@@ -25,7 +25,7 @@ use tokio::time::sleep;
 use super::offset_syncs::OffsetSyncs;
 use super::offsets;
 use super::settings::{
-    MirrorConfig, NameFilter, TaskShare, Side, definition, one_class, patterns, replication_keys,
+    MirrorConfig, NameFilter, Side, TaskShare, definition, one_class, patterns, replication_keys,
     task_configs,
 };
 use super::topics::TopicReplicator;

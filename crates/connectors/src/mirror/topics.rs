@@ -79,12 +79,17 @@ impl TopicReplicator {
         let is_complete = self::missing(&source, &target, &self.policy).is_empty();
         let partitions = source.iter().flat_map(|(topic, size)| {
             let target_count = target.get(&self.policy.remote_topic(topic)).copied().unwrap_or(0);
-            (0..(*size).min(target_count)).map(|partition| TopicPartition::new(topic.as_str(), partition))
+            (0..(*size).min(target_count))
+                .map(|partition| TopicPartition::new(topic.as_str(), partition))
         });
         Ok((partitions.collect(), is_complete))
     }
 
-    async fn create(&self, missing: &PartitionCounts, target: &PartitionCounts) -> Result<(), Error> {
+    async fn create(
+        &self,
+        missing: &PartitionCounts,
+        target: &PartitionCounts,
+    ) -> Result<(), Error> {
         let exists = |topic: &String| target.contains_key(&self.policy.remote_topic(topic));
         let (larger, new): (Vec<&String>, Vec<&String>) =
             missing.keys().partition(|topic| exists(topic));
@@ -230,7 +235,11 @@ fn resource(topic: &str) -> ConfigResource {
 }
 
 /// Returns the source topics that are missing on the target or have fewer partitions there.
-fn missing(source: &PartitionCounts, target: &PartitionCounts, policy: &ReplicationPolicy) -> PartitionCounts {
+fn missing(
+    source: &PartitionCounts,
+    target: &PartitionCounts,
+    policy: &ReplicationPolicy,
+) -> PartitionCounts {
     let is_missing = |topic: &String, size: i32| {
         target.get(&policy.remote_topic(topic)).is_none_or(|target_count| *target_count < size)
     };

@@ -134,9 +134,7 @@ fn client_keys() -> Vec<ConfigKey> {
 fn between(name: &str, value: &ConfigValue, min: i64, max: i64) -> Result<(), String> {
     match value {
         ConfigValue::Number(number) if (min..=max).contains(number) => Ok(()),
-        _ => {
-            Err(invalid(name, &value.to_string(), &format!("Value must be from {min} to {max}")))
-        }
+        _ => Err(invalid(name, &value.to_string(), &format!("Value must be from {min} to {max}"))),
     }
 }
 

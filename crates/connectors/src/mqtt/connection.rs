@@ -131,7 +131,8 @@ impl Connection {
                 return Ok(packet);
             }
             self.decoder.buffer.reserve(READ_BYTES);
-            let read = with_deadline(self.deadline, self.socket.read_buf(&mut self.decoder.buffer)).await;
+            let read =
+                with_deadline(self.deadline, self.socket.read_buf(&mut self.decoder.buffer)).await;
             match read {
                 Ok(0) => return Err(self.failed(&io::ErrorKind::UnexpectedEof.into())),
                 Ok(_) => self.deadline = Instant::now() + self.io_timeout,
@@ -153,6 +154,9 @@ impl Connection {
     }
 }
 
-async fn with_deadline<T>(deadline: Instant, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_deadline<T>(
+    deadline: Instant,
+    step: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     timeout_at(deadline, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

@@ -16,11 +16,11 @@
 mod config;
 mod connection;
 pub(crate) mod packet;
+mod pending_acks;
 mod retries;
 mod session;
 mod sink;
 mod source;
-mod unanswered;
 
 pub use sink::MqttSink;
 pub use source::MqttSource;

@@ -172,7 +172,8 @@ impl Decoder {
         let first = self.buffer[0];
         let body = self.buffer.split_to(head + kept).freeze().slice(head..);
         self.bytes_to_skip = size - kept;
-        let steps = [AckKind::Acknowledged, AckKind::Received, AckKind::Released, AckKind::Completed];
+        let steps =
+            [AckKind::Acknowledged, AckKind::Received, AckKind::Released, AckKind::Completed];
         Ok(Some(match (first, &body[..]) {
             _ if first & 0xf0 == PUBLISH => {
                 let message = message(first, &body).ok_or(Malformed)?;

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use super::packet::{self, Message, AckKind};
+use super::packet::{self, AckKind, Message};
 
 /// The total size of held messages at which reading pauses.
 const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;

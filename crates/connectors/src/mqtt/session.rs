@@ -9,9 +9,9 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::config::ClientConfig;
 use super::connection::Connection;
-use super::packet::{self, Message, PACKET_BYTES_MAX, PINGREQ, Packet, AckKind};
-use super::retries::Retries;
+use super::packet::{self, AckKind, Message, PACKET_BYTES_MAX, PINGREQ, Packet};
 use super::pending_acks::PendingAcks;
+use super::retries::Retries;
 
 /// An event that the session sends to the task.
 pub enum Event {
@@ -84,8 +84,7 @@ impl Session {
                 connection.send(&out).await?;
             }
             out.clear();
-            self.acked
-                .send_if_modified(|acked| std::mem::replace(acked, written) != written);
+            self.acked.send_if_modified(|acked| std::mem::replace(acked, written) != written);
         }
     }
 

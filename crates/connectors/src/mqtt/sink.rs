@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::config::{CLIENT_ID, ClientConfig, is_text, sink_definition};
 use super::connection::Connection;
-use super::packet::{self, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet, AckKind};
+use super::packet::{self, AckKind, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet};
 use super::retries::Retries;
 
 /// The maximum number of unacknowledged messages for each QoS. Servers allow few at QoS 2;
@@ -172,7 +172,10 @@ impl MqttTask {
 
     /// Publishes a single message. Its record is rejected if the server always disconnects on this
     /// message but otherwise stays connected.
-    async fn publish_individually(&mut self, message: &(usize, Message)) -> Result<(), ConnectError> {
+    async fn publish_individually(
+        &mut self,
+        message: &(usize, Message),
+    ) -> Result<(), ConnectError> {
         for _ in 0..INDIVIDUAL_ATTEMPTS {
             if self.publish(std::slice::from_ref(message)).await? {
                 return Ok(());
@@ -224,7 +227,9 @@ async fn exchange(
                 packet::ack(&mut out, AckKind::Released, id);
                 connection.send(&out).await?;
             }
-            Packet::Ack(AckKind::Acknowledged | AckKind::Completed, id) => open.retain(|item| *item != id),
+            Packet::Ack(AckKind::Acknowledged | AckKind::Completed, id) => {
+                open.retain(|item| *item != id)
+            }
             Packet::Pong => has_pong = true,
             _ => return Err(connection.malformed()),
         }

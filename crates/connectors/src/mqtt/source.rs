@@ -12,8 +12,8 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::{ConnectRecord, Header};
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets, SourceRecord,
-    SourceTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
+    SourceRecord, SourceTask,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -21,9 +21,9 @@ use tokio::time::timeout;
 
 use super::config::{CLEAN_SESSION, ClientConfig, is_text, source_definition};
 use super::packet::Message;
+use super::pending_acks::PendingAcks;
 use super::retries::Retries;
 use super::session::{Event, Session};
-use super::pending_acks::PendingAcks;
 
 /// How long to wait for acknowledgments to be sent after a commit, which may be the task's last.
 const ACK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -122,7 +122,8 @@ impl MqttTask {
             filters,
             expects_session: is_persistent && !earlier.is_empty(),
             has_subscribed: false,
-            tolerates_errors: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
+            tolerates_errors: tolerance
+                .is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
             retries: Retries::new(config.retry_time_max),
             config,
             pending_acks: PendingAcks::new(count("records.buffer.queue.size")),
@@ -213,8 +214,7 @@ impl SourceTask for MqttTask {
         Box::pin(async move {
             let written = *self.written.borrow();
             // Messages that are not acknowledged in time are redelivered.
-            let _ =
-                timeout(ACK_TIMEOUT, self.acked.wait_for(|acked| *acked >= written)).await;
+            let _ = timeout(ACK_TIMEOUT, self.acked.wait_for(|acked| *acked >= written)).await;
         })
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_clock::{OsRandom, Random as _};
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 use ottla_tool_options::output;
 
 use super::formatter::{DEFAULT_FORMATTER, Formatter};
@@ -157,7 +157,10 @@ pub(super) fn declare_config_options(parser: &mut Parser, deprecated_config_opti
         .described_as("consumer_prop");
     parser.value("command-property", property_option).described_as("consumer_prop");
     parser
-        .value(deprecated_config_option, format!("(DEPRECATED) {file} {future} --command-config instead."))
+        .value(
+            deprecated_config_option,
+            format!("(DEPRECATED) {file} {future} --command-config instead."),
+        )
         .described_as("config file");
     parser.value("command-config", file).described_as("config file");
     parser
@@ -206,7 +209,11 @@ pub(super) fn declare_formatter_options(parser: &mut Parser, kafka: &str, furthe
 
 /// Declares the options that control when the tool exits. `timeout_type` is the Java type of
 /// `--timeout-ms`.
-pub(super) fn declare_exit_options(parser: &mut Parser, consumer: &str, timeout_type: &'static str) {
+pub(super) fn declare_exit_options(
+    parser: &mut Parser,
+    consumer: &str,
+    timeout_type: &'static str,
+) {
     parser
         .value(
             "max-messages",
@@ -241,7 +248,11 @@ impl Args {
         }
         let consumer = consumer_properties(options, file, property_option, group)?;
         let source = source(options)?;
-        Ok(Self { source, consumer, print_options: PrintOptions::read(options, "skip-message-on-error")? })
+        Ok(Self {
+            source,
+            consumer,
+            print_options: PrintOptions::read(options, "skip-message-on-error")?,
+        })
     }
 }
 
@@ -292,7 +303,8 @@ pub(super) fn property_options(
     options: &Options<'_>,
     deprecated_config_option: &'static str,
 ) -> Result<(&'static str, &'static str), EarlyExit> {
-    let renamed = [("consumer-property", "command-property"), (deprecated_config_option, "command-config")];
+    let renamed =
+        [("consumer-property", "command-property"), (deprecated_config_option, "command-config")];
     for (old, new) in renamed {
         if options.has(old) && options.has(new) {
             let message = format!("Options --{old} and --{new} cannot be specified together.");
@@ -302,7 +314,8 @@ pub(super) fn property_options(
     for (old, new) in renamed {
         deprecated(options, old, new)?;
     }
-    let [property_option, file] = renamed.map(|(old, new)| if options.has(old) { old } else { new });
+    let [property_option, file] =
+        renamed.map(|(old, new)| if options.has(old) { old } else { new });
     Ok((file, property_option))
 }
 

@@ -11,7 +11,7 @@
 //! - `formatter`: formatting a record
 //! - [`share`]: the same tool for share groups
 
-mod declared;
+mod cli;
 mod formatter;
 mod printer;
 mod reading;

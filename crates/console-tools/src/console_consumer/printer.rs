@@ -48,7 +48,11 @@ pub(super) struct Printer {
 }
 
 impl Printer {
-    pub(super) fn new(print_options: PrintOptions, logger: &'static str, error_action: &'static str) -> Self {
+    pub(super) fn new(
+        print_options: PrintOptions,
+        logger: &'static str,
+        error_action: &'static str,
+    ) -> Self {
         Self {
             print_options,
             logger,
@@ -66,7 +70,9 @@ impl Printer {
     /// Returns the timeout for the next poll, given that the last record arrived at `last_record_at`.
     /// Returns zero once `--timeout-ms` has elapsed.
     pub(super) fn remaining_wait(&self, last_record_at: Instant) -> Duration {
-        self.print_options.timeout.map_or(POLL_TIMEOUT, |all| all.saturating_sub(last_record_at.elapsed()))
+        self.print_options
+            .timeout
+            .map_or(POLL_TIMEOUT, |all| all.saturating_sub(last_record_at.elapsed()))
     }
 
     /// Formats a record. Returns false if formatting failed but the tool should continue.
@@ -76,7 +82,8 @@ impl Printer {
         delivery_count: Option<i16>,
     ) -> Result<bool, StopReason> {
         self.count += 1;
-        let written = self.print_options.formatter.write(record, delivery_count, &mut self.out).await;
+        let written =
+            self.print_options.formatter.write(record, delivery_count, &mut self.out).await;
         let is_written = written.is_ok();
         if let Err(FormatError(exception)) = written {
             if !self.print_options.skip_on_error {
@@ -118,14 +125,19 @@ impl Printer {
     ) -> Result<u8, EarlyExit> {
         let end = self.flush().await.err().unwrap_or(end);
         match &end {
-            StopReason::Failed(error) => self.log_termination(&ToolError::from(error.clone()).exception),
+            StopReason::Failed(error) => {
+                self.log_termination(&ToolError::from(error.clone()).exception)
+            }
             StopReason::TimedOut if Mode::current() == Mode::Apache => {
                 self.log_termination("org.apache.kafka.common.errors.TimeoutException");
             }
             StopReason::OutputClosed => {
                 output::plain_error("Unable to write to standard out, closing consumer.");
             }
-            StopReason::LimitReached | StopReason::TimedOut | StopReason::Interrupted(_) | StopReason::FormatFailed(_) => {}
+            StopReason::LimitReached
+            | StopReason::TimedOut
+            | StopReason::Interrupted(_)
+            | StopReason::FormatFailed(_) => {}
         }
         let closed = closing.await;
         output::plain_error(format_args!("Processed a total of {} messages", self.count));

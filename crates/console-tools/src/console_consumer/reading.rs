@@ -10,8 +10,8 @@ use ottla_tool_options::options::EarlyExit;
 use regex::Regex;
 
 use super::LOGGER;
-use super::cli::{Args, Subscription, StartOffset};
-use super::printer::{CLOSE_TIMEOUT, StopReason, Printer, unknown_error};
+use super::cli::{Args, StartOffset, Subscription};
+use super::printer::{CLOSE_TIMEOUT, Printer, StopReason, unknown_error};
 use crate::interrupt::Interrupt;
 
 /// Consumes until a stop condition is met, and returns the exit code.
@@ -47,7 +47,11 @@ async fn subscribe(consumer: &mut Consumer, source: &Subscription) -> Result<(),
     result.map_err(|error| unknown_error(&ToolError::from(error).exception, LOGGER))
 }
 
-async fn run(printer: &mut Printer, consumer: &mut Consumer, interrupt: &mut Interrupt) -> StopReason {
+async fn run(
+    printer: &mut Printer,
+    consumer: &mut Consumer,
+    interrupt: &mut Interrupt,
+) -> StopReason {
     let mut last_record_at = Instant::now();
     while !printer.is_limit_reached() {
         let timeout = printer.remaining_wait(last_record_at);

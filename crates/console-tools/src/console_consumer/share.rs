@@ -9,11 +9,11 @@ use std::time::Instant;
 use ottla_client::{AcknowledgeType, Error, ShareConsumer, ShareConsumerConfig, ShareRecord};
 use ottla_tool_options::connect::{self, Properties};
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::{java_options, local_broker};
 
 use super::cli::{self, PrintOptions};
-use super::printer::{CLOSE_TIMEOUT, StopReason, Printer, unknown_error};
+use super::printer::{CLOSE_TIMEOUT, Printer, StopReason, unknown_error};
 use crate::interrupt::{Interrupt, exit_with};
 use crate::key_values;
 

@@ -2,7 +2,7 @@
 
 use ottla_serializers::SchemaType;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 use ottla_tool_options::output;
 
 use crate::{key_values, schema_formats};

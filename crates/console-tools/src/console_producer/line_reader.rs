@@ -240,7 +240,10 @@ mod tests {
         for (settings, line, expected) in cases {
             let mut reader = LineReader::new("t", &properties(settings)).expect("valid");
             let found = reader.record(&Bytes::copy_from_slice(line.as_bytes()));
-            let found = found.as_ref().map(format_record).map_err(|ParseError(arguments)| arguments.as_str());
+            let found = found
+                .as_ref()
+                .map(format_record)
+                .map_err(|ParseError(arguments)| arguments.as_str());
             assert_eq!(found, expected.map(str::to_owned), "{settings} {line}");
         }
     }

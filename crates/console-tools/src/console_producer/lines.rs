@@ -67,7 +67,9 @@ mod tests {
         let mut lines = Lines::default();
         let mut found = Vec::new();
         for block in blocks {
-            lines.feed(Bytes::copy_from_slice(block.as_bytes())).expect("the line is within the length limit");
+            lines
+                .feed(Bytes::copy_from_slice(block.as_bytes()))
+                .expect("the line is within the length limit");
             while let Some(line) = lines.next() {
                 found.push(line);
             }

@@ -10,7 +10,7 @@
 //! - `schema_fields`: serializing keys and values with a schema
 //! - `sending`: producing the records
 
-mod declared;
+mod cli;
 mod line_reader;
 mod lines;
 mod schema_fields;

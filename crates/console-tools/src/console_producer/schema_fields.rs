@@ -33,7 +33,10 @@ enum KeyField {
 
 impl SchemaFields {
     /// Loads the key and value schemas.
-    pub(super) async fn new(format: SchemaType, properties: &Properties) -> Result<Self, ToolError> {
+    pub(super) async fn new(
+        format: SchemaType,
+        properties: &Properties,
+    ) -> Result<Self, ToolError> {
         let invalid = |error: &dyn std::fmt::Display| {
             ToolError::new("org.apache.kafka.common.config.ConfigException", error.to_string())
         };

@@ -16,7 +16,7 @@ use ottla_tool_options::output;
 use tokio::sync::mpsc;
 
 use super::line_reader::{LineReader, ParseError};
-use super::lines::{Lines, LineTooLong};
+use super::lines::{LineTooLong, Lines};
 use super::schema_fields::SchemaFields;
 use crate::interrupt::Interrupt;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_clock::{OsRandom, Random as _};
 use ottla_java::date_pattern::Pattern;
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 use ottla_tool_options::output;
 use regex::Regex;
 

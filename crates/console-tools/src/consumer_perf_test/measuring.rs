@@ -52,10 +52,14 @@ pub(super) async fn measure(consumer: &mut Consumer, args: &Args) -> Result<(), 
         Topics::Named(topic) => consumer.subscribe([topic]).await.map_err(convert_error)?,
         Topics::Matching(regex) => {
             let regex = regex.clone();
-            consumer.subscribe_matching(move |topic| regex.is_match(topic)).map_err(convert_error)?;
+            consumer
+                .subscribe_matching(move |topic| regex.is_match(topic))
+                .map_err(convert_error)?;
         }
     }
-    consumer.set_rebalance_listener(Listener(Arc::clone(&rebalance_time))).map_err(convert_error)?;
+    consumer
+        .set_rebalance_listener(Listener(Arc::clone(&rebalance_time)))
+        .map_err(convert_error)?;
     let args = &args.report_options;
     let mut report = Report::new(args.date_format.clone(), args.shows_details);
     if !args.hides_header {

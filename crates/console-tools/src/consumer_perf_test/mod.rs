@@ -6,7 +6,7 @@
 //! - `report`: formatting the results
 //! - [`share`]: the same tool for share groups
 
-mod declared;
+mod cli;
 mod measuring;
 mod report;
 pub mod share;

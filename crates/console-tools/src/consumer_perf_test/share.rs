@@ -7,13 +7,13 @@ use std::time::{Instant, SystemTime};
 
 use ottla_client::{Error, ShareConsumer, ShareConsumerConfig};
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Parser, finish};
 use ottla_tool_options::{connect, java_options, output};
 
 use super::CLOSE_TIMEOUT;
 use super::cli::{self, ReportOptions};
 use super::measuring::POLL_TIMEOUT;
-use super::report::{MEGABYTE, Progress, per_second, format_time};
+use super::report::{MEGABYTE, Progress, format_time, per_second};
 use crate::key_values;
 
 const HEADER: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, \
@@ -104,11 +104,14 @@ impl Measurement<'_> {
                 .map(|(number, config)| {
                     let read = move || connect::block_on(self.read(number, config.clone()));
                     let spawned = thread::Builder::new().spawn_scoped(scope, read);
-                    spawned
-                        .map_err(|error| EarlyExit::error(format!("cannot start a thread: {error}")))
+                    spawned.map_err(|error| {
+                        EarlyExit::error(format!("cannot start a thread: {error}"))
+                    })
                 })
                 .collect::<Result<_, _>>()?;
-            let ended = threads.into_iter().map(|thread| thread.join().expect("the thread should not panic"));
+            let ended = threads
+                .into_iter()
+                .map(|thread| thread.join().expect("the thread should not panic"));
             ended.collect::<Result<_, EarlyExit>>()
         })?;
         let started = self.started.0;
@@ -173,7 +176,10 @@ impl Measurement<'_> {
     /// Formats a result line, with the totals of `overall` and the times and rates of `period`.
     fn line(&self, overall: &Progress, period: &Progress, ended: Instant) -> String {
         let time = |instant: Instant| {
-            format_time(&self.report_options.date_format, self.started.1 + instant.duration_since(self.started.0))
+            format_time(
+                &self.report_options.date_format,
+                self.started.1 + instant.duration_since(self.started.0),
+            )
         };
         let elapsed = ended.duration_since(period.started);
         format!(

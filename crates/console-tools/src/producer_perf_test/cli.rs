@@ -247,7 +247,8 @@ impl Args {
     pub(super) fn read(arguments: &[String]) -> Result<Self, EarlyExit> {
         let command = command();
         if arguments.is_empty() {
-            let help = command.parse(&["--help".to_owned()]).expect_err("--help should exit the tool");
+            let help =
+                command.parse(&["--help".to_owned()]).expect_err("--help should exit the tool");
             return Err(EarlyExit { code: 0, ..help });
         }
         let parsed = command.parse(arguments)?;
@@ -482,11 +483,7 @@ mod tests {
                 found.is_none_or(|found| found.starts_with(id.unwrap_or_default())),
                 "{options}"
             );
-            assert_eq!(
-                args.transaction_duration,
-                duration.map(Duration::from_millis),
-                "{options}"
-            );
+            assert_eq!(args.transaction_duration, duration.map(Duration::from_millis), "{options}");
         }
     }
 }

@@ -72,9 +72,9 @@ pub(super) async fn measure(
             let left = args.record_count - number;
             results.overall.lock().is_silent = true;
             is_steady = true;
-            results.steady.get_or_init(|| {
-                Mutex::new(Statistics::new(left, args.reporting_interval, true))
-            });
+            results
+                .steady
+                .get_or_init(|| Mutex::new(Statistics::new(left, args.reporting_interval, true)));
         }
         let value = payloads.next(number);
         transactions.before_record()?;

@@ -7,7 +7,7 @@
 //! - `transactions`: committing transactions periodically
 //! - `statistics`: collecting and formatting latencies
 
-mod declared;
+mod cli;
 mod measuring;
 mod payloads;
 mod statistics;

@@ -18,7 +18,7 @@ impl Payloads {
     pub(super) fn new(args: &Args) -> Result<Self, EarlyExit> {
         let rng = Rng::new(args.seed);
         Ok(match &args.payload {
-            Payload::Random(size) => Self::Random { letters: vec![0; *size], dice: rng },
+            Payload::Random(size) => Self::Random { letters: vec![0; *size], rng },
             Payload::Monotonic => Self::Monotonic(String::new()),
             Payload::File { path, delimiter } => {
                 output::line(format_args!("Reading payloads from: {path}"))?;
@@ -37,7 +37,7 @@ impl Payloads {
                     payloads.pop();
                 }
                 output::line(format_args!("Number of records read: {}", payloads.len()))?;
-                Self::FromFile { pieces: payloads, dice: rng }
+                Self::FromFile { payloads, rng }
             }
         })
     }
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn payloads_have_their_size_and_vary() {
-        let mut random = Payloads::Random { letters: vec![0; 100], dice: Rng::new(0) };
+        let mut random = Payloads::Random { letters: vec![0; 100], rng: Rng::new(0) };
         let first = random.next(0).to_owned();
         let second = random.next(1).to_owned();
         assert_eq!((first.len(), second.len()), (100, 100));
@@ -129,7 +129,10 @@ mod tests {
             (0..100).map(|number| source.next(number)).collect::<Vec<_>>()
         };
         assert!(keys(Keys::Absent, 0).iter().all(Option::is_none));
-        assert_eq!(keys(Keys::RoundRobin(3), 0)[..4], ["0", "1", "2", "0"].map(|key| Some(key.into())));
+        assert_eq!(
+            keys(Keys::RoundRobin(3), 0)[..4],
+            ["0", "1", "2", "0"].map(|key| Some(key.into()))
+        );
         let random = keys(Keys::Random(5), 7);
         assert_eq!(random, keys(Keys::Random(5), 7));
         assert_ne!(random, keys(Keys::Random(5), 8));

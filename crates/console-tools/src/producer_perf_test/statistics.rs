@@ -150,7 +150,9 @@ mod tests {
     #[test]
     fn progress_is_reported_when_it_is_due() {
         let mut statistics = Statistics::new(10, Duration::ZERO, false);
-        let line = statistics.record(Duration::from_millis(3), 100).expect("a progress line should be due immediately");
+        let line = statistics
+            .record(Duration::from_millis(3), 100)
+            .expect("a progress line should be due immediately");
         assert!(line.starts_with("1 records sent, "), "{line}");
         assert!(line.ends_with(" MB/sec), 3.0 ms avg latency, 3.0 ms max latency."), "{line}");
         statistics.is_silent = true;

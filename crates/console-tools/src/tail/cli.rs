@@ -7,7 +7,7 @@ use ottla_cluster_view::records::{Filter, Format, MaskedFields, Selector, StartP
 use ottla_cluster_view::text::visible;
 use ottla_serializers::RegistryClientConfig;
 use ottla_tool_options::connect::{self, Properties};
-use ottla_tool_options::options::{Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Parser};
 
 const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]\n\n\
      Prints the records of a topic as they arrive: time, partition, offset, key, value.\n\n\
@@ -49,11 +49,14 @@ impl Args {
         };
         let servers = text("bootstrap-server")?;
         let all = connect::command_config(options.value("command-config")?)?;
-        let is_registry_setting = |key: &str| REGISTRY_PREFIXES.iter().any(|start| key.starts_with(start));
+        let is_registry_setting =
+            |key: &str| REGISTRY_PREFIXES.iter().any(|start| key.starts_with(start));
         let (mut registry_properties, client): (Properties, Properties) =
             all.into_iter().partition(|(key, _)| is_registry_setting(key));
         if servers.as_deref() == Some(LOCAL.0) {
-            registry_properties.entry(REGISTRY_URL.to_owned()).or_insert_with(|| LOCAL.1.to_owned());
+            registry_properties
+                .entry(REGISTRY_URL.to_owned())
+                .or_insert_with(|| LOCAL.1.to_owned());
         }
         registry_properties.extend(text("registry")?.map(|url| (REGISTRY_URL.to_owned(), url)));
         let registry = registry_properties

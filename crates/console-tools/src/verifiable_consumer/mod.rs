@@ -7,7 +7,7 @@
 //! - `reading`: the consume loop and its events
 //! - [`share`]: the same tool for share groups
 
-mod declared;
+mod cli;
 mod reading;
 pub mod share;
 

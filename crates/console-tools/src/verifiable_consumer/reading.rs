@@ -151,10 +151,9 @@ async fn process_records(
         .iter()
         .map(|(key, committed)| format!("{{{},\"offset\":{}}}", fields(key), committed.offset))
         .collect();
-    let error = result
-        .as_ref()
-        .err()
-        .map(|error| format!(",\"error\":{}", json_string(&ToolError::from(error.clone()).message)));
+    let error = result.as_ref().err().map(|error| {
+        format!(",\"error\":{}", json_string(&ToolError::from(error.clone()).message))
+    });
     event(
         "offsets_committed",
         &format!(

@@ -6,7 +6,7 @@
 //! - `cli`: the options and the properties derived from them
 //! - `reading`: consuming and acknowledging records
 
-mod declared;
+mod cli;
 mod reading;
 
 use std::process::ExitCode;

@@ -177,8 +177,8 @@ mod tests {
     #[test]
     fn records_follow_the_options() {
         let second = Duration::from_secs(1);
-        let record = args("--value-prefix 3 --repeating-keys 2 --message-create-time 500")
-            .record(5, second);
+        let record =
+            args("--value-prefix 3 --repeating-keys 2 --message-create-time 500").record(5, second);
         assert_eq!(record.value.as_deref(), Some(&b"3.5"[..]));
         assert_eq!(record.key.as_deref(), Some(&b"1"[..]));
         assert_eq!(record.timestamp, Some(1500));
@@ -189,7 +189,10 @@ mod tests {
     #[test]
     fn throughput_is_throttled() {
         let slow = args("--throughput 10");
-        assert_eq!(slow.throttle_delay(10, Duration::from_millis(400)), Some(Duration::from_millis(600)));
+        assert_eq!(
+            slow.throttle_delay(10, Duration::from_millis(400)),
+            Some(Duration::from_millis(600))
+        );
         assert_eq!(slow.throttle_delay(10, Duration::from_secs(2)), None);
         assert_eq!(args("").throttle_delay(10, Duration::ZERO), None);
     }

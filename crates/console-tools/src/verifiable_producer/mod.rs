@@ -6,7 +6,7 @@
 //! - `cli`: the options and the properties derived from them
 //! - `sending`: the produce loop and its events
 
-mod declared;
+mod cli;
 mod sending;
 
 use std::process::ExitCode;

@@ -14,8 +14,8 @@ use ottla_tool_options::options::EarlyExit;
 use tokio::time::Instant;
 
 use super::cli::Args;
-use crate::interrupt::Interrupt;
 use crate::in_flight::InFlight;
+use crate::interrupt::Interrupt;
 use crate::verifiable_events::{event, text};
 
 /// Like Java's `close()`, wait indefinitely.

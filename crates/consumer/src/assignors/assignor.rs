@@ -155,7 +155,8 @@ fn withhold_moved_partitions(assignment: &mut Assignment, owners: &Owners<'_>) {
 
 /// Returns the members that subscribe to `topic`, preserving their order.
 pub(super) fn subscribers<'a>(members: &[&'a Member], topic: &str) -> Vec<&'a Member> {
-    let is_subscribed = |member: &&Member| member.subscription.topics.iter().any(|known| known == topic);
+    let is_subscribed =
+        |member: &&Member| member.subscription.topics.iter().any(|known| known == topic);
     members.iter().copied().filter(is_subscribed).collect()
 }
 

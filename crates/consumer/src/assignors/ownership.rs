@@ -30,7 +30,8 @@ pub(super) fn owners<'a>(
             let index = usize::try_from(partition.partition).ok();
             let known = topics.get(&*partition.topic).zip(index);
             let exists = known.is_some_and(|(partitions, index)| index < partitions.len());
-            let is_subscribed = member.subscription.topics.iter().any(|topic| **topic == *partition.topic);
+            let is_subscribed =
+                member.subscription.topics.iter().any(|topic| **topic == *partition.topic);
             if !exists || !is_subscribed {
                 continue;
             }

@@ -17,7 +17,9 @@ use super::{
 pub(super) fn assign(members: &[&Member], topics: &Topics) -> Assignment {
     let mut shares: Vec<TopicAssignment<'_>> = topics
         .iter()
-        .map(|(name, partitions)| TopicAssignment::new(name, partitions, subscribers(members, name)))
+        .map(|(name, partitions)| {
+            TopicAssignment::new(name, partitions, subscribers(members, name))
+        })
         .collect();
     if shares.iter().any(|topic| topic.needs_rack_matching) {
         assign_by_rack(&mut shares);
@@ -59,7 +61,8 @@ fn assign_co_partitioned(topics: &mut [&mut TopicAssignment<'_>]) {
     for partition in 0..count {
         let can_take = |member: &&&Member| {
             let takes = |topic: &&mut TopicAssignment<'_>| {
-                topic.remaining_quota(member) > 0 && !member.is_outside_racks(&topic.racks[partition])
+                topic.remaining_quota(member) > 0
+                    && !member.is_outside_racks(&topic.racks[partition])
             };
             topics.iter().all(takes)
         };

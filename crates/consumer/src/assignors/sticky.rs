@@ -83,7 +83,8 @@ impl<'a> Builder<'a> {
             for (index, racks) in (0..).zip(partitions) {
                 let key = TopicPartition::new(Arc::clone(&name), index);
                 let owner = self.owners.get(&key).copied().filter(|owner| {
-                    let is_outside_racks = self.matches_racks && self.members[*owner].is_outside_racks(racks);
+                    let is_outside_racks =
+                        self.matches_racks && self.members[*owner].is_outside_racks(racks);
                     !is_outside_racks && (!self.is_uniform || self.has_room(*owner))
                 });
                 match owner {
@@ -128,7 +129,8 @@ impl<'a> Builder<'a> {
         for partition in unassigned {
             let owner = self.owners.get(&partition.0).copied();
             let rank = |member: &&usize| {
-                let is_outside_racks = self.matches_racks && self.members[**member].is_outside_racks(partition.1);
+                let is_outside_racks =
+                    self.matches_racks && self.members[**member].is_outside_racks(partition.1);
                 (self.assigned[**member].len(), is_outside_racks, owner != Some(**member))
             };
             let member = self.subscribers_of(&partition.0).iter().min_by_key(rank).copied();
@@ -153,13 +155,20 @@ impl<'a> Builder<'a> {
         let mut best = None;
         for (from, partitions) in self.assigned.iter().enumerate() {
             for (at, (key, racks)) in partitions.iter().enumerate() {
-                let is_outside_racks =
-                    |member: usize| self.matches_racks && self.members[member].is_outside_racks(racks);
+                let is_outside_racks = |member: usize| {
+                    self.matches_racks && self.members[member].is_outside_racks(racks)
+                };
                 let subscribers = self.subscribers_of(key).iter().copied();
-                let rank = |member: &usize| (self.assigned[*member].len(), is_outside_racks(*member));
+                let rank =
+                    |member: &usize| (self.assigned[*member].len(), is_outside_racks(*member));
                 let Some(to) = subscribers.min_by_key(rank) else { continue };
                 let difference = partitions.len().saturating_sub(self.assigned[to].len());
-                let rank = (difference, is_outside_racks(from), !is_outside_racks(to), Reverse((from, at)));
+                let rank = (
+                    difference,
+                    is_outside_racks(from),
+                    !is_outside_racks(to),
+                    Reverse((from, at)),
+                );
                 if difference >= 2 && best.as_ref().is_none_or(|(known, _)| rank > *known) {
                     best = Some((rank, (from, at, to)));
                 }

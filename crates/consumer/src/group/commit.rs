@@ -41,8 +41,11 @@ pub(crate) async fn commit(
     loop {
         // With the consumer protocol the member epoch may have changed since the last attempt.
         let metadata = membership.committer().ok_or(Error::CommitFailed)?;
-        let max_version =
-            if fill_topic_ids(&mut topics, &cluster.metadata()) { TOPIC_IDS_MIN_VERSION } else { TOPIC_IDS_MIN_VERSION - 1 };
+        let max_version = if fill_topic_ids(&mut topics, &cluster.metadata()) {
+            TOPIC_IDS_MIN_VERSION
+        } else {
+            TOPIC_IDS_MIN_VERSION - 1
+        };
         let build = |version| OffsetCommitRequest {
             group_id: metadata.group_id.clone(),
             generation_id_or_member_epoch: metadata.generation,

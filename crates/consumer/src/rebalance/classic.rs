@@ -30,7 +30,8 @@ impl AssignmentChange {
     ) -> Self {
         let (subscribed, unsubscribed): (BTreeSet<_>, BTreeSet<_>) =
             assigned.into_iter().partition(|partition| is_subscribed(partition));
-        let revoked: Vec<_> = owned.iter().filter(|key| !subscribed.contains(key)).cloned().collect();
+        let revoked: Vec<_> =
+            owned.iter().filter(|key| !subscribed.contains(key)).cloned().collect();
         let must_rejoin = !unsubscribed.is_empty() || !revoked.is_empty();
         let added = subscribed.into_iter().filter(|key| !owned.contains(key)).collect();
         Self { revoked, added, must_rejoin }
@@ -163,7 +164,8 @@ impl Consumer {
         );
         let owned = self.positions.assigned();
         let assigned = joined.assigned.partitions.clone();
-        let change = AssignmentChange::between(&owned, assigned, |key| subscribed.is_subscribed(key));
+        let change =
+            AssignmentChange::between(&owned, assigned, |key| subscribed.is_subscribed(key));
         subscribed.generation = joined.metadata.generation;
         subscribed.assigned_topics = joined.assigned_topics;
         subscribed.must_join |= change.must_rejoin;

@@ -221,16 +221,21 @@ impl Consumer {
     }
 
     /// Sets the rebalance listener for the current subscription.
-    pub fn set_rebalance_listener(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> {
+    pub fn set_rebalance_listener(
+        &mut self,
+        listener: impl RebalanceListener + 'static,
+    ) -> Result<(), Error> {
         let subscribed = self.subscribed.as_mut();
         let none = || misuse("a rebalance listener needs a subscription".to_owned());
         subscribed.ok_or_else(none)?.listener = Box::new(listener);
         Ok(())
     }
 
-/// The former name of [`Self::set_rebalance_listener`].
-#[deprecated(note = "use `set_rebalance_listener`")]
-pub fn listen(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> { self.set_rebalance_listener(listener) }
+    /// The former name of [`Self::set_rebalance_listener`].
+    #[deprecated(note = "use `set_rebalance_listener`")]
+    pub fn listen(&mut self, listener: impl RebalanceListener + 'static) -> Result<(), Error> {
+        self.set_rebalance_listener(listener)
+    }
 
     /// Returns the subscribed topics. For a pattern, these are the topics currently known to match.
     pub fn subscription(&self) -> Vec<String> {

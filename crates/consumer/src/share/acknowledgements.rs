@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ottla_client_core::TopicPartition;
 use ottla_wire::{TopicIdPartition, Uuid};
 
-use super::record::AcknowledgeType;
 use super::buffer::{Lock, Records};
+use super::record::AcknowledgeType;
 
 /// The partition, broker and share session in which records were acquired. They can be acknowledged
 /// only there.

@@ -143,7 +143,9 @@ impl Decoder {
                 }
                 match contents {
                     Contents::Records(reader) => self.current = Some((batch, reader)),
-                    Contents::NothingAcquired => self.acknowledge_through(batch.last_offset(), None),
+                    Contents::NothingAcquired => {
+                        self.acknowledge_through(batch.last_offset(), None)
+                    }
                     Contents::Unsupported(error) => {
                         self.decoded.unsupported = Some(error);
                         self.acknowledge_through(i64::MAX, Some(AcknowledgeType::Release));

@@ -96,7 +96,11 @@ impl RecordBuffer {
     }
 
     /// Removes the records whose locks need renewing.
-    pub(super) fn take_aged(&mut self, lock_timeout: Duration, now: Instant) -> Vec<AcquiredPartition> {
+    pub(super) fn take_aged(
+        &mut self,
+        lock_timeout: Duration,
+        now: Instant,
+    ) -> Vec<AcquiredPartition> {
         let mut aged = Vec::new();
         for mut acquired in std::mem::take(&mut self.queue) {
             let lock = &mut acquired.lock;

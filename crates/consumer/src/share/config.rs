@@ -110,7 +110,8 @@ impl ShareConsumerConfig {
         let unsupported: Vec<&str> =
             UNSUPPORTED_SETTINGS.into_iter().filter(|key| values.contains_key(*key)).collect();
         if !unsupported.is_empty() {
-            let detail = format!("{} cannot be set when using a share group.", unsupported.join(", "));
+            let detail =
+                format!("{} cannot be set when using a share group.", unsupported.join(", "));
             return Err(ConfigError::Conflict { detail });
         }
         let mut properties = Properties::new(values);

@@ -9,7 +9,7 @@ use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{Cluster, Error, TopicPartition};
 use tokio::time::{Instant, timeout};
 
-use super::acknowledgements::{Acknowledgements, AckTrigger};
+use super::acknowledgements::{AckTrigger, Acknowledgements};
 use super::config::{AcknowledgementMode, ShareConsumerConfig};
 use super::heartbeats::{Heartbeats, Membership, leave};
 use super::in_flight::InFlightRecords;
@@ -76,7 +76,10 @@ impl ShareConsumer {
 
     /// Creates a share consumer that uses the connections of `cluster`. Closing the consumer closes
     /// those connections.
-    pub fn with_cluster(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
+    pub fn with_cluster(
+        cluster: Cluster,
+        config: ShareConsumerConfig,
+    ) -> Result<ShareConsumer, Error> {
         config.check()?;
         let attributes = [("group_id", Some(config.group_id.as_str()))];
         cluster.push_metrics(ClientKind::Consumer, &config.client, &attributes);
@@ -92,9 +95,11 @@ impl ShareConsumer {
         })
     }
 
-/// The former name of [`Self::with_cluster`].
-#[deprecated(note = "use `with_cluster`")]
-pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> { Self::with_cluster(cluster, config) }
+    /// The former name of [`Self::with_cluster`].
+    #[deprecated(note = "use `with_cluster`")]
+    pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
+        Self::with_cluster(cluster, config)
+    }
 
     /// Returns the cluster that this consumer uses.
     pub fn cluster(&self) -> &Cluster {
@@ -272,7 +277,10 @@ pub fn over(cluster: Cluster, config: ShareConsumerConfig) -> Result<ShareConsum
         let kind = self.is_implicit().then_some(AcknowledgeType::Accept);
         let member = self.membership.state.lock();
         let mut sessions = self.shared.sessions.lock();
-        self.in_flight.take_acknowledgements(AckTrigger::Poll).into_iter().for_each(|decided| sessions.queue(decided));
+        self.in_flight
+            .take_acknowledgements(AckTrigger::Poll)
+            .into_iter()
+            .for_each(|decided| sessions.queue(decided));
         sessions.refresh_buffer(Instant::now());
         let mut records = Vec::new();
         let mut requests = Vec::new();

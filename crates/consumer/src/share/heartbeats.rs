@@ -75,7 +75,14 @@ pub(super) struct Heartbeats {
 
 impl Heartbeats {
     pub(super) fn new(shared: Arc<Shared>, membership: Arc<Membership>) -> Self {
-        Self { shared, membership, epoch: JOIN_GROUP_EPOCH, reported: None, pause: INITIAL_INTERVAL, failures: 0 }
+        Self {
+            shared,
+            membership,
+            epoch: JOIN_GROUP_EPOCH,
+            reported: None,
+            pause: INITIAL_INTERVAL,
+            failures: 0,
+        }
     }
 
     /// Sends heartbeats until the task is aborted.

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::acknowledgements::{Acknowledgements, AckTrigger, AckRange, RecordOrigin};
-use super::record::{AcknowledgeType, ShareRecord};
+use super::acknowledgements::{AckRange, AckTrigger, Acknowledgements, RecordOrigin};
 use super::buffer::Records;
+use super::record::{AcknowledgeType, ShareRecord};
 
 /// Records from the last poll whose acknowledgements have not been sent yet.
 #[derive(Debug, Default)]
@@ -40,7 +40,8 @@ impl InFlightRecords {
             if partition.partition != record.partition || partition.topic != record.topic {
                 continue;
             }
-            let found = in_flight.offsets.binary_search_by_key(&record.offset, |(offset, _)| *offset);
+            let found =
+                in_flight.offsets.binary_search_by_key(&record.offset, |(offset, _)| *offset);
             let Ok(index) = found else { continue };
             in_flight.offsets[index].1 = Some(kind);
             match kind {
@@ -69,7 +70,8 @@ impl InFlightRecords {
                 kind.is_none()
             });
             if !acks.is_empty() {
-                let renewed: Vec<_> = std::mem::take(&mut in_flight.renewed).into_values().collect();
+                let renewed: Vec<_> =
+                    std::mem::take(&mut in_flight.renewed).into_values().collect();
                 let renewed = (!renewed.is_empty()).then_some(Records::Renewed(renewed));
                 let origin = in_flight.origin.clone();
                 taken.push(Acknowledgements { origin, acks, renewed, trigger });

@@ -75,7 +75,8 @@ impl LeaderResolver {
             let named = Topics::Named { names: &names, create: shared.config.create_topics };
             let result = shared.cluster.refresh_once(named).await;
             let rejection = result.map(|image| image.refusal(names.iter().copied()));
-            if let Some(error) = rejection.map_or_else(Some, |rejection| rejection.map(Into::into)) {
+            if let Some(error) = rejection.map_or_else(Some, |rejection| rejection.map(Into::into))
+            {
                 shared.report("Metadata", &error);
             }
             is_refreshing.store(false, Ordering::Release);

@@ -19,16 +19,16 @@
 
 mod acknowledgements;
 mod acquired;
+mod buffer;
 mod config;
 mod consumer;
 mod heartbeats;
-mod held;
+mod in_flight;
 mod leaders;
 mod messages;
 mod record;
 mod sessions;
 mod shared;
-mod waiting;
 
 pub use config::{AcknowledgementMode, AcquireMode, ShareConsumerConfig};
 pub use consumer::ShareConsumer;

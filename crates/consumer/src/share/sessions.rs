@@ -18,11 +18,11 @@ use ottla_client_core::{ApiError, Error, TopicPartition};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
 
-use super::acknowledgements::{Acknowledgements, AckTrigger, MergedAcks, RecordOrigin};
+use super::acknowledgements::{AckTrigger, Acknowledgements, MergedAcks, RecordOrigin};
 use super::acquired::{DecodedRecords, Decoder};
+use super::buffer::{AcquiredPartition, Lock, RecordBuffer, Records};
 use super::config::{AcquireMode, ShareConsumerConfig};
 use super::record::{AcknowledgeType, ShareRecord};
-use super::buffer::{AcquiredPartition, Lock, Records, RecordBuffer};
 use crate::fetched::PollBudget;
 
 /// Epoch of the fetch that opens a session.
@@ -145,7 +145,8 @@ impl ShareSessions {
             sessions.get(&origin.node).is_some_and(|session| session.number == origin.session)
         });
         let Some(lock_timeout) = self.lock_timeout else { return };
-        for AcquiredPartition { origin, records, lock } in self.buffer.take_aged(lock_timeout, now) {
+        for AcquiredPartition { origin, records, lock } in self.buffer.take_aged(lock_timeout, now)
+        {
             let renewal = Acknowledgements::for_records(
                 origin,
                 &records,
@@ -191,7 +192,11 @@ impl ShareSessions {
             self.empty_fetches = 0;
         }
         if !decoder.is_finished() {
-            self.buffer.push_front(AcquiredPartition { origin, records: Records::Fetched(decoder), lock });
+            self.buffer.push_front(AcquiredPartition {
+                origin,
+                records: Records::Fetched(decoder),
+                lock,
+            });
         }
         (records, unreadable)
     }
@@ -296,7 +301,12 @@ impl ShareSessions {
             match decoder {
                 Ok(decoder) if is_closing || decoder.is_finished() => {}
                 Ok(decoder) => self.buffer.push_back(AcquiredPartition {
-                    origin: RecordOrigin { partition, topic_id: id.topic_id, node, session: number },
+                    origin: RecordOrigin {
+                        partition,
+                        topic_id: id.topic_id,
+                        node,
+                        session: number,
+                    },
                     records: Records::Fetched(Box::new(decoder)),
                     lock: Lock { since: now, renewed_in: None },
                 }),
@@ -391,7 +401,11 @@ impl ShareSession {
         if self.in_flight.is_some() {
             return None;
         }
-        if self.queued.iter().any(|queued| self.is_closing || queued.trigger != AckTrigger::Unreadable) {
+        if self
+            .queued
+            .iter()
+            .any(|queued| self.is_closing || queued.trigger != AckTrigger::Unreadable)
+        {
             return Some(self.request(node, self.epoch, None));
         }
         self.is_closing &= self.epoch != FIRST_EPOCH;

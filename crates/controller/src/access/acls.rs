@@ -22,9 +22,9 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::CIDR_MIN_VERSION;
+use crate::api_error::{ApiError, code_and_message};
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::rng::SeededRng;
-use crate::api_error::{ApiError, code_and_message};
 
 /// The code that matches any value.
 const ANY: i8 = 1;
@@ -32,7 +32,11 @@ const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
 impl Controller {
-    pub(crate) fn create_acls(&self, request: CreateAclsRequest, rng: &mut SeededRng) -> ControllerResult {
+    pub(crate) fn create_acls(
+        &self,
+        request: CreateAclsRequest,
+        rng: &mut SeededRng,
+    ) -> ControllerResult {
         let results = |results| CreateAclsResponse { results, ..CreateAclsResponse::default() };
         let all = |error: &ApiError| {
             let one = |_: &AclCreation| result(Err(error.clone()));

@@ -11,15 +11,18 @@ use ottla_wire::messages::{
     alter_client_quotas_response,
 };
 
-use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 
 /// A quota entity as stored in records and in the image: a name per entity type, or `None` for the
 /// type's default.
 type Entity = BTreeMap<String, Option<String>>;
 
 impl Controller {
-    pub(crate) fn alter_client_quotas(&self, request: AlterClientQuotasRequest) -> ControllerResult {
+    pub(crate) fn alter_client_quotas(
+        &self,
+        request: AlterClientQuotasRequest,
+    ) -> ControllerResult {
         // Each entity gets one result. Its first entry takes effect even if a duplicate is
         // rejected.
         let mut result_indexes: BTreeMap<Entity, usize> = BTreeMap::new();

@@ -173,7 +173,10 @@ impl Controller {
 }
 
 /// Clears a new token's requester, because older response versions have no field for it.
-pub(crate) fn without_requester_before_v3(mut created: ControllerResult, version: i16) -> ControllerResult {
+pub(crate) fn without_requester_before_v3(
+    mut created: ControllerResult,
+    version: i16,
+) -> ControllerResult {
     if version < 3
         && let ResponseBody::CreateDelegationToken(response) = &mut created.response
     {

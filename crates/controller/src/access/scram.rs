@@ -14,8 +14,8 @@ use ottla_wire::messages::{
 };
 
 use super::SCRAM_MIN_VERSION;
-use crate::controller::{Controller, ControllerResult};
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult};
 
 fn duplicate_user_error() -> ApiError {
     let message = "A user credential cannot be altered twice in the same request";

@@ -120,7 +120,12 @@ fn filters_delete_what_they_match() {
     let rejected = |message| (0, Some(message));
     assert_eq!(
         found,
-        [(2, None), (1, None), rejected("Unknown entryFilter."), rejected("Unknown patternFilter.")]
+        [
+            (2, None),
+            (1, None),
+            rejected("Unknown entryFilter."),
+            rejected("Unknown patternFilter.")
+        ]
     );
     assert_eq!(records.len(), 2, "an entry matched by two filters should be removed only once");
     assert_eq!(fixture.controller.image().security.acls.len(), 1);
@@ -219,7 +224,11 @@ fn quotas_are_set_changed_and_removed() {
     assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 5.0, false)]), (0, None, 1));
     assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 5.0, false)]), (0, None, 0), "as it is");
     assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 1));
-    assert_eq!(alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]), (0, None, 0), "already removed");
+    assert_eq!(
+        alter_quota(&mut fixture, &user, &[(rate, 0.0, true)]),
+        (0, None, 0),
+        "already removed"
+    );
     assert!(fixture.controller.image().security.client_quotas.is_empty());
 }
 
@@ -253,7 +262,10 @@ fn invalid_quotas_return_kafkas_error_messages() {
         let response = alter_quota(&mut fixture, entity, &[change]);
         assert_eq!(response, (42, Some(message.to_owned()), 0));
     }
-    assert_eq!(alter_quota(&mut fixture, &user, &[("request_percentage", 1.5, false)]), (0, None, 1));
+    assert_eq!(
+        alter_quota(&mut fixture, &user, &[("request_percentage", 1.5, false)]),
+        (0, None, 1)
+    );
     let twice = [(rate, 1.0, false), (rate, 2.0, false)];
     let (code, message, records) = alter_quota(&mut fixture, &user, &twice);
     assert_eq!((code, records), (42, 0));
@@ -326,8 +338,12 @@ fn delegation_tokens_live_until_they_expire() {
     assert_eq!(created.token_id.len(), 22);
     assert_eq!(created.token_requester_principal_name, "a");
     let old = Request::call(CreateDelegationTokenRequest::default(), 2, [5, 6]);
-    let old = fixture.run(old).1.into_body().expect("the controller should handle the request itself");
-    assert!(old.encode(&mut Writer::contiguous(256), 2).is_ok(), "the response should encode without a requester");
+    let old =
+        fixture.run(old).1.into_body().expect("the controller should handle the request itself");
+    assert!(
+        old.encode(&mut Writer::contiguous(256), 2).is_ok(),
+        "the response should encode without a requester"
+    );
 
     let expire = |fixture: &mut TestController, user: &str, expiry_time_period_ms| {
         let hmac = created.hmac.clone();
@@ -351,5 +367,8 @@ fn delegation_tokens_live_until_they_expire() {
     fixture.now += 3_600_000;
     while !fixture.expire().is_empty() {}
     let left = &fixture.controller.image().security.delegation_tokens;
-    assert!(left.len() == 1 && !left.contains_key(&created.token_id), "only the long-lived token should remain");
+    assert!(
+        left.len() == 1 && !left.contains_key(&created.token_id),
+        "only the long-lived token should remain"
+    );
 }

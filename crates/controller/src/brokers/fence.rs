@@ -74,7 +74,10 @@ impl Controller {
     }
 
     /// Returns the changes that remove a broker from leadership and from ISRs.
-    pub(super) fn changes_on_departure(&self, broker: NodeId) -> impl Iterator<Item = MetadataRecord> {
+    pub(super) fn changes_on_departure(
+        &self,
+        broker: NodeId,
+    ) -> impl Iterator<Item = MetadataRecord> {
         // Without eligible leader replicas, the last ISR member stays in the ISR, so every step
         // would revisit those partitions.
         let waiting = self.elr_enabled().then(|| self.index.waiting_for(broker));

@@ -53,7 +53,8 @@ impl Controller {
         };
         if request.want_fence && request.want_shut_down {
             let response = BrokerHeartbeatResponse { is_fenced: true, ..Default::default() };
-            return ControllerResult::build_result(response).with_session_updates([SessionUpdate::Dead { broker: id }]);
+            return ControllerResult::build_result(response)
+                .with_session_updates([SessionUpdate::Dead { broker: id }]);
         }
         let current = self.state_of(broker);
         let next = self.next_state(broker, current, &request);
@@ -108,10 +109,18 @@ impl Controller {
             BrokerControlState::Fenced => BrokerControlState::Fenced,
             BrokerControlState::Unfenced if request.want_fence => BrokerControlState::Fenced,
             BrokerControlState::Unfenced if !request.want_shut_down => BrokerControlState::Unfenced,
-            BrokerControlState::Unfenced if leads() || follows_many() => BrokerControlState::ControlledShutdown,
+            BrokerControlState::Unfenced if leads() || follows_many() => {
+                BrokerControlState::ControlledShutdown
+            }
             BrokerControlState::Unfenced => BrokerControlState::ShutdownNow,
-            BrokerControlState::ControlledShutdown if leads() || !self.all_replayed_shutdown(broker.id) => BrokerControlState::ControlledShutdown,
-            BrokerControlState::ControlledShutdown | BrokerControlState::ShutdownNow => BrokerControlState::ShutdownNow,
+            BrokerControlState::ControlledShutdown
+                if leads() || !self.all_replayed_shutdown(broker.id) =>
+            {
+                BrokerControlState::ControlledShutdown
+            }
+            BrokerControlState::ControlledShutdown | BrokerControlState::ShutdownNow => {
+                BrokerControlState::ShutdownNow
+            }
         }
     }
 
@@ -124,7 +133,9 @@ impl Controller {
         match next {
             // The broker is already fenced, so there is nothing to write.
             BrokerControlState::ShutdownNow if broker.fenced => (Vec::new(), None),
-            BrokerControlState::Fenced | BrokerControlState::ShutdownNow => (self.fence(broker), None),
+            BrokerControlState::Fenced | BrokerControlState::ShutdownNow => {
+                (self.fence(broker), None)
+            }
             BrokerControlState::Unfenced => {
                 let (records, next) = self.unfence(broker, now);
                 (records, next.map(|next| SoftStateUpdate::MissingLeadersDue(Some(next))))
@@ -136,7 +147,10 @@ impl Controller {
                     in_controlled_shutdown: 1,
                     ..Default::default()
                 };
-                self.controlled_shutdown_step(broker.id, vec![MetadataRecord::BrokerRegistrationChange(shutdown_record)])
+                self.controlled_shutdown_step(
+                    broker.id,
+                    vec![MetadataRecord::BrokerRegistrationChange(shutdown_record)],
+                )
             }
         }
     }
@@ -164,8 +178,11 @@ impl Controller {
 
     /// Returns a broker in controlled shutdown that may still have partitions to give up.
     pub(crate) fn next_shutting_down(&self) -> Option<NodeId> {
-        let mut leaving =
-            self.image.brokers.values().filter(|broker| self.state_of(broker) == BrokerControlState::ControlledShutdown);
+        let mut leaving = self
+            .image
+            .brokers
+            .values()
+            .filter(|broker| self.state_of(broker) == BrokerControlState::ControlledShutdown);
         let has_left =
             |id| self.sessions.get(id).is_some_and(|session| session.shutdown_offset.is_some());
         leaving.find(|broker| !has_left(broker.id)).map(|broker| broker.id)
@@ -174,12 +191,15 @@ impl Controller {
     /// Returns true once every active broker has replayed the records of this broker's controlled
     /// shutdown.
     fn all_replayed_shutdown(&self, leaving: NodeId) -> bool {
-        let Some(started_at) = self.sessions.get(leaving).and_then(|session| session.shutdown_offset) else {
+        let Some(started_at) =
+            self.sessions.get(leaving).and_then(|session| session.shutdown_offset)
+        else {
             return false;
         };
         let active = self.image.brokers.values().filter(|broker| broker.is_active());
-        let mut metadata_offsets = active
-            .map(|broker| self.sessions.get(broker.id).map_or(-1, |session| session.metadata_offset));
+        let mut metadata_offsets = active.map(|broker| {
+            self.sessions.get(broker.id).map_or(-1, |session| session.metadata_offset)
+        });
         metadata_offsets.all(|offset| offset >= started_at)
     }
 

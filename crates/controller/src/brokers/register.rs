@@ -20,9 +20,9 @@ use ottla_wire::messages::{
 
 use super::fence::PARTITIONS_PER_STEP_MAX;
 use super::sessions::SessionUpdate;
+use crate::api_error::ApiError;
 use crate::controller::{Controller, ControllerResult};
 use crate::partitions::leaders::BrokerChange;
-use crate::api_error::ApiError;
 
 const CORDONED: &str = "cordoned.log.dirs";
 
@@ -49,7 +49,8 @@ impl Controller {
             if records.len() == PARTITIONS_PER_STEP_MAX {
                 // The changes are made in steps while the broker retries.
                 let update = SessionUpdate::Reregistering { broker, was_clean };
-                return error_result(ErrorCode::DuplicateBrokerRegistration).with_session_updates([update]);
+                return error_result(ErrorCode::DuplicateBrokerRegistration)
+                    .with_session_updates([update]);
             }
         }
         let mut record = self.registration_record(request);

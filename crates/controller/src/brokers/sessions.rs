@@ -48,8 +48,13 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    const UNKNOWN: Self =
-        Self { last_heartbeat: None, assumed: false, metadata_offset: -1, shutdown_offset: None, reregistering: None };
+    const UNKNOWN: Self = Self {
+        last_heartbeat: None,
+        assumed: false,
+        metadata_offset: -1,
+        shutdown_offset: None,
+        reregistering: None,
+    };
 }
 
 /// Sessions by broker.
@@ -104,7 +109,9 @@ impl Sessions {
             SessionUpdate::Dead { .. } => {
                 session.last_heartbeat = session.last_heartbeat.map(|(epoch, _)| (epoch, LONG_AGO));
             }
-            SessionUpdate::Reregistering { was_clean, .. } => session.reregistering = Some(was_clean),
+            SessionUpdate::Reregistering { was_clean, .. } => {
+                session.reregistering = Some(was_clean)
+            }
             SessionUpdate::Ended { .. } => {
                 session.last_heartbeat = None;
                 session.reregistering = None;

@@ -264,7 +264,11 @@ fn last_brokers_shut_down_at_once_and_lead_again_later() {
     assert_eq!((partition.leader, partition.elr), (NO_LEADER, vec![NodeId(1)]));
     assert!(fixture.heartbeat(1, true).should_shut_down);
     let epoch = fixture.epoch(1);
-    assert_eq!(fixture.register(1, 2, epoch), 0, "a broker that was cleared to shut down should have no session");
+    assert_eq!(
+        fixture.register(1, 2, epoch),
+        0,
+        "a broker that was cleared to shut down should have no session"
+    );
     fixture.heartbeat(1, false);
     let partition = fixture.partition("t", 0);
     assert_eq!(
@@ -292,7 +296,9 @@ fn unregistered_brokers_are_removed() {
     let send = |fixture: &mut TestController, broker_id: i32| {
         let request = UnregisterBrokerRequest { broker_id, ..Default::default() };
         match fixture.call(request, 0).1 {
-            ResponseBody::UnregisterBroker(response) => (response.error_code, response.error_message),
+            ResponseBody::UnregisterBroker(response) => {
+                (response.error_code, response.error_message)
+            }
             other => panic!("{other:?}"),
         }
     };

@@ -16,8 +16,8 @@ use ottla_wire::messages::{
 };
 
 use super::rules;
-use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::duplicates::unique_by_name;
 
 impl Controller {
@@ -25,12 +25,18 @@ impl Controller {
         &self,
         request: IncrementalAlterConfigsRequest,
     ) -> ControllerResult {
-        let name = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
+        let name = |resource: &AlterConfigsResource| {
+            (resource.resource_type, resource.resource_name.clone())
+        };
         let alter = |resource: &AlterConfigsResource| self.alter_resource(resource);
         let resources = &request.resources;
         let validate_only = request.validate_only;
-        let (records, responses) = self.alter_each(resources, validate_only, name, alter, build_result);
-        ControllerResult::new(records, IncrementalAlterConfigsResponse { responses, ..Default::default() })
+        let (records, responses) =
+            self.alter_each(resources, validate_only, name, alter, build_result);
+        ControllerResult::new(
+            records,
+            IncrementalAlterConfigsResponse { responses, ..Default::default() },
+        )
     }
 
     /// Alters each resource independently and returns the records and responses.

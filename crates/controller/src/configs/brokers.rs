@@ -122,7 +122,9 @@ fn validate_name(name: &str) -> Result<(), ApiError> {
         return Ok(());
     }
     match name.parse::<i32>() {
-        Err(_) => Err(ApiError::invalid_request("Unable to parse broker name as a base 10 number.")),
+        Err(_) => {
+            Err(ApiError::invalid_request("Unable to parse broker name as a base 10 number."))
+        }
         Ok(id) if id < 0 => Err(ApiError::invalid_request("Invalid negative broker ID.")),
         Ok(_) => Ok(()),
     }
@@ -154,7 +156,9 @@ fn key_of(name: &str) -> Option<&'static Key> {
 /// Returns the effective value of a setting in these layers.
 fn effective_value(layers: Layers<'_>, name: &str) -> Option<String> {
     match key_of(name) {
-        Some(key) => resolve::effective_value(key, &resolve::broker(key, broker::synonyms(name), layers)),
+        Some(key) => {
+            resolve::effective_value(key, &resolve::broker(key, broker::synonyms(name), layers))
+        }
         None => layers.file.get(name).cloned(),
     }
 }
@@ -207,7 +211,9 @@ impl ProposedConfig<'_> {
             let listener_setting =
                 |key: &&String| key.ends_with(&format!(".{name}")) && key.starts_with(LISTENER);
             let listeners = self.values.keys().filter(listener_setting).map(String::as_str);
-            for requested in [name].into_iter().chain(listeners).filter_map(|key| self.proposed(key)) {
+            for requested in
+                [name].into_iter().chain(listeners).filter_map(|key| self.proposed(key))
+            {
                 let Some(now) = self.current(name) else { continue };
                 let failed =
                     format!("Dynamic thread count update validation failed for {name}={requested}");

@@ -4,15 +4,15 @@
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::Values;
 use ottla_metadata::config::tiering::{
-    DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, snapshot_override,
-    is_diskless,
+    DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, is_diskless,
+    snapshot_override,
 };
 use ottla_metadata::{LeaderRecovery, PartitionImage};
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 
 use super::rules::invalid_config;
-use crate::controller::{Controller, RECORDS_PER_REQUEST_MAX};
 use crate::api_error::ApiError;
+use crate::controller::{Controller, RECORDS_PER_REQUEST_MAX};
 
 /// The topics that brokers write themselves.
 const INTERNAL_TOPICS: [&str; 4] =
@@ -50,7 +50,9 @@ impl Controller {
     fn check_disable_diskless(&self, topic: &str) -> Result<(), String> {
         let Some(known) = self.image.topics.by_name(topic) else { return Ok(()) };
         let mut partitions = known.partitions.iter();
-        match partitions.find_map(|(index, partition)| Some((index, unavailable_reason(partition)?))) {
+        match partitions
+            .find_map(|(index, partition)| Some((index, unavailable_reason(partition)?)))
+        {
             None => Ok(()),
             Some((index, state)) => Err(format!(
                 "{DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} {state}, \

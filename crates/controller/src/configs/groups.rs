@@ -106,7 +106,8 @@ pub(super) fn validate(server: &ServerConfig, values: &Values) -> Result<(), Str
     }
     for (name, min, max) in BOUNDS {
         if let Some(number) = values.get(name).and_then(|value| value.trim().parse().ok()) {
-            let resolve_bound = |bound: Bound| bound.map(|(key, default)| configured_or(server, key, default));
+            let resolve_bound =
+                |bound: Bound| bound.map(|(key, default)| configured_or(server, key, default));
             validate_bounds(name, number, (resolve_bound(min), resolve_bound(max)))?;
         }
     }
@@ -123,7 +124,8 @@ pub(super) fn validate(server: &ServerConfig, values: &Values) -> Result<(), Str
         if !values.contains_key(session) && !values.contains_key(heartbeat) {
             continue;
         }
-        if let (Some(timeout), Some(interval)) = (effective_value(session), effective_value(heartbeat))
+        if let (Some(timeout), Some(interval)) =
+            (effective_value(session), effective_value(heartbeat))
             && timeout <= interval
         {
             return Err(format!("{session} must be greater than {heartbeat}"));

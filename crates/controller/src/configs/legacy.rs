@@ -9,16 +9,19 @@ use ottla_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use ottla_wire::messages::{AlterConfigsRequest, AlterConfigsResponse, MetadataRecord};
 
 use super::alter::resource_of;
-use crate::controller::{Controller, ControllerResult};
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
     pub(crate) fn alter_configs(&self, request: AlterConfigsRequest) -> ControllerResult {
-        let name = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
+        let name = |resource: &AlterConfigsResource| {
+            (resource.resource_type, resource.resource_name.clone())
+        };
         let replace = |resource: &AlterConfigsResource| self.replace_values(resource);
         let resources = &request.resources;
         let validate_only = request.validate_only;
-        let (records, responses) = self.alter_each(resources, validate_only, name, replace, build_result);
+        let (records, responses) =
+            self.alter_each(resources, validate_only, name, replace, build_result);
         ControllerResult::new(records, AlterConfigsResponse { responses, ..Default::default() })
     }
 

@@ -208,7 +208,11 @@ fn rejected_changes_have_kafkas_messages() {
     fixture.topic("ok.1", &[&[1]]);
     for (resource, change, code, message) in cases {
         let (records, found, message_text) = alter(&mut fixture, resource, change);
-        assert_eq!((found, message_text.as_deref()), (code, Some(message)), "{resource:?} {change:?}");
+        assert_eq!(
+            (found, message_text.as_deref()),
+            (code, Some(message)),
+            "{resource:?} {change:?}"
+        );
         assert_eq!(records, [], "{message}");
     }
 }
@@ -280,7 +284,8 @@ fn alter_configs_deletes_values_it_does_not_name() {
     assert_eq!(values.iter().collect::<Vec<_>>(), [(&"segment.ms".to_owned(), &"3".to_owned())]);
 
     let resources = vec![resource.clone(), resource];
-    let (records, response) = fixture.call(AlterConfigsRequest { resources, ..Default::default() }, 2);
+    let (records, response) =
+        fixture.call(AlterConfigsRequest { resources, ..Default::default() }, 2);
     let ResponseBody::AlterConfigs(response) = response else { panic!("{response:?}") };
     assert_eq!((records.len(), response.responses.len()), (0, 1));
     assert_eq!(response.responses[0].error_message.as_deref(), Some("Duplicate resource."));

@@ -5,8 +5,8 @@ use ottla_metadata::config::tiering::{self, Retention, STORE_URL, SYSTEM_ENABLE}
 use ottla_metadata::config::{Layers, Values, list_items, resolve, topic};
 
 use super::rules::invalid_config;
-use crate::controller::Controller;
 use crate::api_error::ApiError;
+use crate::controller::Controller;
 
 const TABLE_MODE: &str = "ottla.iceberg.mode";
 
@@ -73,8 +73,8 @@ impl Controller {
 /// Validates a change to a broker's topic defaults.
 pub(super) fn check_broker(now: Layers<'_>, proposed: Layers<'_>) -> Result<(), String> {
     let check = |layers| {
-        let limits =
-            ["ms", "bytes"].map(|unit| Retention::from_config(unit, "log.", effective_value(None, layers)));
+        let limits = ["ms", "bytes"]
+            .map(|unit| Retention::from_config(unit, "log.", effective_value(None, layers)));
         check_limits(&limits)
     };
     // A violation that already exists in the static configuration must not block unrelated changes.
@@ -107,7 +107,10 @@ fn check_limits(limits: &[Retention]) -> Result<(), String> {
 }
 
 /// Returns a function that looks up the effective value of a topic setting.
-fn effective_value<'a>(own: Option<&'a Values>, layers: Layers<'a>) -> impl Fn(&str) -> String + 'a {
+fn effective_value<'a>(
+    own: Option<&'a Values>,
+    layers: Layers<'a>,
+) -> impl Fn(&str) -> String + 'a {
     move |name| resolve::topic_value(topic::find(name).expect("a known topic setting"), own, layers)
 }
 

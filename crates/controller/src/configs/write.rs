@@ -10,8 +10,8 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
 
 use super::rules;
-use crate::controller::Controller;
 use crate::api_error::ApiError;
+use crate::controller::Controller;
 
 /// Maximum length of a value, in UTF-16 code units.
 const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
@@ -131,9 +131,9 @@ impl Controller {
                 format!("The topic '{name}' does not exist."),
             )),
             ResourceType::Broker if !name.is_empty() => {
-                let id: NodeId = name
-                    .parse()
-                    .map_err(|_| ApiError::invalid_request(format!("Invalid broker name {name}")))?;
+                let id: NodeId = name.parse().map_err(|_| {
+                    ApiError::invalid_request(format!("Invalid broker name {name}"))
+                })?;
                 let is_controller =
                     id == self.settings.node_id || self.image.controllers.contains_key(&id);
                 if self.image.broker(id).is_some() || is_controller {

@@ -17,10 +17,16 @@ use super::leaders::BrokerChange;
 use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
-    pub(crate) fn assign_replicas_to_dirs(&self, request: AssignReplicasToDirsRequest) -> ControllerResult {
+    pub(crate) fn assign_replicas_to_dirs(
+        &self,
+        request: AssignReplicasToDirsRequest,
+    ) -> ControllerResult {
         let reject = |code: ErrorCode| {
             let error_code = code.code();
-            ControllerResult::build_result(AssignReplicasToDirsResponse { error_code, ..Default::default() })
+            ControllerResult::build_result(AssignReplicasToDirsResponse {
+                error_code,
+                ..Default::default()
+            })
         };
         if !self.metadata_version().supports_directories() {
             return reject(ErrorCode::UnsupportedVersion);
@@ -39,7 +45,10 @@ impl Controller {
             .into_iter()
             .map(|requested| self.assign(broker, requested, &mut records))
             .collect();
-        ControllerResult::new(records, AssignReplicasToDirsResponse { directories, ..Default::default() })
+        ControllerResult::new(
+            records,
+            AssignReplicasToDirsResponse { directories, ..Default::default() },
+        )
     }
 
     fn assign(

@@ -5,8 +5,8 @@ use ottla_wire::messages::{ElectLeadersRequest, ElectLeadersResponse, MetadataRe
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
 use super::change::Election;
-use crate::controller::{Controller, ControllerResult};
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
     pub(crate) fn elect_leaders(&self, request: ElectLeadersRequest) -> ControllerResult {

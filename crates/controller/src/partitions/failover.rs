@@ -48,7 +48,8 @@ pub const FAILOVER_VERSION: i16 = -1;
 pub fn is_complete_in_storage(partition: &PartitionImage, claimed_epoch: LeaderEpoch) -> bool {
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
     let epochs_since_claim = partition.leader_epoch.0.wrapping_sub(claimed_epoch.0);
-    !partition.has_leader() && (epochs_since_claim == 1 || (matches!(epochs_since_claim, 2 | 3) && is_recovering))
+    !partition.has_leader()
+        && (epochs_since_claim == 1 || (matches!(epochs_since_claim, 2 | 3) && is_recovering))
 }
 
 /// Returns true if diskless partitions may fail over to this broker.
@@ -124,7 +125,10 @@ impl Controller {
         change.directories.retain(|id, known| *id != new_leader.id || *known != directory::LOST);
         if let Some(replaced) = self.replaced_by(new_leader, partition) {
             let all = [&mut change.replicas, &mut change.adding, &mut change.removing];
-            all.into_iter().flatten().filter(|id| **id == replaced).for_each(|id| *id = new_leader.id);
+            all.into_iter()
+                .flatten()
+                .filter(|id| **id == replaced)
+                .for_each(|id| *id = new_leader.id);
         }
         let record = change.build().expect("electing a leader always changes the partition");
         let mut updated = partition.clone();
@@ -151,8 +155,8 @@ impl Controller {
         }
         partition.replicas.iter().copied().min_by_key(|id| {
             let broker = self.image.broker(*id);
-            let is_in_other_rack =
-                new_leader.rack.is_none() || broker.is_none_or(|broker| broker.rack != new_leader.rack);
+            let is_in_other_rack = new_leader.rack.is_none()
+                || broker.is_none_or(|broker| broker.rack != new_leader.rack);
             let stays = !partition.removing.contains(id);
             (partition.adding.contains(id), stays, is_in_other_rack, broker.is_some())
         })

@@ -16,12 +16,19 @@ use super::change::{Election, NO_LEADER_CHANGE};
 use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
-    pub(crate) fn alter_partition(&self, request: AlterPartitionRequest, version: i16) -> ControllerResult {
+    pub(crate) fn alter_partition(
+        &self,
+        request: AlterPartitionRequest,
+        version: i16,
+    ) -> ControllerResult {
         if let Err(error) =
             self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))
         {
             let error_code = error.code.code();
-            return ControllerResult::build_result(AlterPartitionResponse { error_code, ..Default::default() });
+            return ControllerResult::build_result(AlterPartitionResponse {
+                error_code,
+                ..Default::default()
+            });
         }
         let mut records = Vec::new();
         let topics = request
@@ -151,7 +158,10 @@ fn without_epochs(isr: &[i32]) -> Vec<BrokerState> {
 }
 
 /// Builds a partition's result from its new state or an error.
-pub(super) fn build_result(index: i32, outcome: Result<PartitionImage, ErrorCode>) -> PartitionData {
+pub(super) fn build_result(
+    index: i32,
+    outcome: Result<PartitionImage, ErrorCode>,
+) -> PartitionData {
     match outcome {
         Ok(partition) => accepted(index, &partition),
         Err(code) => {

@@ -171,7 +171,11 @@ impl Controller {
         };
         let (records, next) = self.change_where(partitions, change, now);
         let next = next.unwrap_or_else(|| ScanDue::first(now + self.balance_interval_ms()));
-        Decision { records, touches: vec![SoftStateUpdate::BalanceDue(next)], ..Decision::nothing() }
+        Decision {
+            records,
+            touches: vec![SoftStateUpdate::BalanceDue(next)],
+            ..Decision::nothing()
+        }
     }
 
     /// Runs unclean leader elections for topics that allow them, every
@@ -186,14 +190,22 @@ impl Controller {
         let (records, next) = self.change_where(self.index.leaderless(due.after), change, now);
         let next =
             next.unwrap_or_else(|| ScanDue::first(now + self.unclean_election_interval_ms()));
-        Decision { records, touches: vec![SoftStateUpdate::UncleanElectionDue(next)], ..Decision::nothing() }
+        Decision {
+            records,
+            touches: vec![SoftStateUpdate::UncleanElectionDue(next)],
+            ..Decision::nothing()
+        }
     }
 
     /// Runs the next step of the elections started by [`Controller::elect_missing`].
     pub(crate) fn elect_missing_leaders(&self, now: MonotonicMillis) -> Decision<Self> {
         let after = self.missing_leaders_due.and_then(|due| due.after);
         let (records, next) = self.elect_missing(BrokerChange::NONE, after, now);
-        Decision { records, touches: vec![SoftStateUpdate::MissingLeadersDue(next)], ..Decision::nothing() }
+        Decision {
+            records,
+            touches: vec![SoftStateUpdate::MissingLeadersDue(next)],
+            ..Decision::nothing()
+        }
     }
 
     /// Runs one step of elections for leaderless partitions, resuming past `after`. Also returns

@@ -2,11 +2,11 @@
 mod change;
 mod directories;
 mod elect;
+pub(crate) mod failover;
 mod isr;
 pub(crate) mod leaders;
 pub(crate) mod raise_epochs;
 mod reassign;
-pub(crate) mod take_over;
 
 #[cfg(test)]
 mod tests;

@@ -70,7 +70,11 @@ mod tests {
     use super::*;
     use crate::fixture::TestController;
 
-    fn raise(fixture: &mut TestController, leader_epoch: i32, partition_epoch: i32) -> PartitionImage {
+    fn raise(
+        fixture: &mut TestController,
+        leader_epoch: i32,
+        partition_epoch: i32,
+    ) -> PartitionImage {
         let topic = alter_partition_request::TopicData {
             topic_id: fixture.controller.image.topics.id_of("t").expect("the topic exists"),
             partitions: vec![PartitionData { leader_epoch, partition_epoch, ..Default::default() }],

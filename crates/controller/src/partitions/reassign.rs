@@ -23,8 +23,8 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::change::Election;
-use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::topics::validate_manual;
 
 impl Controller {
@@ -166,7 +166,10 @@ impl Controller {
         Ok(change.build())
     }
 
-    pub(crate) fn list_reassignments(&self, request: ListPartitionReassignmentsRequest) -> ControllerResult {
+    pub(crate) fn list_reassignments(
+        &self,
+        request: ListPartitionReassignmentsRequest,
+    ) -> ControllerResult {
         let mut open: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         match request.topics {
             None => {

@@ -144,7 +144,9 @@ fn reassignments_complete_once_new_replicas_are_in_sync() {
     );
     let request = ListPartitionReassignmentsRequest::default();
     let request = ListPartitionReassignmentsRequest { topics: None, ..request };
-    let ResponseBody::ListPartitionReassignments(list) = fixture.call(request, 0).1 else { panic!() };
+    let ResponseBody::ListPartitionReassignments(list) = fixture.call(request, 0).1 else {
+        panic!()
+    };
     assert_eq!(list.topics[0].partitions[0].adding_replicas, [3]);
     // The last step removes the leader, whose request gets NEW_LEADER_ELECTED.
     let request = isr_request(&fixture, &[1, 2, 3]);

@@ -31,13 +31,14 @@ impl Controller {
             decision.records.extend(self.bootstrap_records());
         }
         for broker in self.image.brokers.values().filter(|broker| !broker.fenced) {
-            let assumed = SessionUpdate::Assumed { broker: broker.id, epoch: broker.epoch, at: now };
+            let assumed =
+                SessionUpdate::Assumed { broker: broker.id, epoch: broker.epoch, at: now };
             decision.touches.push(SoftStateUpdate::Session(assumed));
         }
         if self.settings.server.flag("auto.leader.rebalance.enable") {
-            decision
-                .touches
-                .push(SoftStateUpdate::BalanceDue(ScanDue::first(now + self.balance_interval_ms())));
+            decision.touches.push(SoftStateUpdate::BalanceDue(ScanDue::first(
+                now + self.balance_interval_ms(),
+            )));
         }
         let unclean = ScanDue::first(now + self.unclean_election_interval_ms());
         decision.touches.push(SoftStateUpdate::UncleanElectionDue(unclean));
@@ -45,7 +46,8 @@ impl Controller {
             // The previous controller may have stopped partway through these elections.
             decision.touches.push(SoftStateUpdate::MissingLeadersDue(Some(ScanDue::first(now))));
         }
-        let idle = self.no_op_interval_ms().map(|interval| SoftStateUpdate::NoOpDue(now + interval));
+        let idle =
+            self.no_op_interval_ms().map(|interval| SoftStateUpdate::NoOpDue(now + interval));
         let tokens = SoftStateUpdate::TokensDue(now + self.token_check_interval_ms());
         decision.touches.extend(idle.into_iter().chain([tokens]));
         decision

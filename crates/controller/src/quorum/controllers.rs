@@ -13,7 +13,10 @@ use ottla_wire::messages::{
 use crate::controller::{Controller, ControllerResult};
 
 impl Controller {
-    pub(crate) fn register_controller(&self, request: ControllerRegistrationRequest) -> ControllerResult {
+    pub(crate) fn register_controller(
+        &self,
+        request: ControllerRegistrationRequest,
+    ) -> ControllerResult {
         if !self.metadata_version().registers_controllers() {
             return ControllerResult::build_result(ControllerRegistrationResponse {
                 error_code: ErrorCode::UnsupportedVersion.code(),
@@ -47,7 +50,10 @@ impl Controller {
         });
         ControllerResult::new(vec![record], ControllerRegistrationResponse::default())
     }
-    pub(crate) fn unregister_controller(&self, request: UnregisterControllerRequest) -> ControllerResult {
+    pub(crate) fn unregister_controller(
+        &self,
+        request: UnregisterControllerRequest,
+    ) -> ControllerResult {
         let reject = |code: ErrorCode, message: String| {
             ControllerResult::build_result(UnregisterControllerResponse {
                 error_code: code.code(),

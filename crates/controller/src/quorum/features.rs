@@ -15,8 +15,8 @@ use ottla_wire::messages::{
     ConfigRecord, FeatureLevelRecord, MetadataRecord, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
-use crate::controller::{Controller, ControllerResult};
 use crate::api_error::ApiError;
+use crate::controller::{Controller, ControllerResult};
 
 /// A request's upgrade type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,11 @@ enum UpgradeType {
 }
 
 impl Controller {
-    pub(crate) fn update_features(&self, request: UpdateFeaturesRequest, version: i16) -> ControllerResult {
+    pub(crate) fn update_features(
+        &self,
+        request: UpdateFeaturesRequest,
+        version: i16,
+    ) -> ControllerResult {
         let mut records = Vec::new();
         for update in &request.feature_updates {
             if let Err(error) = self.update_feature(update, version, &mut records) {

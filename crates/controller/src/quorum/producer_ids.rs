@@ -20,7 +20,10 @@ impl Controller {
     ) -> ControllerResult {
         let reject = |code: ErrorCode| {
             let error_code = code.code();
-            ControllerResult::build_result(AllocateProducerIdsResponse { error_code, ..Default::default() })
+            ControllerResult::build_result(AllocateProducerIdsResponse {
+                error_code,
+                ..Default::default()
+            })
         };
         if let Err(error) =
             self.check_broker_epoch(NodeId(request.broker_id), BrokerEpoch(request.broker_epoch))

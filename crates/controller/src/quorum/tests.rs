@@ -204,7 +204,11 @@ fn registered_controllers_can_be_unregistered_from_level_33_on() {
     assert_eq!(unregister(&mut fixture, 7), (1, 0, Some(String::new())));
     assert!(fixture.controller.image().controllers.is_empty());
 
-    fixture.controller.image.apply(&feature("metadata.version", 32)).expect("the feature level should apply");
+    fixture
+        .controller
+        .image
+        .apply(&feature("metadata.version", 32))
+        .expect("the feature level should apply");
     let (records, code, _) = unregister(&mut fixture, 7);
     assert_eq!((records, code), (0, ErrorCode::UnsupportedVersion.code()));
 }

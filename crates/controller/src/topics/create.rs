@@ -16,12 +16,12 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::placement::{Placement, validate_manual};
+use crate::api_error::ApiError;
 use crate::configs::rules;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::rng::SeededRng;
-use crate::mutation_quota::Mutations;
-use crate::api_error::ApiError;
 use crate::duplicates::find_duplicates;
+use crate::mutation_quota::Mutations;
+use crate::rng::SeededRng;
 
 /// The name of the metadata log, which is reserved.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
@@ -272,8 +272,9 @@ impl Controller {
     fn effective_configs(&self, configs: &Values) -> Vec<CreatableTopicConfigs> {
         let entries = topic::described_keys(Some(configs)).map(|entry| {
             let nearest = resolve::topic(entry, Some(configs), self.layers()).into_iter().next();
-            let (value, source) = nearest
-                .map_or((None, resolve::ConfigSource::Default), |layer| (layer.value, layer.source));
+            let (value, source) = nearest.map_or((None, resolve::ConfigSource::Default), |layer| {
+                (layer.value, layer.source)
+            });
             CreatableTopicConfigs {
                 name: entry.key.name.to_owned(),
                 value: value.filter(|_| !entry.key.is_secret()),
@@ -289,7 +290,10 @@ impl Controller {
 
 fn reject_all(request: &CreateTopicsRequest, error: &ApiError) -> ControllerResult {
     let topics = request.topics.iter().map(|topic| error_result(&topic.name, error.clone()));
-    ControllerResult::build_result(CreateTopicsResponse { topics: topics.collect(), ..Default::default() })
+    ControllerResult::build_result(CreateTopicsResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    })
 }
 
 fn error_result(name: &str, error: ApiError) -> CreatableTopicResult {

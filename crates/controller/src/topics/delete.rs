@@ -11,9 +11,9 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, Uuid};
 
+use crate::api_error::ApiError;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::mutation_quota::Mutations;
-use crate::api_error::ApiError;
 
 /// Requested names or IDs in request order, with duplicate tracking.
 struct RequestedItems<T> {
@@ -63,9 +63,11 @@ impl Controller {
         let mut chosen: BTreeMap<Uuid, String> = BTreeMap::new();
         for id in ids.unique() {
             match self.image.topics.by_id(*id) {
-                None => {
-                    responses.push(error_result(None, *id, ApiError::from_code(ErrorCode::UnknownTopicId)))
-                }
+                None => responses.push(error_result(
+                    None,
+                    *id,
+                    ApiError::from_code(ErrorCode::UnknownTopicId),
+                )),
                 Some(topic) => {
                     chosen.insert(*id, topic.name.to_string());
                 }

@@ -8,11 +8,11 @@ use ottla_wire::messages::create_partitions_response::CreatePartitionsTopicResul
 use ottla_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse, MetadataRecord};
 
 use super::placement::{Placement, validate_manual};
-use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
-use crate::rng::SeededRng;
-use crate::mutation_quota::Mutations;
 use crate::api_error::{ApiError, code_and_message};
+use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::duplicates::find_duplicates;
+use crate::mutation_quota::Mutations;
+use crate::rng::SeededRng;
 
 impl Controller {
     pub(crate) fn create_partitions(

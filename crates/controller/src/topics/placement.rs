@@ -10,8 +10,8 @@ use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, MetadataImage};
 use ottla_wire::ErrorCode;
 
-use crate::rng::SeededRng;
 use crate::api_error::ApiError;
+use crate::rng::SeededRng;
 
 /// A rack's fenced or unfenced brokers, visited round-robin.
 #[derive(Debug, Default)]
@@ -228,7 +228,9 @@ mod tests {
     fn image(brokers: Brokers<'_>) -> MetadataImage {
         let mut image = MetadataImage::empty();
         for (id, rack, fenced) in brokers {
-            image.apply(&fixture::broker_record(*id, *rack, *fenced)).expect("the broker should register");
+            image
+                .apply(&fixture::broker_record(*id, *rack, *fenced))
+                .expect("the broker should register");
         }
         image
     }
@@ -302,8 +304,7 @@ mod tests {
             ),
         ];
         for (brokers, factor, message) in cases {
-            let error =
-                Placement::new(&image(brokers), &mut rng).check(factor).expect_err(message);
+            let error = Placement::new(&image(brokers), &mut rng).check(factor).expect_err(message);
             assert_eq!(error, ApiError::new(ErrorCode::InvalidReplicationFactor, message));
         }
     }

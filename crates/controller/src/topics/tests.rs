@@ -258,7 +258,8 @@ fn validate_only_writes_no_records() {
 #[test]
 fn topics_named_twice_are_not_deleted() {
     let mut fixture = TestController::with_brokers(&[1]);
-    let ids: Vec<Uuid> = ["a", "b", "c", "d"].iter().map(|name| fixture.topic(name, &[&[1]])).collect();
+    let ids: Vec<Uuid> =
+        ["a", "b", "c", "d"].iter().map(|name| fixture.topic(name, &[&[1]])).collect();
     fixture.set_topic_config("a", "retention.ms", "5");
     let unknown = Uuid::from_halves(4, 4);
     let state = |name: Option<&str>, topic_id: Uuid| DeleteTopicState {

@@ -62,8 +62,9 @@ impl GroupCoordinators {
         let mut snapshots = vec![self.shard().retired()];
         let now_ms = self.parts().clock.now_ms();
         for queue in self.queues() {
-            snapshots
-                .extend(queue.inspect(move |machine| GroupsSnapshot::capture(machine, now_ms)).await);
+            snapshots.extend(
+                queue.inspect(move |machine| GroupsSnapshot::capture(machine, now_ms)).await,
+            );
         }
         snapshots
     }
@@ -88,7 +89,9 @@ impl GroupCoordinators {
     pub fn topics_deleted(&self, topics: &[DeletedTopic]) {
         for queue in self.queues() {
             let request = internal(Body::TopicsDeleted(topics.to_vec()));
-            self.parts().runtime.spawn(async move { queue.send_internal_when_ready(request).await });
+            self.parts()
+                .runtime
+                .spawn(async move { queue.send_internal_when_ready(request).await });
         }
     }
 }

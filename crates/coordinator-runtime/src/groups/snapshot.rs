@@ -35,7 +35,11 @@ impl GroupsSnapshot {
             offset: committed.offset,
             rate_millis: committed.rate_millis(now_ms),
         });
-        Self { groups: machine.groups_by_state(), counters: machine.counters(), offsets: offsets.collect() }
+        Self {
+            groups: machine.groups_by_state(),
+            counters: machine.counters(),
+            offsets: offsets.collect(),
+        }
     }
 }
 

@@ -14,7 +14,9 @@ use prometheus_client::registry::Registry;
 use super::Histogram;
 
 /// Renders a metrics page from the families that `write` emits.
-pub fn render_page(write: impl Fn(&mut MetricsWriter<'_>) -> fmt::Result + Send + Sync + 'static) -> String {
+pub fn render_page(
+    write: impl Fn(&mut MetricsWriter<'_>) -> fmt::Result + Send + Sync + 'static,
+) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Page(write)));
     let mut page = String::new();

@@ -8,12 +8,12 @@
 //! - `families`: renders the metrics page
 mod families;
 mod histogram;
-mod loops;
+mod shards;
 mod shares;
 mod transactions;
 
 pub use families::{MetricsWriter, Number, render_page};
 pub use histogram::Histogram;
-pub(crate) use shards::{ShardMetrics, Span, ShardState};
+pub(crate) use shards::{ShardMetrics, ShardState, Span};
 pub(crate) use shares::ShareMetrics;
 pub use transactions::TransactionMetrics;

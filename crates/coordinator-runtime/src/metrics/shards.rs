@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use ottla_time::MonotonicTime;
 use ottla_world::Clock;
 
-use super::{MetricsWriter, Histogram};
+use super::{Histogram, MetricsWriter};
 
 /// A time span that a shard measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

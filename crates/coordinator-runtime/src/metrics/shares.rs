@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::{MetricsWriter, Histogram};
+use super::{Histogram, MetricsWriter};
 
 /// Metrics for a broker's share coordinators.
 #[derive(Debug, Default)]

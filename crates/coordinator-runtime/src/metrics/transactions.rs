@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::{MetricsWriter, Histogram};
+use super::{Histogram, MetricsWriter};
 
 /// A broker's transaction metrics.
 #[derive(Debug, Default)]

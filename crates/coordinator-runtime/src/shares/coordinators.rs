@@ -58,12 +58,16 @@ impl ShareCoordinators {
     }
 
     /// Handles a single partition in a request.
-    pub async fn handle_partition<R: StateRequest>(&self, key: PartitionKey, part: R::Part) -> R::Outcome {
+    pub async fn handle_partition<R: StateRequest>(
+        &self,
+        key: PartitionKey,
+        part: R::Part,
+    ) -> R::Outcome {
         let name = key.to_string();
         let partition = key.partition;
         let response = self.call(&name, R::coordinator_request(key, part)).await;
-        let response =
-            response.and_then(|response| R::extract_outcome(response).ok_or(ErrorCode::UnknownServerError));
+        let response = response
+            .and_then(|response| R::extract_outcome(response).ok_or(ErrorCode::UnknownServerError));
         response.unwrap_or_else(|code| {
             R::error_outcome(partition, code, format!("{}: {}", R::ERROR_PREFIX, code.message()))
         })

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_transaction_coordinator::{Body, Config, Request, TxnState, TransactionCoordinator};
+use ottla_transaction_coordinator::{Body, Config, Request, TransactionCoordinator, TxnState};
 use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;

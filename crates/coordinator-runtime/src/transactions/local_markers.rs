@@ -12,9 +12,9 @@ use bytes::BytesMut;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use ottla_ids::ProducerEpoch;
-use ottla_log::{AppendOrigin, AppendInfo, Verification};
+use ottla_log::{AppendInfo, AppendOrigin, Verification};
 use ottla_metadata::MetadataImage;
-use ottla_replicas::{AppendOptions, Partition, ReplicaManager, WakeCondition, Waiter};
+use ottla_replicas::{AppendOptions, Partition, ReplicaManager, Waiter, WakeCondition};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 use ottla_world::Clock;
@@ -175,10 +175,15 @@ impl LocalMarkers {
     }
 }
 
-async fn wait_for_replication(partition: &Arc<Partition>, appended: &AppendInfo) -> Result<(), ErrorCode> {
+async fn wait_for_replication(
+    partition: &Arc<Partition>,
+    appended: &AppendInfo,
+) -> Result<(), ErrorCode> {
     while !partition.is_acknowledged(appended, -1)? {
         let waiter = Waiter::for_commit();
-        let _registration = partition.waiters().register(&waiter, WakeCondition::Committed(appended.last_offset + 1));
+        let _registration = partition
+            .waiters()
+            .register(&waiter, WakeCondition::Committed(appended.last_offset + 1));
         // A commit between the check and the registration would not have woken the waiter.
         if partition.is_acknowledged(appended, -1)? {
             break;
@@ -231,7 +236,10 @@ mod tests {
         for code in [ErrorCode::CoordinatorLoadInProgress, ErrorCode::CoordinatorNotAvailable] {
             assert_eq!(to_partition_error(code), ErrorCode::NotLeaderOrFollower);
         }
-        assert_eq!(to_partition_error(ErrorCode::InvalidProducerEpoch), ErrorCode::InvalidProducerEpoch);
+        assert_eq!(
+            to_partition_error(ErrorCode::InvalidProducerEpoch),
+            ErrorCode::InvalidProducerEpoch
+        );
     }
 
     /// Broker 2 follows `slow` and fetches nothing; `quick` has no other replica.

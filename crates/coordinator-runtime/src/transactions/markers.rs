@@ -131,10 +131,7 @@ impl MarkerWriter {
     /// Writes a request's markers to partitions that this broker leads. Each result is the same as
     /// for [`MarkerWriter::write`], or `REQUEST_TIMED_OUT` if replication is slow. A retry resumes
     /// waiting for the same marker.
-    pub async fn write_batch(
-        &self,
-        markers: Vec<TransactionMarker>,
-    ) -> Vec<Result<(), ErrorCode>> {
+    pub async fn write_batch(&self, markers: Vec<TransactionMarker>) -> Vec<Result<(), ErrorCode>> {
         let image = self.image.load_full();
         self.local.write(&image, markers, RESPONSE_TIMEOUT).await
     }
@@ -235,7 +232,8 @@ impl MarkerWriter {
             match self.remote_leader(target) {
                 Some(leader) => {
                     let is_slow = self.slow.lock().contains(&TopicPartition::new(topic, index));
-                    let connection = if is_slow { SLOW_MARKER_CONNECTION } else { MARKER_CONNECTION };
+                    let connection =
+                        if is_slow { SLOW_MARKER_CONNECTION } else { MARKER_CONNECTION };
                     remote.entry((leader, connection)).or_default().push(target);
                 }
                 None => steps.push(Box::pin(async move {
@@ -289,7 +287,9 @@ impl MarkerWriter {
         for ((topic, index), outcome) in outcomes {
             let target = TopicPartition::new(*topic, *index);
             match outcome {
-                Err(ErrorCode::RequestTimedOut) if self.remote_leader((topic, *index)).is_some() => {
+                Err(ErrorCode::RequestTimedOut)
+                    if self.remote_leader((topic, *index)).is_some() =>
+                {
                     slow.insert(target)
                 }
                 Err(ErrorCode::NetworkException) => false,

@@ -52,9 +52,8 @@ impl BatchedRequest for RemoteMarkers {
         let producer_id = part.ended.producer.producer_id;
         let markers = response.markers.iter().filter(|marker| marker.producer_id == producer_id);
         let topics = markers.flat_map(|marker| &marker.topics);
-        let mut results = topics
-            .filter(|topic| topic.name == part.topic)
-            .flat_map(|topic| &topic.partitions);
+        let mut results =
+            topics.filter(|topic| topic.name == part.topic).flat_map(|topic| &topic.partitions);
         let result = results.find(|result| result.partition_index == part.partition);
         match result.map(|result| ErrorCode::from_code(result.error_code)) {
             Some(ErrorCode::None) => Ok(()),
@@ -164,6 +163,10 @@ mod tests {
         assert_eq!(code(7, 0), Ok(()));
         assert_eq!(code(7, 1), Err(ErrorCode::InvalidProducerEpoch));
         assert_eq!(code(7, 2), Err(ErrorCode::NetworkException));
-        assert_eq!(code(8, 0), Err(ErrorCode::NetworkException), "the result belongs to another producer");
+        assert_eq!(
+            code(8, 0),
+            Err(ErrorCode::NetworkException),
+            "the result belongs to another producer"
+        );
     }
 }

@@ -25,7 +25,7 @@ use super::reading::{ObjectHeadCache, RebuildCache};
 use crate::error::{Error, Result};
 use crate::keys::JournalId;
 use crate::rebuild::JournalTail;
-use crate::snapshot::{Manifest, FencingToken};
+use crate::snapshot::{FencingToken, Manifest};
 use crate::storage::LogStore;
 
 /// Maximum distance that a fence is placed ahead of a busy writer.
@@ -51,7 +51,12 @@ struct FencedJournal {
 }
 
 impl FailoverState {
-    pub(crate) fn register(&mut self, key: TopicIdPartition, leadership_id: u64, fencing_token: FencingToken) {
+    pub(crate) fn register(
+        &mut self,
+        key: TopicIdPartition,
+        leadership_id: u64,
+        fencing_token: FencingToken,
+    ) {
         let known = self.waiting.entry(key).or_insert((leadership_id, fencing_token));
         *known = (leadership_id, fencing_token).max(*known);
     }
@@ -81,18 +86,31 @@ impl LogStore {
             Arc::clone(self.failover_state.lock().journals.entry(claim.journal).or_default());
         let mut fenced = shared.lock().await;
         let number = match &fenced.fence {
-            Some((number, leadership_ids)) if *number >= claim.first && leadership_ids.contains(&leadership_id) => *number,
+            Some((number, leadership_ids))
+                if *number >= claim.first && leadership_ids.contains(&leadership_id) =>
+            {
+                *number
+            }
             _ => {
                 let waiting = self.failover_state.lock().waiting.clone();
-                let leadership_ids: Vec<u64> = waiting.values().map(|(leadership_id, _)| *leadership_id).collect();
+                let leadership_ids: Vec<u64> =
+                    waiting.values().map(|(leadership_id, _)| *leadership_id).collect();
                 if !leadership_ids.contains(&leadership_id) {
                     return Err(Error::Cancelled);
                 }
-                let fencing_tokens = waiting.into_iter().map(|(key, (_, fencing_token))| (key, fencing_token)).collect();
-                let index = ObjectIndex { time_ms: self.now_ms(), entries: Vec::new(), fenced: fencing_tokens };
+                let fencing_tokens = waiting
+                    .into_iter()
+                    .map(|(key, (_, fencing_token))| (key, fencing_token))
+                    .collect();
+                let index = ObjectIndex {
+                    time_ms: self.now_ms(),
+                    entries: Vec::new(),
+                    fenced: fencing_tokens,
+                };
                 let number =
                     self.write_fence(claim.journal, claim.first, index.encode().into()).await?;
-                fenced.start = self.list_journal(&claim.journal.start_marker_prefix()).await?.start();
+                fenced.start =
+                    self.list_journal(&claim.journal.start_marker_prefix()).await?.start();
                 if fenced.start > number {
                     return Err(Error::Conflict);
                 }

@@ -10,8 +10,8 @@ use super::object::{IndexEntry, ObjectIndex};
 use crate::batches::{BatchReader, Chunk};
 use crate::error::{Error, Result};
 use crate::lineage::end_in_epoch;
-use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::storage::with_locked_log;
+use crate::traits::{JournaledOffsets, LeaderLog};
 
 /// The result of reading a member's log.
 #[derive(Debug)]
@@ -46,7 +46,8 @@ pub(super) fn gather<L: LeaderLog>(
     queued_members: Vec<(QueuedMember, Arc<L>)>,
     bytes_max: usize,
 ) -> Vec<(QueuedMember, Arc<L>, GatherOutcome)> {
-    let found: Vec<_> = queued_members.iter().map(|(queued, log)| pending_batches(queued, log.as_ref())).collect();
+    let found: Vec<_> =
+        queued_members.iter().map(|(queued, log)| pending_batches(queued, log.as_ref())).collect();
     let sizes = found.iter().flatten().flatten().map(|(batches, _)| batches.bytes());
     let bytes_per_member = member_byte_limit(sizes.collect(), bytes_max);
     let mut outcomes = Vec::new();
@@ -83,7 +84,10 @@ pub(super) fn gather<L: LeaderLog>(
 
 /// Returns the batches that have not been uploaded, and the log start offset. Returns
 /// [`Error::Conflict`] if a snapshot is needed first.
-fn pending_batches(queued: &QueuedMember, log: &impl LeaderLog) -> Result<Option<(BatchReader, i64)>> {
+fn pending_batches(
+    queued: &QueuedMember,
+    log: &impl LeaderLog,
+) -> Result<Option<(BatchReader, i64)>> {
     with_locked_log(log, |log| {
         let stored = queued.stored;
         let end = end_in_epoch(log, queued.leader_epoch);

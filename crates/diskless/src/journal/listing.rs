@@ -35,7 +35,9 @@ impl JournalListing {
     /// Returns the keys of the objects and start markers below `number`.
     pub(crate) fn keys_before(&self, id: JournalId, number: u64) -> Vec<String> {
         let objects = self.objects.range(..number).map(|number| id.object_key(*number));
-        objects.chain(self.starts.range(..number).map(|number| id.start_marker_key(*number))).collect()
+        objects
+            .chain(self.starts.range(..number).map(|number| id.start_marker_key(*number)))
+            .collect()
     }
 }
 

@@ -16,8 +16,8 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::TopicIdPartition;
 
 use crate::error::{Error, Result};
-use crate::traits::JournaledOffsets;
 use crate::snapshot::FencingToken;
+use crate::traits::JournaledOffsets;
 
 /// The journal writer's state.
 #[derive(Debug)]
@@ -118,7 +118,10 @@ impl<L> Members<L> {
         log: &Arc<L>,
     ) -> Result<Membership> {
         let before = self.by_key.get(&key);
-        if before.is_none_or(|it| it.leadership_id < leadership_id || (it.leadership_id == leadership_id && it.log.is_none())) {
+        if before.is_none_or(|it| {
+            it.leadership_id < leadership_id
+                || (it.leadership_id == leadership_id && it.log.is_none())
+        }) {
             let member = Member {
                 leadership_id,
                 fencing_token,
@@ -126,7 +129,9 @@ impl<L> Members<L> {
                 state: MemberState::Waiting { since: self.next },
                 stored: JournaledOffsets::NONE,
                 sent: JournaledOffsets::NONE,
-                pin: before.and_then(|before| before.pin).map(|pin| PinnedRange { trims: 0, ..pin }),
+                pin: before
+                    .and_then(|before| before.pin)
+                    .map(|pin| PinnedRange { trims: 0, ..pin }),
                 wake_count: before.and_then(|before| before.wake_count),
             };
             self.by_key.insert(key, member);
@@ -164,9 +169,16 @@ impl<L> Members<L> {
         self.by_key.get_mut(&key).filter(|member| member.leadership_id == leadership_id)?.log.take()
     }
 
-    fn unfenced_member(&mut self, key: TopicIdPartition, leadership_id: u64) -> Result<&mut Member<L>> {
-        let member =
-            self.by_key.get_mut(&key).filter(|it| it.leadership_id == leadership_id).ok_or(Error::Cancelled)?;
+    fn unfenced_member(
+        &mut self,
+        key: TopicIdPartition,
+        leadership_id: u64,
+    ) -> Result<&mut Member<L>> {
+        let member = self
+            .by_key
+            .get_mut(&key)
+            .filter(|it| it.leadership_id == leadership_id)
+            .ok_or(Error::Cancelled)?;
         match member.state {
             MemberState::Fenced { leader_epoch } => Err(Error::Superseded { leader_epoch }),
             _ => Ok(member),
@@ -176,7 +188,10 @@ impl<L> Members<L> {
     /// Queues a partition for upload. Returns true if it was not already queued.
     pub(super) fn wake(&mut self, key: TopicIdPartition) -> bool {
         let Some(member) = self.by_key.get_mut(&key) else { return false };
-        let is_new = member.wake_count.replace(member.wake_count.map_or(0, |wake_count| wake_count + 1)).is_none();
+        let is_new = member
+            .wake_count
+            .replace(member.wake_count.map_or(0, |wake_count| wake_count + 1))
+            .is_none();
         if is_new {
             self.queue.push_back(key);
         }
@@ -197,9 +212,21 @@ impl<L> Members<L> {
                 member.wake_count = None;
                 return false;
             };
-            let Member { leadership_id, stored, fencing_token: FencingToken { leader_epoch, .. }, .. } = *member;
+            let Member {
+                leadership_id,
+                stored,
+                fencing_token: FencingToken { leader_epoch, .. },
+                ..
+            } = *member;
             let is_waiting = member.state != MemberState::Active;
-            let queued = QueuedMember { key: *key, leadership_id, leader_epoch, stored, is_waiting, wake_count };
+            let queued = QueuedMember {
+                key: *key,
+                leadership_id,
+                leader_epoch,
+                stored,
+                is_waiting,
+                wake_count,
+            };
             queued_members.push((queued, Arc::clone(log)));
             true
         });
@@ -218,7 +245,8 @@ impl<L> Members<L> {
         let bytes_before = self.written_bytes;
         let Some(member) = self.active_member(queued) else { return false };
         member.sent = member.sent.merge(sent);
-        member.pin.get_or_insert(PinnedRange { first: last, last, bytes_before, trims: 0 }).last = last;
+        member.pin.get_or_insert(PinnedRange { first: last, last, bytes_before, trims: 0 }).last =
+            last;
         true
     }
 
@@ -240,7 +268,8 @@ impl<L> Members<L> {
     /// Fences the members that the listed leaders outrank, and returns their logs.
     pub(super) fn fence(&mut self, fenced: &[(TopicIdPartition, FencingToken)]) -> Vec<Arc<L>> {
         let end_claim = |(key, fencing_token): &(TopicIdPartition, FencingToken)| {
-            let member = self.by_key.get_mut(key).filter(|member| member.fencing_token < *fencing_token)?;
+            let member =
+                self.by_key.get_mut(key).filter(|member| member.fencing_token < *fencing_token)?;
             let log = member.live_log().cloned();
             member.state = MemberState::Fenced { leader_epoch: fencing_token.leader_epoch };
             log

@@ -71,7 +71,10 @@ impl RebuildCache {
     fn journal(&mut self, id: JournalId) -> Arc<tokio::sync::Mutex<ListedJournal>> {
         let has_room = self.journals.len() < CACHED_JOURNALS_MAX;
         let cached_bytes = if has_room { 0 } else { CACHED_BYTES_MAX };
-        let listed = ListedJournal { end: 0, heads: ObjectHeadCache { cached_bytes, ..ObjectHeadCache::default() } };
+        let listed = ListedJournal {
+            end: 0,
+            heads: ObjectHeadCache { cached_bytes, ..ObjectHeadCache::default() },
+        };
         Arc::clone(self.journals.entry(id).or_insert_with(|| Arc::new(listed.into())))
     }
 }
@@ -109,7 +112,11 @@ impl LogStore {
 
     /// Lists a journal's objects starting at `first`, and all of its start markers. In a versioned
     /// bucket, listing the whole prefix would scan the delete marker of every object ever trimmed.
-    pub(super) async fn list_journal_from(&self, id: JournalId, first: u64) -> Result<JournalListing> {
+    pub(super) async fn list_journal_from(
+        &self,
+        id: JournalId,
+        first: u64,
+    ) -> Result<JournalListing> {
         let after = first.checked_sub(1).map(|before| id.object_key(before));
         let mut listing = JournalListing::default();
         for object in self.list_after(&id.prefix(), after.as_deref()).await? {
@@ -152,7 +159,8 @@ impl LogStore {
         let first = numbers.start.max(claim.first);
         let numbers = first..numbers.end.max(first);
         self.read_heads(id, numbers.clone(), heads).await?;
-        let sources = claim.moved.iter().map(|piece| BatchLocation::from_piece(key, piece)).collect();
+        let sources =
+            claim.moved.iter().map(|piece| BatchLocation::from_piece(key, piece)).collect();
         let mut tail = JournalTail { sources, log_start: claim.log_start, time_ms: 0 };
         // An offset gap reveals whether a lost object had records for this partition, but only if a
         // later object has some too.
@@ -170,7 +178,9 @@ impl LogStore {
                     continue;
                 }
             };
-            let Some(entry) = index.entry(key, manifest.fencing_token.leader_epoch) else { continue };
+            let Some(entry) = index.entry(key, manifest.fencing_token.leader_epoch) else {
+                continue;
+            };
             tail.log_start = tail.log_start.max(entry.log_start);
             tail.time_ms = index.time_ms;
             if entry.bytes > 0 {
@@ -183,8 +193,7 @@ impl LogStore {
                     bytes: entry.bytes,
                     crc: entry.crc,
                     offsets: entry.offsets.clone(),
-                    cached: (within.end <= head.batches.len())
-                        .then(|| head.batches.slice(within)),
+                    cached: (within.end <= head.batches.len()).then(|| head.batches.slice(within)),
                 });
             }
         }
@@ -249,7 +258,11 @@ impl LogStore {
             let batches = bytes.slice(index_bytes.min(bytes.len())..);
             // An operator accepts the loss of a missing or corrupt object by replacing it with an
             // empty object.
-            let index = if bytes.is_empty() { Ok(ObjectIndex::default()) } else { ObjectIndex::decode(&bytes) };
+            let index = if bytes.is_empty() {
+                Ok(ObjectIndex::default())
+            } else {
+                ObjectIndex::decode(&bytes)
+            };
             return Ok(Some(ObjectHead { index, index_bytes: index_bytes as u64, batches }));
         }
     }

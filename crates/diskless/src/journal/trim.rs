@@ -14,8 +14,8 @@ use super::reading::ObjectHeadCache;
 use crate::batches::{Chunk, from_offset};
 use crate::error::Result;
 use crate::rebuild::JournalTail;
-use crate::traits::LeaderLog;
 use crate::snapshot::{Claim, Manifest, PieceWriter};
+use crate::traits::LeaderLog;
 
 /// Number of journal bytes that a partition may pin before it is asked for a snapshot.
 const PINNED_BYTES_MAX: u64 = 1 << 30;
@@ -81,14 +81,20 @@ impl<L: LeaderLog> Journal<L> {
                 Some(PinnedRange { trims: pin.trims.saturating_add(1), ..pin })
             }
             Some((manifest, claim)) => {
-                let tail = self.store.read_complete_tail(key, manifest, claim, pin.first..next, heads).await?;
-                self.move_to_pieces(key, manifest, Claim { first: next, ..claim.clone() }, tail).await?;
+                let tail = self
+                    .store
+                    .read_complete_tail(key, manifest, claim, pin.first..next, heads)
+                    .await?;
+                self.move_to_pieces(key, manifest, Claim { first: next, ..claim.clone() }, tail)
+                    .await?;
                 None
             }
         };
         let mut members = self.members.lock();
         let member = members.by_key.get_mut(&key);
-        if let Some(member) = member.filter(|it| it.leadership_id == leadership_id && it.live_log().is_none()) {
+        if let Some(member) =
+            member.filter(|it| it.leadership_id == leadership_id && it.live_log().is_none())
+        {
             member.pin = left;
         }
         Ok(())

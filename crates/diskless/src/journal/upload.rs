@@ -18,15 +18,15 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
 use super::gather::{GatherOutcome, encode, gather};
-use super::members::{Members, Membership, MemberState, QueuedMember};
+use super::members::{MemberState, Members, Membership, QueuedMember};
 use super::object::ObjectIndex;
 use crate::error::{Error, Result};
 use crate::hedging::hedged;
 use crate::keys::JournalId;
-use crate::traits::{JournaledOffsets, LeaderLog};
 use crate::snapshot::FencingToken;
 use crate::storage::LogStore;
 use crate::sweep::FENCE_RETENTION;
+use crate::traits::{JournaledOffsets, LeaderLog};
 
 /// After this long without a write, the writer assumes that a fence may have been written and swept
 /// in the meantime.
@@ -124,7 +124,10 @@ impl<L: LeaderLog> Journal<L> {
             other = (found != object.bytes).then(|| ObjectIndex::decode(&found));
         }
         let Some(object) = upload_state.object.take() else { return Ok(None) };
-        let since_ms = upload_state.last_completed_ms.replace(object.created_ms).or(self.opened_ms.get().copied());
+        let since_ms = upload_state
+            .last_completed_ms
+            .replace(object.created_ms)
+            .or(self.opened_ms.get().copied());
         let idle_ms = since_ms.map_or(0, |since_ms| self.store.now_ms() - since_ms);
 
         let mut members = self.members.lock();
@@ -172,7 +175,9 @@ impl<L: LeaderLog> Journal<L> {
         let number = members.next;
         for (queued, log, outcome) in &outcomes {
             if matches!(outcome, GatherOutcome::NeedsSnapshot) {
-                if let Some(member) = members.active_member(queued).filter(|it| it.stored == queued.stored) {
+                if let Some(member) =
+                    members.active_member(queued).filter(|it| it.stored == queued.stored)
+                {
                     member.state = MemberState::Waiting { since: number };
                 }
                 waiting.push(Arc::clone(log));
@@ -183,7 +188,9 @@ impl<L: LeaderLog> Journal<L> {
         for (queued, log, outcome) in outcomes {
             logs.push(log);
             match outcome {
-                GatherOutcome::Records(contribution) if members.pin_for_upload(&queued, contribution.offsets()) => {
+                GatherOutcome::Records(contribution)
+                    if members.pin_for_upload(&queued, contribution.offsets()) =>
+                {
                     contributions.push((queued, contribution))
                 }
                 GatherOutcome::Records(_) => {}
@@ -194,7 +201,9 @@ impl<L: LeaderLog> Journal<L> {
         members.is_in_flight = !contributions.is_empty();
         drop(members);
         waiting.iter().for_each(|log| log.request_snapshot());
-        let entries = contributions.iter().map(|(queued, contribution)| (*queued, contribution.offsets(), contribution.is_drained));
+        let entries = contributions.iter().map(|(queued, contribution)| {
+            (*queued, contribution.offsets(), contribution.is_drained)
+        });
         Ok((!contributions.is_empty()).then(|| PendingObject {
             number,
             created_ms,
@@ -242,7 +251,9 @@ impl<L: LeaderLog> Journal<L> {
         let start = self.id.start_marker_key(listing.start());
         self.store.put_if_absent(&start, Bytes::new()).await?;
         if self.store.put_if_absent(&start, Bytes::new()).await? {
-            return Err(Error::ConditionalWritesUnsupported { url: self.store.parts.store.url(&start) });
+            return Err(Error::ConditionalWritesUnsupported {
+                url: self.store.parts.store.url(&start),
+            });
         }
         // An earlier cluster may have had the same broker epoch.
         let next = listing.objects.last().map_or(0, |last| last + 1).max(listing.start());

@@ -16,7 +16,7 @@ use crate::hedging::hedged;
 use crate::keys::{
     SnapshotName, manifest_key, manifest_prefix, partition_path, piece_key, piece_prefix,
 };
-use crate::storage::{LogStore, ATTEMPTS_MAX};
+use crate::storage::{ATTEMPTS_MAX, LogStore};
 
 /// The latest manifest in a chain.
 #[derive(Clone, Debug)]
@@ -46,7 +46,10 @@ impl LatestManifest {
 }
 
 impl LogStore {
-    pub(crate) async fn latest_manifest(&self, partition: TopicIdPartition) -> Result<LatestManifest> {
+    pub(crate) async fn latest_manifest(
+        &self,
+        partition: TopicIdPartition,
+    ) -> Result<LatestManifest> {
         for _ in 0..ATTEMPTS_MAX {
             let mut number = self.latest_manifest_number(partition).await?;
             if number == 0 {
@@ -87,10 +90,11 @@ impl LogStore {
         let bytes = hedged(0, || self.get(&key)).await?;
         Ok(bytes.map(|bytes| match Manifest::decode(&bytes) {
             Ok(manifest) if manifest.number == number => LatestManifest::Valid(Arc::new(manifest)),
-            Ok(_) => {
-                LatestManifest::Invalid { number, flaw: FormatError::Corrupt("it was renamed".to_owned()) }
-            }
-            Err(cause) => LatestManifest::Invalid { number, flaw: cause },
+            Ok(_) => LatestManifest::Invalid {
+                number,
+                cause: FormatError::Corrupt("it was renamed".to_owned()),
+            },
+            Err(cause) => LatestManifest::Invalid { number, cause },
         }))
     }
 

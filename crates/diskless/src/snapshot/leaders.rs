@@ -42,7 +42,9 @@ impl LogStore {
     }
 
     async fn stored_leader(&self, key: TopicIdPartition) -> Result<Option<StoredLeader>> {
-        let LatestManifest::Valid(manifest) = self.latest_manifest(key).await? else { return Ok(None) };
+        let LatestManifest::Valid(manifest) = self.latest_manifest(key).await? else {
+            return Ok(None);
+        };
         Ok((manifest.cluster_id == self.parts.cluster_id).then_some(StoredLeader {
             topic_id: key.topic_id,
             partition: key.partition,

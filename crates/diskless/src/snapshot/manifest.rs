@@ -150,7 +150,10 @@ impl Manifest {
             producers: reader.bytes(false)?,
             pieces: list(reader, Piece::read)?,
             remote: list(reader, |reader| {
-                Ok(RemoteSegments { producers: reader.bytes(false)?, segments: Piece::read(reader)? })
+                Ok(RemoteSegments {
+                    producers: reader.bytes(false)?,
+                    segments: Piece::read(reader)?,
+                })
             })?
             .pop(),
             claim: list(reader, Claim::read)?.pop(),

@@ -17,6 +17,8 @@ mod segments;
 pub use leaders::StoredLeader;
 
 pub(crate) use chain::LatestManifest;
-pub(crate) use manifest::{Claim, MAGIC as MANIFEST_MAGIC, Manifest, Piece, FencingToken, RemoteSegments};
+pub(crate) use manifest::{
+    Claim, FencingToken, MAGIC as MANIFEST_MAGIC, Manifest, Piece, RemoteSegments,
+};
 pub(crate) use pieces::PieceWriter;
-pub(crate) use plan::{CompactionVersion, SnapshotPlan, PlanOptions};
+pub(crate) use plan::{CompactionVersion, PlanOptions, SnapshotPlan};

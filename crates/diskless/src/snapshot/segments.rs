@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use ottla_ids::NodeId;
-use ottla_tiered::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState};
+use ottla_tiered::{PartitionId, RemoteSegment, SegmentChange, SegmentEvent, SegmentState};
 use ottla_wire::codec::Reader;
 use ottla_wire::records::crc32c;
 
@@ -74,8 +74,13 @@ fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes
     let record = |segment| {
         let partition = partition.clone();
         let change = SegmentChange::Added(segment);
-        let event =
-            SegmentEvent { partition, broker_id: NodeId::NONE, timestamp_ms: -1, change, writer: None };
+        let event = SegmentEvent {
+            partition,
+            broker_id: NodeId::NONE,
+            timestamp_ms: -1,
+            change,
+            writer: None,
+        };
         event.encode().map_err(|error| Error::Batch { detail: error.to_string() })
     };
     let records: Vec<Bytes> = segments.into_iter().map(record).collect::<Result<_>>()?;

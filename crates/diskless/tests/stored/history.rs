@@ -65,7 +65,11 @@ impl History {
             if batch.header.base_offset < self.end() {
                 self.check_known(&batch);
             } else {
-                assert_eq!(batch.header.base_offset, self.end(), "the acknowledged batches have a gap");
+                assert_eq!(
+                    batch.header.base_offset,
+                    self.end(),
+                    "the acknowledged batches have a gap"
+                );
                 self.batches.push((batch, epoch));
             }
         }
@@ -75,9 +79,14 @@ impl History {
         let offset = batch.header.base_offset;
         let index = self.batches.partition_point(|(it, _)| it.header.next_offset() <= offset);
         let known = &self.batches[index].0;
-        let facts =
-            |header: &BatchHeader| (header.base_offset, header.last_offset(), header.partition_leader_epoch);
-        assert_eq!(facts(&batch.header), facts(&known.header), "an acknowledged batch was replaced");
+        let facts = |header: &BatchHeader| {
+            (header.base_offset, header.last_offset(), header.partition_leader_epoch)
+        };
+        assert_eq!(
+            facts(&batch.header),
+            facts(&known.header),
+            "an acknowledged batch was replaced"
+        );
         assert!(batch.records.iter().all(|it| known.records.contains(it)), "{batch:?} {known:?}");
     }
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_diskless::{
-    ClusterView, Journal, JournalId, JournaledOffsets, Leader, LeaderLog, Leadership, LockedLog, LogStore,
-    PartitionId, LogStoreDependencies,
+    ClusterView, Journal, JournalId, JournaledOffsets, Leader, LeaderLog, Leadership, LockedLog,
+    LogStore, LogStoreDependencies, PartitionId,
 };
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendOrigin, CleanerMemory, CleanupPolicy, Unthrottled, LeaderAppendOptions, Log,
-    LogConfig, OpenLogOptions, TieringConfig, Verification,
+    AppendError, AppendOrigin, CleanerMemory, CleanupPolicy, LeaderAppendOptions, Log, LogConfig,
+    OpenLogOptions, TieringConfig, Unthrottled, Verification,
 };
 use ottla_object_store::MemoryStore;
 use ottla_tiered::{Activity, Catalog, Observer, RemoteStorage};
@@ -229,7 +229,8 @@ impl Node {
             random: world.random.clone(),
             broker_id: id.node_id,
         };
-        let parts = LogStoreDependencies { store: link.clone(), catalog: Some(catalog), ..world.parts() };
+        let parts =
+            LogStoreDependencies { store: link.clone(), catalog: Some(catalog), ..world.parts() };
         let store = Arc::new(LogStore::simulated(parts, world.object_bytes));
         let replica = |index: usize| {
             Arc::new(Mutex::new(Replica {
@@ -327,7 +328,8 @@ impl Node {
         let Some(leader_epoch) = replica.epoch.filter(|_| replica.is_serving) else { return };
         let now_ms = self.world.now_ms();
         let verification = Verification::NotRequired;
-        let options = LeaderAppendOptions { leader_epoch, now_ms, transaction_version: 0, verification };
+        let options =
+            LeaderAppendOptions { leader_epoch, now_ms, transaction_version: 0, verification };
         if let Err(AppendError::Rejected(error)) = replica.log.append(records, origin, options) {
             panic!("{error}");
         }
@@ -428,7 +430,10 @@ impl Handle {
         let has_continued = (replica.log.leader_epochs().iter())
             .any(|at| at.leader_epoch > deleted_in && at.start_offset < offsets.log_end);
         let may_lack_start = !replica.is_diskless || deleted_in > self.epoch || has_continued;
-        assert!(may_lack_start || offsets.log_start >= deleted_before, "deleted records reappeared");
+        assert!(
+            may_lack_start || offsets.log_start >= deleted_before,
+            "deleted records reappeared"
+        );
         if history.check(&replica.log).is_ok() {
             replica.is_serving = true;
             replica.acknowledged = offsets.log_end.min(history.end());

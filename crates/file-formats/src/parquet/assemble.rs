@@ -33,7 +33,9 @@ impl Assembler<'_> {
             }
             Type::Struct(fields) => self.fields(fields, parent_levels).map(Value::Struct),
             Type::List(element) => self
-                .repeated(field, parent_levels, |this, parent_levels| this.field(element, parent_levels))
+                .repeated(field, parent_levels, |this, parent_levels| {
+                    this.field(element, parent_levels)
+                })
                 .map(Value::List),
             Type::Map(key, value) => {
                 let entry = |this: &mut Self, parent_levels| {
@@ -50,7 +52,10 @@ impl Assembler<'_> {
         parent_levels: Levels,
         item: impl Fn(&mut Self, Levels) -> Option<T>,
     ) -> Option<Vec<T>> {
-        let inner = Levels { repetition: parent_levels.repetition + 1, definition: parent_levels.definition + 1 };
+        let inner = Levels {
+            repetition: parent_levels.repetition + 1,
+            definition: parent_levels.definition + 1,
+        };
         let mut items = Vec::new();
         if self.definition()? < inner.definition {
             self.skip(field);

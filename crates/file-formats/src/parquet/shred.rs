@@ -54,7 +54,9 @@ impl Shredder<'_> {
             }
             // For a null or empty value, each leaf below records only how much of its path is
             // defined.
-            _ => field.for_each_leaf(&mut |_, primitive| self.leaf(primitive, &Value::Null, levels)),
+            _ => {
+                field.for_each_leaf(&mut |_, primitive| self.leaf(primitive, &Value::Null, levels))
+            }
         }
     }
 

@@ -51,10 +51,13 @@ fn to_parquet(field: &Field) -> Result<TypePtr, ParquetError> {
     let (logical, fields) = match &field.kind {
         Type::Primitive(primitive) => return leaf_to_parquet(field, *primitive, repetition),
         Type::Struct(fields) => (None, fields.iter().map(to_parquet).collect::<Result<_, _>>()?),
-        Type::List(element) => (Some(LogicalType::List), repeated("list", vec![to_parquet(element)?])?),
-        Type::Map(key, value) => {
-            (Some(LogicalType::Map), repeated("key_value", vec![to_parquet(key)?, to_parquet(value)?])?)
+        Type::List(element) => {
+            (Some(LogicalType::List), repeated("list", vec![to_parquet(element)?])?)
         }
+        Type::Map(key, value) => (
+            Some(LogicalType::Map),
+            repeated("key_value", vec![to_parquet(key)?, to_parquet(value)?])?,
+        ),
     };
     let group = Stored::group_type_builder(&field.name).with_repetition(repetition);
     group.with_id(field.id).with_logical_type(logical).with_fields(fields).build().map(Arc::new)

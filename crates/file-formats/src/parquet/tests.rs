@@ -61,9 +61,9 @@ fn random_value(field: &Field, state: &mut u64) -> Value {
             Value::Struct(fields.iter().map(|field| random_value(field, state)).collect())
         }
         Type::List(element) => Value::List(items.map(|_| random_value(element, state)).collect()),
-        Type::Map(key, value) => {
-            Value::Map(items.map(|_| (random_value(key, state), random_value(value, state))).collect())
-        }
+        Type::Map(key, value) => Value::Map(
+            items.map(|_| (random_value(key, state), random_value(value, state))).collect(),
+        ),
         Type::Primitive(primitive) => match *primitive {
             Primitive::Boolean => Value::Boolean(number > 0),
             Primitive::Int

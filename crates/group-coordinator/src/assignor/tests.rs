@@ -60,7 +60,10 @@ fn check(spec: &GroupSpec, assignments: &BTreeMap<String, Assignment>) {
     let mut owners: BTreeMap<(Uuid, i32), &str> = BTreeMap::new();
     for (member, assignment) in assignments {
         for (topic, partitions) in assignment {
-            assert!(spec.members[member].topics.contains(topic), "{member} was assigned a topic it does not subscribe to");
+            assert!(
+                spec.members[member].topics.contains(topic),
+                "{member} was assigned a topic it does not subscribe to"
+            );
             for partition in partitions {
                 let other = owners.insert((*topic, *partition), member);
                 assert_eq!(other, None, "{topic}-{partition} has two owners");

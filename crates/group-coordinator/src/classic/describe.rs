@@ -2,7 +2,7 @@
 
 use ottla_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 
-use super::{ClassicGroup, Member, ClassicGroupState};
+use super::{ClassicGroup, ClassicGroupState, Member};
 
 impl ClassicGroup {
     /// Describes the group. The selected protocol and the members' metadata for it are reported

@@ -3,7 +3,7 @@
 use ottla_state_machine::Decision;
 use ottla_time::MonotonicMillis;
 
-use super::{ClassicGroup, Draft, JoinDeadline, ClassicGroupState};
+use super::{ClassicGroup, ClassicGroupState, Draft, JoinDeadline};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
 
@@ -120,12 +120,16 @@ impl Draft<'_> {
         self.remove_member(member_id);
         match self.group.state {
             ClassicGroupState::Stable | ClassicGroupState::CompletingRebalance => self.rebalance(),
-            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => self.complete_join_without_missing(),
+            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => {
+                self.complete_join_without_missing()
+            }
         }
     }
 
     fn complete_join_without_missing(&mut self) {
-        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.has_everyone_joined() {
+        if self.group.state == ClassicGroupState::PreparingRebalance
+            && self.group.has_everyone_joined()
+        {
             self.complete_join();
         }
     }

@@ -11,8 +11,8 @@ use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::JoinGroupRequest;
 
-use super::rebalance::{join_reply, failed_join, join_response, new_group_record};
-use super::{ClassicGroup, Draft, Member, ClassicGroupState, PendingRequest};
+use super::rebalance::{failed_join, join_reply, join_response, new_group_record};
+use super::{ClassicGroup, ClassicGroupState, Draft, Member, PendingRequest};
 use crate::config::{Config, NEW_MEMBER_JOIN_TIMEOUT_MS};
 use crate::consumer::{ConsumerGroup, JoinOutcome};
 use crate::coordinator::GroupCoordinator;
@@ -139,7 +139,11 @@ pub(crate) fn validate_join(config: &Config, request: &JoinGroupRequest) -> Resu
 }
 
 /// Rejects a JoinGroup request.
-fn reject_join(waiting: PendingRequest, member_id: &str, error: ErrorCode) -> Decision<GroupCoordinator> {
+fn reject_join(
+    waiting: PendingRequest,
+    member_id: &str,
+    error: ErrorCode,
+) -> Decision<GroupCoordinator> {
     let response = join_reply(waiting, failed_join(member_id, error));
     Decision::answer(response.token, response.response)
 }
@@ -256,7 +260,8 @@ impl Draft<'_> {
     }
 
     fn add_member(&mut self, join: &Join, member_id: String) {
-        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.initial_rebalance {
+        if self.group.state == ClassicGroupState::PreparingRebalance && self.group.initial_rebalance
+        {
             self.group.new_member_added = true;
         }
         if self.group.members.is_empty() {

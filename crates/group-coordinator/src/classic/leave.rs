@@ -12,7 +12,7 @@ use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::leave_group_response::MemberResponse;
 use ottla_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
-use super::{ClassicGroup, Draft, ClassicGroupState};
+use super::{ClassicGroup, ClassicGroupState, Draft};
 use crate::coordinator::GroupCoordinator;
 use crate::group::{CauseKind, Group};
 use crate::request::{Caller, Response};

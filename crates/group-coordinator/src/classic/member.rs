@@ -47,7 +47,11 @@ pub(crate) struct Member {
 
 impl Member {
     /// Creates a member from its JoinGroup request.
-    pub(crate) fn from_join_request(id: String, caller: &Caller, request: &JoinGroupRequest) -> Self {
+    pub(crate) fn from_join_request(
+        id: String,
+        caller: &Caller,
+        request: &JoinGroupRequest,
+    ) -> Self {
         Self {
             id,
             instance_id: request.group_instance_id.clone(),

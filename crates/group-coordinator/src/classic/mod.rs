@@ -35,10 +35,10 @@ mod sync;
 mod tests;
 
 pub(crate) use group::ClassicGroup;
-use group::JoinDeadline;
 pub use group::ClassicGroupState;
+use group::JoinDeadline;
 pub(crate) use join::{join_error_response, validate_join};
 pub(crate) use leave::leave_error_response;
-pub(crate) use member::{Member, Protocol, PendingRequest, detached};
+pub(crate) use member::{Member, PendingRequest, Protocol, detached};
 pub(crate) use rebalance::Draft;
 pub(crate) use sync::{sync_error_response, validate_sync};

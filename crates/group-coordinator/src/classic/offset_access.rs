@@ -4,8 +4,8 @@ use ottla_state_machine::Answer;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 
-use super::rebalance::{join_reply, failed_join, failed_sync};
-use super::{ClassicGroup, Member, ClassicGroupState};
+use super::rebalance::{failed_join, failed_sync, join_reply};
+use super::{ClassicGroup, ClassicGroupState, Member};
 use crate::group::RetentionStart;
 use crate::request::Response;
 
@@ -50,8 +50,7 @@ impl ClassicGroup {
     ) -> Result<(), ErrorCode> {
         let generation = request.generation_id_or_member_epoch;
         let instance_id = request.group_instance_id.as_deref();
-        let is_anonymous =
-            generation < 0 && request.member_id.is_empty() && instance_id.is_none();
+        let is_anonymous = generation < 0 && request.member_id.is_empty() && instance_id.is_none();
         if is_anonymous || generation < 0 && self.state == ClassicGroupState::Empty {
             return Ok(());
         }
@@ -80,8 +79,12 @@ impl ClassicGroup {
             return Some(RetentionStart::SinceCommit);
         }
         match self.state {
-            ClassicGroupState::Empty => Some(self.state_since.map_or(RetentionStart::SinceCommit, RetentionStart::SinceEmpty)),
-            ClassicGroupState::Stable if self.subscribed.is_some() => Some(RetentionStart::SinceCommit),
+            ClassicGroupState::Empty => Some(
+                self.state_since.map_or(RetentionStart::SinceCommit, RetentionStart::SinceEmpty),
+            ),
+            ClassicGroupState::Stable if self.subscribed.is_some() => {
+                Some(RetentionStart::SinceCommit)
+            }
             _ => None,
         }
     }

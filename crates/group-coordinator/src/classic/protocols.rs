@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{ClassicGroup, Member, ClassicGroupState};
+use super::{ClassicGroup, ClassicGroupState, Member};
 
 /// Number of members that support each protocol.
 #[derive(Clone, Debug, Default, PartialEq)]

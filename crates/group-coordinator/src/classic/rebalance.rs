@@ -13,10 +13,10 @@ use ottla_wire::messages::group_metadata_value::MemberMetadata;
 use ottla_wire::messages::join_group_response::JoinGroupResponseMember;
 use ottla_wire::messages::{GroupMetadataValue, JoinGroupResponse, SyncGroupResponse};
 
-use super::{ClassicGroup, JoinDeadline, Member, ClassicGroupState, PendingRequest};
+use super::{ClassicGroup, ClassicGroupState, JoinDeadline, Member, PendingRequest};
 use crate::config::Config;
 use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
-use crate::group::{CauseKind, RebalanceEvent, Group};
+use crate::group::{CauseKind, Group, RebalanceEvent};
 use crate::record::Record;
 use crate::request::Response;
 
@@ -109,7 +109,9 @@ impl<'a> Draft<'a> {
     pub(super) fn rebalance(&mut self) {
         match self.group.state {
             ClassicGroupState::PreparingRebalance => self.try_complete_join(),
-            ClassicGroupState::Empty | ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => self.prepare_rebalance(),
+            ClassicGroupState::Empty
+            | ClassicGroupState::CompletingRebalance
+            | ClassicGroupState::Stable => self.prepare_rebalance(),
         }
     }
 

@@ -6,7 +6,7 @@ use ottla_wire::messages::{JoinGroupResponse, SyncGroupResponse};
 
 use super::join::Join;
 use super::rebalance::{failed_join, failed_sync};
-use super::{Draft, Member, ClassicGroupState};
+use super::{ClassicGroupState, Draft, Member};
 use crate::group::CauseKind;
 
 /// First version in which the response can tell the leader to keep the assignment (KIP-814).
@@ -31,7 +31,9 @@ impl Draft<'_> {
             // The leader's join response may have listed the old member ID, in which case the new
             // member would be assigned nothing.
             ClassicGroupState::CompletingRebalance => self.prepare_rebalance(),
-            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => self.try_complete_join(),
+            ClassicGroupState::PreparingRebalance | ClassicGroupState::Empty => {
+                self.try_complete_join()
+            }
         }
     }
 

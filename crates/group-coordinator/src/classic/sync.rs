@@ -13,7 +13,7 @@ use ottla_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use super::member::detached;
 use super::rebalance::failed_sync;
-use super::{ClassicGroup, Draft, Member, ClassicGroupState, PendingRequest};
+use super::{ClassicGroup, ClassicGroupState, Draft, Member, PendingRequest};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::request::{Caller, Response};

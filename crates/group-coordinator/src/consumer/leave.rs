@@ -57,7 +57,10 @@ impl GroupCoordinator {
 impl Draft<'_> {
     /// Returns the decision that removes the given members. The group is downgraded if only classic
     /// members remain.
-    pub(super) fn decide_removal(mut self, leaving: BTreeSet<String>) -> Decision<GroupCoordinator> {
+    pub(super) fn decide_removal(
+        mut self,
+        leaving: BTreeSet<String>,
+    ) -> Decision<GroupCoordinator> {
         if leaving.is_empty() {
             return self.into_decision();
         }

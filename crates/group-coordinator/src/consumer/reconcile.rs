@@ -14,7 +14,7 @@ use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::state::{Member, OwnedPartitions};
-use crate::modern::{Assignment, GroupEpoch, MemberState, GroupError};
+use crate::modern::{Assignment, GroupEpoch, GroupError, MemberState};
 
 /// The input for reconciling a member.
 pub(super) struct Reconciliation<'a, IsTaken> {
@@ -95,7 +95,8 @@ impl<IsTaken: Fn(Uuid, i32) -> bool> Reconciliation<'_, IsTaken> {
         let mut revoked = OwnedPartitions::new();
         for (topic, partitions) in &member.assigned {
             for (partition, since) in partitions {
-                let side = if self.is_in_target(*topic, *partition) { &mut kept } else { &mut revoked };
+                let side =
+                    if self.is_in_target(*topic, *partition) { &mut kept } else { &mut revoked };
                 side.entry(*topic).or_default().insert(*partition, *since);
             }
         }

@@ -37,8 +37,10 @@ impl Draft<'_> {
         let group = self.group.clone();
         self.update_member(before, updated);
         let have_topics_changed = updated.details.topics != before.details.topics;
-        let mut subscription =
-            SubscriptionChange { has_changed: have_topics_changed, bumps_epoch: have_topics_changed };
+        let mut subscription = SubscriptionChange {
+            has_changed: have_topics_changed,
+            bumps_epoch: have_topics_changed,
+        };
         let has_new_regex = self.change_regex(&group, before, updated, &mut subscription)?;
         if has_new_regex || !group.details.regexes.is_empty() {
             self.schedule_resolution(has_new_regex);
@@ -111,8 +113,11 @@ impl Draft<'_> {
                 Some(known) => known.topics != topics,
                 None => !topics.is_empty(),
             };
-            let resolved =
-                ResolvedRegex { topics, version: self.metadata.version(), resolved_at: self.wall_time };
+            let resolved = ResolvedRegex {
+                topics,
+                version: self.metadata.version(),
+                resolved_at: self.wall_time,
+            };
             self.write(self.group.regex_record(&regex, Some(resolved)));
         }
         let hash = self.topics_hash();

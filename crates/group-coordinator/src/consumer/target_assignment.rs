@@ -79,7 +79,9 @@ impl Draft<'_> {
             subscribed: &subscribed,
             has_subscription_changed,
             claimed,
-            is_owned_by_other: |topic, partition| self.group.is_owned_by_other(topic, partition, member_id),
+            is_owned_by_other: |topic, partition| {
+                self.group.is_owned_by_other(topic, partition, member_id)
+            },
         };
         let next = reconciliation.reconcile(&member)?;
         self.update_current(&member, &next);

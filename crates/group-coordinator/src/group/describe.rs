@@ -43,8 +43,7 @@ impl From<ListGroupsRequest> for GroupFilter {
 impl GroupFilter {
     fn matches(&self, group: &Group) -> bool {
         let state = group.state().name().to_lowercase();
-        let matches_type =
-            self.types.is_empty() || self.types.contains(group.state().group_type());
+        let matches_type = self.types.is_empty() || self.types.contains(group.state().group_type());
         matches_type && (self.states.is_empty() || self.states.contains(&state))
     }
 }

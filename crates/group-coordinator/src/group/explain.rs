@@ -34,13 +34,14 @@ impl GroupCoordinator {
                     ..rebalance.clone()
                 },
             );
-        let topics =
-            self.offsets().for_group(group.id()).into_iter().flatten().map(|(topic, partitions)| {
+        let topics = self.offsets().for_group(group.id()).into_iter().flatten().map(
+            |(topic, partitions)| {
                 let offsets = partitions.iter().map(|(partition, committed)| {
                     self.explain(group, topic, *partition, committed, now)
                 });
                 ExplainedTopic { name: topic.clone(), offsets: offsets.collect() }
-            });
+            },
+        );
         GroupExplanation {
             known_since_ms: self.started_at().map_or(NONE, |at| self.wall_time(at)),
             rebalances: rebalances.collect(),

@@ -7,7 +7,7 @@ use ottla_wire::messages::{
     ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, HeartbeatRequest, LeaveGroupRequest,
 };
 
-use crate::harness::{START_MS, GROUP, Harness, SESSION_MS, commit_request, join_request};
+use crate::harness::{GROUP, Harness, SESSION_MS, START_MS, commit_request, join_request};
 use crate::{Body, Config, GroupCounters, Response};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -184,7 +184,11 @@ fn explained_expiry_is_when_the_offset_is_removed() {
     let (member_id, join) = harness.join_new();
     harness.await_response(join);
     assert_eq!(harness.joined(join).generation_id, 1);
-    assert_eq!(offset(&mut harness).expires_at_ms, -1, "a rebalancing group is assumed to use every topic");
+    assert_eq!(
+        offset(&mut harness).expires_at_ms,
+        -1,
+        "a rebalancing group is assumed to use every topic"
+    );
     harness.sync_all(std::slice::from_ref(&member_id), 1);
     assert_eq!(offset(&mut harness).expires_at_ms, -1, "a member subscribes to the topic");
     harness.leave(leave(&member_id, ""));
@@ -218,7 +222,11 @@ fn consumption_rate_is_explained() {
     harness.advance(60_000);
     assert_eq!(offset(&mut harness).rate_millis, 0);
     let expected = GroupCounters { offset_commits: 0, ..GroupCounters::default() };
-    assert_eq!(harness.runner.machine().counters(), expected, "replayed records should not count as new work");
+    assert_eq!(
+        harness.runner.machine().counters(),
+        expected,
+        "replayed records should not count as new work"
+    );
     harness.commit("", -1, 1);
     assert_eq!(harness.runner.machine().counters().offset_commits, 1);
 }

@@ -178,7 +178,10 @@ impl Group {
             }
             Self::Consumer(group) => {
                 let older_epoch = group.validate_commit(committer, Some(api_version))?;
-                Ok(CommitPermit { session: None, older_epoch: older_epoch.map(OlderEpoch::Consumer) })
+                Ok(CommitPermit {
+                    session: None,
+                    older_epoch: older_epoch.map(OlderEpoch::Consumer),
+                })
             }
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
             Self::Streams(group) => {
@@ -209,7 +212,10 @@ impl Group {
             }
             Self::Consumer(group) => {
                 let older_epoch = group.validate_commit(committer, None)?;
-                Ok(CommitPermit { session: None, older_epoch: older_epoch.map(OlderEpoch::Consumer) })
+                Ok(CommitPermit {
+                    session: None,
+                    older_epoch: older_epoch.map(OlderEpoch::Consumer),
+                })
             }
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
             Self::Streams(group) => {

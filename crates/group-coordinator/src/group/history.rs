@@ -74,7 +74,13 @@ impl CauseKind {
     }
 
     /// Creates a cause attributed to the member with this member ID, client ID and host.
-    pub(crate) fn with_member(self, member_id: &str, client_id: &str, host: &str, reason: &str) -> Cause {
+    pub(crate) fn with_member(
+        self,
+        member_id: &str,
+        client_id: &str,
+        host: &str,
+        reason: &str,
+    ) -> Cause {
         Cause {
             kind: self.name().to_owned(),
             member_id: truncate(member_id),
@@ -140,7 +146,9 @@ impl GroupCounters {
             events.iter().filter(|event| predicate(event)).count() as u64
         };
         let started = || count(|event| matches!(event, RebalanceEvent::Started { .. }));
-        let ended = || count(|event| matches!(event, RebalanceEvent::Ended { members, .. } if *members > 0));
+        let ended = || {
+            count(|event| matches!(event, RebalanceEvent::Ended { members, .. } if *members > 0))
+        };
         match group {
             Some(Group::Consumer(_)) => Self { consumer_rebalances: started(), ..Self::default() },
             Some(Group::Streams(_)) => Self { streams_rebalances: started(), ..Self::default() },
@@ -255,10 +263,13 @@ mod tests {
         let long = "é".repeat(10_000);
         for at in 0..100 {
             for _ in 0..100 {
-                history.add(RebalanceEvent::Caused(CauseKind::MemberLeft.with_member(&long, &long, &long, &long)));
+                history.add(RebalanceEvent::Caused(
+                    CauseKind::MemberLeft.with_member(&long, &long, &long, &long),
+                ));
             }
             let cause = CauseKind::MemberLeft.with_member(&long, &long, &long, &long);
-            history.add(RebalanceEvent::Started { at: MonotonicMillis(at), causes: vec![cause; 100] });
+            history
+                .add(RebalanceEvent::Started { at: MonotonicMillis(at), causes: vec![cause; 100] });
         }
         let kept = summary(&history);
         assert_eq!((kept.len(), kept[0].0), (REBALANCES_MAX, 90), "{kept:?}");

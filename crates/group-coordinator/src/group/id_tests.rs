@@ -270,7 +270,11 @@ fn requests_to_a_share_group_are_rejected_as_kafka_rejects_them() {
 #[test]
 fn members_of_a_streams_group_commit_and_others_do_not() {
     let mut harness = after_failover([streams_group(1)]);
-    assert_eq!(harness.commit("", -1, 4), ErrorCode::None, "an admin client can commit offsets for an empty group");
+    assert_eq!(
+        harness.commit("", -1, 4),
+        ErrorCode::None,
+        "an admin client can commit offsets for an empty group"
+    );
     harness.rewrite(|log| log.extend(streams_member()));
     assert_eq!(harness.commit("", -1, 5), ErrorCode::UnknownMemberId);
     assert_eq!(harness.commit("somebody", 3, 5), ErrorCode::UnknownMemberId);

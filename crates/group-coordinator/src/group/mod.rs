@@ -24,7 +24,7 @@ mod tests;
 
 pub use describe::GroupFilter;
 pub use group_type::GroupState;
-pub(crate) use group_type::{RetentionStart, Group, CommitPermit};
+pub(crate) use group_type::{CommitPermit, Group, RetentionStart};
 pub use history::GroupCounters;
 pub(crate) use history::{CauseKind, RebalanceEvent, RebalanceHistory};
 pub(crate) use metadata::GroupSettings;

@@ -10,7 +10,7 @@ use ottla_wire::group_explanation::Cause;
 use super::{GroupEpoch, Member, MemberDetails, ModernGroup, Protocol};
 use crate::config::Config;
 use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
-use crate::group::{CauseKind, RebalanceEvent, Metadata};
+use crate::group::{CauseKind, Metadata, RebalanceEvent};
 use crate::record::{GroupRecord, Record, TargetMetadata};
 use crate::request::Response;
 
@@ -71,7 +71,12 @@ impl<'a, P: Protocol> Draft<'a, P> {
         member: &Member<P::Details>,
         reason: &str,
     ) {
-        self.causes.push(kind.with_member(&member.id, &member.client_id, &member.client_host, reason));
+        self.causes.push(kind.with_member(
+            &member.id,
+            &member.client_id,
+            &member.client_host,
+            reason,
+        ));
     }
 
     /// Records a rebalance cause that is not attributed to a member.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use ottla_state_machine::Millis;
 
-use super::{GroupEpoch, Member, MemberDetails, MemberState, Protocol, GroupError, SoftState};
+use super::{GroupEpoch, GroupError, Member, MemberDetails, MemberState, Protocol, SoftState};
 use crate::coordinator::GroupCoordinator;
 use crate::record::{GroupRecord, Record, TargetMetadata};
 

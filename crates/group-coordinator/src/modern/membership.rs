@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_wire::ErrorCode;
 
-use super::{Draft, GroupEpoch, Member, MemberDetails, ModernGroup, Protocol, GroupError};
+use super::{Draft, GroupEpoch, GroupError, Member, MemberDetails, ModernGroup, Protocol};
 
 impl<P: Protocol> ModernGroup<P> {
     /// Returns an existing member. If `instance_id` is set, the member must own that instance ID.

@@ -23,24 +23,24 @@
 //! - `error`: error codes with messages
 mod draft;
 mod epoch;
+mod error;
 mod group;
 mod heartbeat_interval;
 mod member;
 mod membership;
 mod offset_access;
 mod protocol;
-mod refusal;
 mod soft_state;
 mod target_assignment;
 mod timeouts;
 
 pub(crate) use draft::Draft;
 pub(crate) use epoch::GroupEpoch;
+pub(crate) use error::GroupError;
 pub(crate) use group::ModernGroup;
 pub(crate) use heartbeat_interval::interval_ms;
 pub(crate) use member::{Member, MemberState};
 pub(crate) use offset_access::{Committer, OlderEpoch};
 pub(crate) use protocol::{MemberDetails, Protocol, TopicProtocol};
-pub(crate) use error::GroupError;
 pub(crate) use soft_state::SoftState;
 pub(crate) use target_assignment::{Assignment, TargetUpdate, read_partitions};

@@ -35,7 +35,8 @@ impl<P: Protocol> Draft<'_, P> {
     pub(crate) fn is_metadata_stale(&self) -> bool {
         let topics_changed = self.metadata.topics_changed();
         let metadata_checked = self.group.soft.metadata_checked;
-        metadata_checked.is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
+        metadata_checked
+            .is_none_or(|(version, epoch)| version < topics_changed || self.group.epoch < epoch)
     }
 
     pub(crate) fn mark_metadata_checked(&mut self) {

@@ -21,7 +21,7 @@ use ottla_wire::messages::offset_commit_response::{
 use ottla_wire::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetCommitValue};
 
 use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
-use crate::group::{Group, GroupCounters, CommitPermit};
+use crate::group::{CommitPermit, Group, GroupCounters};
 use crate::record::Record;
 use crate::request::{Caller, Response};
 
@@ -40,7 +40,9 @@ impl GroupCoordinator {
             .and_then(|permit| self.check_partitions(&permit, &request.topics).map(|()| permit));
         let permit = match permitted {
             Ok(permit) => permit,
-            Err(error) => return Decision::answer(token, build_response(error_topics(request.topics, error))),
+            Err(error) => {
+                return Decision::answer(token, build_response(error_topics(request.topics, error)));
+            }
         };
         let committed_at = self.wall_time(now);
         let expires_at = match request.retention_time_ms {
@@ -50,7 +52,8 @@ impl GroupCoordinator {
         let mut decision = Decision::nothing();
         decision.touches.extend(self.soft_state_update(&permit, &request.group_id, now));
         let OffsetCommitRequest { group_id, topics, .. } = request;
-        let (records, topics) = self.commit(&group_id, topics, CommitTimes { committed_at, expires_at });
+        let (records, topics) =
+            self.commit(&group_id, topics, CommitTimes { committed_at, expires_at });
         let counters =
             GroupCounters { offset_commits: records.len() as u64, ..GroupCounters::default() };
         decision.touches.extend(SoftStateUpdate::add_counters(counters));
@@ -130,7 +133,12 @@ impl GroupCoordinator {
 
     /// Returns the soft state change for a commit, which creates a simple group or renews the
     /// member's session.
-    fn soft_state_update(&self, permit: &CommitPermit<'_>, group_id: &str, now: MonotonicMillis) -> Option<SoftStateUpdate> {
+    fn soft_state_update(
+        &self,
+        permit: &CommitPermit<'_>,
+        group_id: &str,
+        now: MonotonicMillis,
+    ) -> Option<SoftStateUpdate> {
         match (self.group(group_id), permit.session) {
             (None, _) => Some(SoftStateUpdate::put_group(Group::simple(group_id.to_owned(), None))),
             (Some(_), Some(member)) => Some(SoftStateUpdate::renew_session(group_id, member, now)),

@@ -157,7 +157,12 @@ impl Offsets {
         self.by_group.get(group_id)
     }
 
-    pub(crate) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
+    pub(crate) fn get(
+        &self,
+        group_id: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Option<&OffsetAndMetadata> {
         self.by_group.get(group_id)?.get(topic)?.get(&partition)
     }
 

@@ -9,7 +9,7 @@ use ottla_time::MonotonicMillis;
 
 use super::OffsetAndMetadata;
 use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
-use crate::group::{RetentionStart, Group, GroupCounters};
+use crate::group::{Group, GroupCounters, RetentionStart};
 use crate::record::Record;
 
 /// Maximum number of records per decision, because they are appended as one batch. Any remaining
@@ -78,7 +78,11 @@ impl GroupCoordinator {
     }
 
     /// Returns the wall-clock time at which an unused offset expires.
-    pub(crate) fn expires_at(&self, committed: &OffsetAndMetadata, expiry: RetentionStart) -> Millis {
+    pub(crate) fn expires_at(
+        &self,
+        committed: &OffsetAndMetadata,
+        expiry: RetentionStart,
+    ) -> Millis {
         let unused_since = match expiry {
             RetentionStart::SinceEmpty(at) => at,
             RetentionStart::SinceCommit => committed.committed_at,

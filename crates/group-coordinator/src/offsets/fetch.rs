@@ -191,7 +191,10 @@ fn is_same_topic(committed: Uuid, requested: Uuid) -> bool {
     committed == Uuid::ZERO || requested == Uuid::ZERO || committed == requested
 }
 
-fn response_partition(index: i32, committed: Option<&OffsetAndMetadata>) -> OffsetFetchResponsePartitions {
+fn response_partition(
+    index: i32,
+    committed: Option<&OffsetAndMetadata>,
+) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index: index,
         committed_offset: committed.map_or(NO_OFFSET, |committed| committed.offset),

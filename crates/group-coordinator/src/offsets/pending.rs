@@ -21,7 +21,12 @@ pub(crate) struct PendingOffsets {
 }
 
 impl PendingOffsets {
-    pub(super) fn insert(&mut self, producer_id: i64, key: &OffsetCommitKey, offset: OffsetAndMetadata) {
+    pub(super) fn insert(
+        &mut self,
+        producer_id: i64,
+        key: &OffsetCommitKey,
+        offset: OffsetAndMetadata,
+    ) {
         let partition = group_partition(key);
         self.producers.entry(partition.clone()).or_default().insert(producer_id);
         self.by_producer.entry(producer_id).or_default().insert(partition, offset);

@@ -75,7 +75,10 @@ impl GroupCoordinator {
     ) -> Result<Option<SoftStateUpdate>, ErrorCode> {
         let Some(group) = self.group(&request.group_id) else {
             return match request.generation_id_or_member_epoch {
-                ..0 => Ok(Some(SoftStateUpdate::put_group(Group::simple(request.group_id.clone(), None)))),
+                ..0 => Ok(Some(SoftStateUpdate::put_group(Group::simple(
+                    request.group_id.clone(),
+                    None,
+                )))),
                 0.. => Err(ErrorCode::GroupIdNotFound),
             };
         };

@@ -98,7 +98,11 @@ fn expected() -> Vec<(&'static str, Record)> {
 fn records_have_the_bytes_of_kafka() {
     for (name, record) in expected() {
         let (key, value) = golden(name);
-        assert_eq!(record.encode().expect("the value should encode"), (key.clone(), value.clone()), "{name}");
+        assert_eq!(
+            record.encode().expect("the value should encode"),
+            (key.clone(), value.clone()),
+            "{name}"
+        );
         assert_eq!(Record::decode(key, value).expect("the value should decode"), record, "{name}");
     }
 }

@@ -60,7 +60,8 @@ fn send(harness: &mut Harness, request: ShareGroupHeartbeatRequest) -> Heartbeat
 /// Returns the topic name, partition and start offset of each entry in a request.
 fn offsets(request: Option<&InitializeShareGroupStateRequest>) -> Vec<(&'static str, i32, i64)> {
     let topics = request.into_iter().flat_map(|request| &request.topics);
-    let name = |id| ["a", "b"].into_iter().find(|name| topic_id(name) == id).expect("a known topic");
+    let name =
+        |id| ["a", "b"].into_iter().find(|name| topic_id(name) == id).expect("a known topic");
     let mut offsets: Vec<_> = topics
         .flat_map(|topic| {
             let partitions = topic.partitions.iter();
@@ -238,7 +239,10 @@ fn heartbeats_are_rejected_as_kafka_rejects_them() {
     assert_eq!(error_for(heartbeat("m", 1, &["a"])), expected);
     assert_eq!(error_for(heartbeat("m", 0, &["a"])).0, ErrorCode::None);
     let full = "The share group has reached its maximum capacity of 1 members.";
-    assert_eq!(error_for(heartbeat("n", 0, &["a"])), rejected(ErrorCode::GroupMaxSizeReached, full));
+    assert_eq!(
+        error_for(heartbeat("n", 0, &["a"])),
+        rejected(ErrorCode::GroupMaxSizeReached, full)
+    );
     let (error, message) = error_for(heartbeat("m", 3, &[]));
     assert_eq!(error, ErrorCode::FencedMemberEpoch);
     assert!(
@@ -367,7 +371,9 @@ fn offsets_are_set_and_deleted_while_the_group_is_empty() {
 fn groups_are_deleted_after_their_state() {
     let mut harness = harness();
     join(&mut harness, "m", &["a", "b"]);
-    let Response::DeleteGroups(response) = delete_group(&mut harness) else { panic!("expected a rejection") };
+    let Response::DeleteGroups(response) = delete_group(&mut harness) else {
+        panic!("expected a rejection")
+    };
     assert_eq!(code(response.results[0].error_code), ErrorCode::NonEmptyGroup);
     send(&mut harness, heartbeat("m", -1, &[]));
     for _ in 0..2 {
@@ -379,7 +385,9 @@ fn groups_are_deleted_after_their_state() {
     }
     deleted(&mut harness, &["a", "b"]);
     let written = harness.log.len();
-    let Response::DeleteGroups(response) = delete_group(&mut harness) else { panic!("expected no remaining share state") };
+    let Response::DeleteGroups(response) = delete_group(&mut harness) else {
+        panic!("expected no remaining share state")
+    };
     assert_eq!(code(response.results[0].error_code), ErrorCode::None);
     assert_eq!(key_types(&harness.log[written..]), [(12, false), (15, false), (11, false)]);
     assert_eq!(code(describe(&mut harness).error_code), ErrorCode::GroupIdNotFound);
@@ -419,7 +427,9 @@ fn kafka_log_is_replayed() {
     let mut harness = Harness::new(Config::default());
     // Both members have their partitions.
     harness.rewrite(|mine| mine.extend(log[..17].iter().cloned()));
-    let Some(Group::Share(group)) = harness.machine().group("shared") else { panic!("expected the group to exist") };
+    let Some(Group::Share(group)) = harness.machine().group("shared") else {
+        panic!("expected the group to exist")
+    };
     assert_eq!((group.epoch.0, group.target_epoch.0, group.members.len()), (3, 3, 2));
     let member = |client_id: &str| {
         let member =
@@ -463,5 +473,8 @@ fn log_is_the_one_that_kafka_has_loaded() {
         format!("{} {value}\n", hex(key))
     };
     let written: String = harness.log_bytes().iter().map(line).collect();
-    assert!(written == LOADED_BY_KAFKA, "the log has changed; verify that Kafka can load it:\n{written}");
+    assert!(
+        written == LOADED_BY_KAFKA,
+        "the log has changed; verify that Kafka can load it:\n{written}"
+    );
 }

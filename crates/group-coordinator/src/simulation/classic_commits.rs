@@ -103,8 +103,11 @@ impl ClassicGroupRun {
     /// Delivers a commit from an old generation. It must be rejected, or it would overwrite newer
     /// offsets.
     pub(super) fn deliver_delayed(&mut self) {
-        let newest =
-            self.owners.keys().next_back().map(|(incarnation, generation, _)| (*incarnation, *generation));
+        let newest = self
+            .owners
+            .keys()
+            .next_back()
+            .map(|(incarnation, generation, _)| (*incarnation, *generation));
         let Some(at) = self.late.iter().position(|late| Some(late.since) < newest) else { return };
         let late = self.late.swap_remove(at);
         let Some(response) = self.call(late.version, late.body) else { return };

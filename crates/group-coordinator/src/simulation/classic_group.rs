@@ -14,8 +14,8 @@ use ottla_wire::messages::{
 };
 
 use super::classic_client::{ClassicClient, Phase};
-use super::classic_commits::{Fetched, DelayedCommit};
-use super::commits::{Ledger, AcknowledgedOffsets};
+use super::classic_commits::{DelayedCommit, Fetched};
+use super::commits::{AcknowledgedOffsets, Ledger};
 use crate::group::Group;
 use crate::harness::{GROUP, Harness, code, commit_request, heartbeat_request, sync_request};
 use crate::{Body, Config, Response};
@@ -162,7 +162,10 @@ impl ClassicGroupRun {
             let has_committed = self.commit(index, false);
             let has_work = matches!(&self.clients[index].phase,
                 Phase::Working { positions, .. } if !positions.is_empty());
-            assert!(has_committed || !has_work, "a member of a stable group should be able to commit");
+            assert!(
+                has_committed || !has_work,
+                "a member of a stable group should be able to commit"
+            );
         }
         // Abandoned requests also get a response, no later than the session and rebalance timeouts.
         self.advance(600_000);
@@ -357,7 +360,8 @@ impl ClassicGroupRun {
         let incarnation = self.incarnation();
         let owner = self.clients[index].owner();
         for partition in response.assignment.iter().map(|byte| i32::from(*byte)) {
-            let first = self.owners.entry((incarnation, generation, partition)).or_insert(owner.clone());
+            let first =
+                self.owners.entry((incarnation, generation, partition)).or_insert(owner.clone());
             assert_eq!(*first, owner, "partition {partition} in generation {generation}");
         }
         let assigned = response.assignment.iter().map(|byte| i32::from(*byte)).collect();
@@ -450,7 +454,11 @@ impl ClassicGroupRun {
             }
             Some(other) => panic!("unexpected response to a forged request: {other:?}"),
         };
-        assert_ne!(code(result), ErrorCode::None, "{member_id} with generation {generation} was accepted");
+        assert_ne!(
+            code(result),
+            ErrorCode::None,
+            "{member_id} with generation {generation} was accepted"
+        );
         assert_eq!(
             (self.harness.log.len(), self.harness.crashes),
             before,

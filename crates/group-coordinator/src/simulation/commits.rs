@@ -173,7 +173,10 @@ impl AcknowledgedOffsets {
         for (partition, offset) in fetched {
             let Some(offset) = offset else { continue };
             let known = self.0.entry(*partition).or_insert(0);
-            assert!(offset >= known, "fetched offset {offset} for partition {partition}, but {known} was committed");
+            assert!(
+                offset >= known,
+                "fetched offset {offset} for partition {partition}, but {known} was committed"
+            );
             *known = *offset;
         }
     }
@@ -205,12 +208,19 @@ impl Ledger {
     pub(super) fn check(&self, acknowledged: &AcknowledgedOffsets, coordinator: &GroupCoordinator) {
         for (partition, acknowledged) in &acknowledged.0 {
             let kept = self.committed.get(partition).map_or(0, |(_, offset)| *offset);
-            assert!(kept >= *acknowledged, "partition {partition} lost acknowledged offset {acknowledged}");
+            assert!(
+                kept >= *acknowledged,
+                "partition {partition} lost acknowledged offset {acknowledged}"
+            );
         }
         let known: Vec<(i32, i64)> =
             coordinator.committed_offsets().map(|each| (each.partition, each.offset)).collect();
         let logged = self.committed.iter().map(|(partition, (_, offset))| (*partition, *offset));
-        assert_eq!(known, logged.collect::<Vec<_>>(), "the coordinator's offsets should match the log");
+        assert_eq!(
+            known,
+            logged.collect::<Vec<_>>(),
+            "the coordinator's offsets should match the log"
+        );
     }
 
     fn apply_record(&mut self, record: &Record) {

@@ -39,8 +39,14 @@ impl Group {
             }
             ShareRecord::Member(KeyedRecord { key, value: None }) => {
                 let epoch = self.members.remove(&key.member_id);
-                assert!(epoch.is_none_or(|epoch| epoch == NONE), "{offset}: the member still has an assignment");
-                assert!(!self.targets.contains(&key.member_id), "{offset}: the member still has a target assignment");
+                assert!(
+                    epoch.is_none_or(|epoch| epoch == NONE),
+                    "{offset}: the member still has an assignment"
+                );
+                assert!(
+                    !self.targets.contains(&key.member_id),
+                    "{offset}: the member still has a target assignment"
+                );
             }
             ShareRecord::CurrentMember(KeyedRecord { key, value: Some(value) }) => {
                 self.members.insert(key.member_id.clone(), value.member_epoch);
@@ -62,7 +68,10 @@ impl Group {
                 self.target_epoch = NONE;
             }
             ShareRecord::Group(KeyedRecord { value: None, .. }) => {
-                assert!(self.members.is_empty() && self.targets.is_empty(), "{offset}: the group still has members");
+                assert!(
+                    self.members.is_empty() && self.targets.is_empty(),
+                    "{offset}: the group still has members"
+                );
                 assert_eq!(self.target_epoch, NONE, "{offset}: the group still has a target epoch");
                 return false;
             }

@@ -170,6 +170,7 @@ pub(super) fn read(assignment: &Bytes) -> BTreeSet<i32> {
     if assignment.is_empty() {
         return BTreeSet::new();
     }
-    let assignment: ConsumerProtocolAssignment = decode_numbered(assignment).expect("the value should decode");
+    let assignment: ConsumerProtocolAssignment =
+        decode_numbered(assignment).expect("the value should decode");
     assignment.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
 }

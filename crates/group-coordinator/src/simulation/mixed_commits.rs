@@ -2,7 +2,7 @@
 
 use ottla_wire::ErrorCode;
 
-use super::commits::{Ledger, Commit, Transaction, error_of, fetch, fetched};
+use super::commits::{Commit, Ledger, Transaction, error_of, fetch, fetched};
 use super::mixed_client::{Protocol, TOPIC};
 use super::mixed_group::{MixedGroup, PARTITIONS_MAX};
 use crate::group::Group;
@@ -47,7 +47,12 @@ impl MixedGroup {
         let memberships_lost = client.memberships_lost;
         let is_transactional = faults && client.transaction.is_none() && self.rng.one_in(3);
         if faults && self.rng.one_in(8) {
-            return self.late.push(DelayedCommit { index, memberships_lost, commit, is_transactional });
+            return self.late.push(DelayedCommit {
+                index,
+                memberships_lost,
+                commit,
+                is_transactional,
+            });
         }
         let (version, body) = commit.request(is_transactional.then_some(producer));
         let reply = self.call(version, body);

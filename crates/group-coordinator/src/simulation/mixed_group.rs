@@ -179,7 +179,10 @@ impl MixedGroup {
             let before = self.commits;
             let works = !self.clients[index].owned.is_empty();
             self.commit(index, false);
-            assert!(self.commits > before || !works, "a member of a stable group should be able to commit");
+            assert!(
+                self.commits > before || !works,
+                "a member of a stable group should be able to commit"
+            );
         }
         self.check_offsets();
     }
@@ -303,7 +306,9 @@ impl MixedGroup {
             request = self.clients[index].heartbeat(true);
         }
         match self.call(1, Body::ConsumerGroupHeartbeat(request)) {
-            Some(Response::ConsumerGroupHeartbeat(response)) => self.handle_heartbeat(index, &response),
+            Some(Response::ConsumerGroupHeartbeat(response)) => {
+                self.handle_heartbeat(index, &response)
+            }
             Some(other) => panic!("expected a heartbeat response: {other:?}"),
             // The coordinator may have changed the assignment: the member sends a full heartbeat next.
             None => {

@@ -92,7 +92,9 @@ fn compact(log: &[Record], end: usize, is_late: bool) -> Vec<usize> {
 fn groups(coordinator: &GroupCoordinator) -> Vec<HardState<'_>> {
     let mut groups = hard_state(coordinator);
     groups.retain(|hard| match hard {
-        HardState::Classic(_, _, record) => !record.protocol_type.is_empty() || record.generation > 0,
+        HardState::Classic(_, _, record) => {
+            !record.protocol_type.is_empty() || record.generation > 0
+        }
         HardState::Consumer(_) | HardState::Share(_) | HardState::Streams(_) => true,
         HardState::Offset(_) => false,
     });

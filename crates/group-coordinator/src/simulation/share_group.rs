@@ -304,7 +304,11 @@ impl ShareGroupRun {
             Response::ShareGroupDescribe(mut response) => response.groups.remove(0),
             other => panic!("expected a describe response, got {other:?}"),
         };
-        assert_eq!(described.members.len(), self.clients.len(), "all other members should have expired");
+        assert_eq!(
+            described.members.len(),
+            self.clients.len(),
+            "all other members should have expired"
+        );
         let mut owners: BTreeMap<(Uuid, i32), usize> = BTreeMap::new();
         for client in &self.clients {
             assert_eq!(client.epoch, described.assignment_epoch);

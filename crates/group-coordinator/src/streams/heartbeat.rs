@@ -15,7 +15,7 @@ use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::streams_group_heartbeat_response::{Status, TaskIds};
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::state::{Draft, Member, StreamsGroupState, Streams, StreamsGroup};
+use super::state::{Draft, Member, Streams, StreamsGroup, StreamsGroupState};
 use super::status::{MISSING_CLIENT_TAGS, SHUTDOWN_APPLICATION, STALE_TOPOLOGY, status};
 use super::tasks::{TaskId, Tasks, by_subtopology, task_ids};
 use super::validation::error_response;
@@ -188,7 +188,10 @@ impl Draft<'_> {
     /// Returns the heartbeat interval, which is shorter than Kafka's while the group is waiting for
     /// topics, assigning or reconciling.
     fn heartbeat_interval_ms(&self) -> i32 {
-        let is_rebalancing = matches!(self.group.state(), StreamsGroupState::Assigning | StreamsGroupState::Reconciling);
+        let is_rebalancing = matches!(
+            self.group.state(),
+            StreamsGroupState::Assigning | StreamsGroupState::Reconciling
+        );
         let rebalancing_for = is_rebalancing.then(|| match self.group.target_since {
             0 => 0,
             since => self.wall_time.saturating_sub(since),

@@ -12,7 +12,7 @@ use ottla_wire::ErrorCode;
 
 use super::state::{Member, StreamsGroup};
 use super::tasks::{OwnedTasks, TaskId, Tasks};
-use crate::modern::{GroupEpoch, MemberState, GroupError};
+use crate::modern::{GroupEpoch, GroupError, MemberState};
 
 /// The input for reconciling a member.
 pub(super) struct Reconciliation<'a> {
@@ -90,7 +90,8 @@ impl Reconciliation<'_> {
         for task in assigned.warmup.iter().filter(is_promoted) {
             warmup.lost.remove(task);
         }
-        let revoking = OwnedTasks { active: active.lost, standby: standby.lost, warmup: warmup.lost };
+        let revoking =
+            OwnedTasks { active: active.lost, standby: standby.lost, warmup: warmup.lost };
         let must_revoke = !revoking.is_empty() && self.still_has(&revoking);
         // The member keeps its standby or warm-up copy until the active task is granted.
         let waits_for_grant = |task: &&TaskId| {
@@ -99,7 +100,8 @@ impl Reconciliation<'_> {
         standby.kept.extend(assigned.standby.iter().filter(waits_for_grant).cloned());
         warmup.kept.extend(assigned.warmup.iter().filter(waits_for_grant).cloned());
         if must_revoke {
-            let kept = OwnedTasks { active: active.kept, standby: standby.kept, warmup: warmup.kept };
+            let kept =
+                OwnedTasks { active: active.kept, standby: standby.kept, warmup: warmup.kept };
             return Member {
                 state: MemberState::Unrevoked,
                 previous_epoch: member.epoch,
@@ -116,7 +118,11 @@ impl Reconciliation<'_> {
             state: if waits { MemberState::Unreleased } else { MemberState::Stable },
             previous_epoch: member.epoch,
             epoch: self.group.target_epoch,
-            assigned: OwnedTasks { active: active.kept, standby: standby.kept, warmup: warmup.kept },
+            assigned: OwnedTasks {
+                active: active.kept,
+                standby: standby.kept,
+                warmup: warmup.kept,
+            },
             revoking: OwnedTasks::default(),
             ..member.clone()
         }

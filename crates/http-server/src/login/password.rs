@@ -38,7 +38,8 @@ impl Password {
     pub fn matches(&self, provided: &str) -> bool {
         match self {
             Self::Plain(text) => {
-                let digests = (Sha256::digest(text.as_bytes()), Sha256::digest(provided.as_bytes()));
+                let digests =
+                    (Sha256::digest(text.as_bytes()), Sha256::digest(provided.as_bytes()));
                 digests.0.as_slice().ct_eq(digests.1.as_slice()).into()
             }
             Self::Md5(hash) => Md5::digest(provided.as_bytes()).as_slice().ct_eq(hash).into(),

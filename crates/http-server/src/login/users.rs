@@ -67,7 +67,8 @@ impl Users {
     /// Reads the file specified by a login module.
     pub fn from_module(module: &LoginModule) -> Result<Self, String> {
         let class = module.class.trim();
-        let has_roles = class.starts_with("org.eclipse.jetty.") && class.ends_with(JETTY_MODULE_SUFFIX);
+        let has_roles =
+            class.starts_with("org.eclipse.jetty.") && class.ends_with(JETTY_MODULE_SUFFIX);
         if !has_roles && class != APACHE_MODULE {
             return Err(format!(
                 "the login module {class} is not supported\n  hint: use {APACHE_MODULE} or \

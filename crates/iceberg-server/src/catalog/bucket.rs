@@ -101,7 +101,12 @@ impl Catalog for BucketCatalog {
         Ok(version)
     }
 
-    async fn commit(&self, name: &str, base: &TableVersion, commit: &Commit) -> Result<TableVersion, Error> {
+    async fn commit(
+        &self,
+        name: &str,
+        base: &TableVersion,
+        commit: &Commit,
+    ) -> Result<TableVersion, Error> {
         let applied = base
             .table
             .apply(commit, &base.location, now_ms())

@@ -79,8 +79,10 @@ impl ExternalCatalog {
         // treated as orphans of the new table.
         let location = self.store.url(&format!("{ROOT}foreign/{name}-{:08x}", random() as u32));
         let table = TableMetadata::create_request(name, Some(&location), mode);
-        let version =
-            self.request(&self.tables_uri().await?, Some(&table)).await?.into_version("a new table")?;
+        let version = self
+            .request(&self.tables_uri().await?, Some(&table))
+            .await?
+            .into_version("a new table")?;
         tracing::info!(topic = name, at = version.table.location, "created an Iceberg table");
         Ok(version)
     }
@@ -161,8 +163,15 @@ impl Catalog for ExternalCatalog {
         }
     }
 
-    async fn commit(&self, name: &str, _: &TableVersion, commit: &Commit) -> Result<TableVersion, Error> {
-        self.request(&self.table_uri(name).await?, Some(&json!(commit))).await?.into_version("a commit")
+    async fn commit(
+        &self,
+        name: &str,
+        _: &TableVersion,
+        commit: &Commit,
+    ) -> Result<TableVersion, Error> {
+        self.request(&self.table_uri(name).await?, Some(&json!(commit)))
+            .await?
+            .into_version("a commit")
     }
 }
 

@@ -42,7 +42,8 @@ pub(super) async fn route(rest: &RestState, request: Request) -> Result<Response
     if head.method == Method::POST && path == ["v1", "oauth", "tokens"] {
         return Ok(token(rest, &head, body).await);
     }
-    let user = rest.users.authenticate(Credentials::from_headers(&head.headers), peer(&head)).await?;
+    let user =
+        rest.users.authenticate(Credentials::from_headers(&head.headers), peer(&head)).await?;
     let found = match (&head.method, &path[..]) {
         // Accept and discard the scan metrics that clients report.
         (&Method::POST, ["v1", "namespaces", _, "tables", _, "metrics"]) => None,
@@ -63,7 +64,12 @@ pub(super) async fn route(rest: &RestState, request: Request) -> Result<Response
     })
 }
 
-async fn read(rest: &RestState, user: &User, path: &[&str], query: &str) -> Result<Value, RestError> {
+async fn read(
+    rest: &RestState,
+    user: &User,
+    path: &[&str],
+    query: &str,
+) -> Result<Value, RestError> {
     match *path {
         ["v1", "config"] => Ok(json!({"defaults": {}, "overrides": {}, "endpoints": ENDPOINTS})),
         ["v1", "namespaces"] => match parameter(&parameters(query), "parent") {

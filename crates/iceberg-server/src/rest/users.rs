@@ -14,11 +14,11 @@ use ottla_client::wire::messages::MetadataRequest;
 use ottla_client::wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_client::{ClientConfig, Cluster, Target};
 use ottla_cluster_view::Properties;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::logins::{
     BEARER, LoginThrottle, Mechanism, PendingLogins, bearer_settings, can_authenticate,
     is_bearer_token,
 };
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 use parking_lot::Mutex;
 
@@ -136,7 +136,11 @@ impl Users {
         self.accepts_tokens || !self.mechanisms.is_empty()
     }
 
-    pub async fn authenticate(&self, credentials: Option<Credentials>, peer: IpAddr) -> Result<User, RestError> {
+    pub async fn authenticate(
+        &self,
+        credentials: Option<Credentials>,
+        peer: IpAddr,
+    ) -> Result<User, RestError> {
         if !self.requires_authentication() {
             return User::new(self.client.clone());
         }
@@ -147,7 +151,9 @@ impl Users {
                 let found = self.by_password(&credentials, user, password, peer).await?;
                 (format!("User:{}", visible(user)), found)
             }
-            Credentials::Token(token) => ("BearerToken".to_owned(), self.by_token(&credentials, token).await?),
+            Credentials::Token(token) => {
+                ("BearerToken".to_owned(), self.by_token(&credentials, token).await?)
+            }
         };
         user.ok_or_else(|| {
             // Log the client's address here, because brokers see only the catalog's address.
@@ -166,7 +172,11 @@ impl Users {
         token
     }
 
-    async fn by_token(&self, credentials: &Credentials, token: &str) -> Result<Option<User>, RestError> {
+    async fn by_token(
+        &self,
+        credentials: &Credentials,
+        token: &str,
+    ) -> Result<Option<User>, RestError> {
         if let Some(settings) = self.cached(credentials)
             && let Some(user) = self.verify_cached(credentials, settings).await?
         {
@@ -225,7 +235,9 @@ impl Users {
         for mechanism in &self.mechanisms {
             let settings = mechanism.settings(&self.client, name, password, false);
             let checked = User::verify(settings).await;
-            if let Some(user) = checked.inspect_err(|_| self.throttle.lock().cancel_attempt(name, peer))? {
+            if let Some(user) =
+                checked.inspect_err(|_| self.throttle.lock().cancel_attempt(name, peer))?
+            {
                 self.throttle.lock().record_success(name, peer);
                 return Ok(Some(user));
             }
@@ -259,8 +271,9 @@ impl Users {
             let has_many =
                 cache.values().filter(|(other, _)| *other == settings).count() >= USER_ENTRIES_MAX;
             let candidates = cache.iter().filter(|(_, (other, _))| !has_many || *other == settings);
-            let oldest =
-                candidates.min_by_key(|(_, (_, since))| *since).map(|(credentials, _)| credentials.clone());
+            let oldest = candidates
+                .min_by_key(|(_, (_, since))| *since)
+                .map(|(credentials, _)| credentials.clone());
             oldest.and_then(|oldest| cache.remove(&oldest));
         }
         cache.insert(credentials, (settings, Instant::now()));
@@ -288,8 +301,9 @@ mod tests {
         let settings = |user: &str| Properties::from([("user".to_owned(), user.to_owned())]);
         let bob_token = Credentials::Token("bob".to_owned());
         users.add_to_cache(bob_token.clone(), settings("bob"));
-        let ann_tokens = (1..CACHE_ENTRIES_MAX)
-            .map(|index| (Credentials::Token(index.to_string()), (settings("ann"), Instant::now())));
+        let ann_tokens = (1..CACHE_ENTRIES_MAX).map(|index| {
+            (Credentials::Token(index.to_string()), (settings("ann"), Instant::now()))
+        });
         users.cache.lock().extend(ann_tokens);
         users.add_to_cache(Credentials::Token("one more".to_owned()), settings("ann"));
         let cache = users.cache.lock();

@@ -108,12 +108,16 @@ async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once()
             repeated: one_in,
             late_max,
         });
-        let (first, second) = tokio::join!(run_crashing_writer(&store, &dice), run_crashing_writer(&store, &dice));
+        let (first, second) =
+            tokio::join!(run_crashing_writer(&store, &dice), run_crashing_writer(&store, &dice));
         store.set_faults(Faults::default());
         advance(late_max).await;
         let end = write(&mut open(&store).await.expect("opened"), 1).await.expect("committed");
         assert_eq!(checked_rows(&store).await, end);
-        assert!(first.max(second) < end, "committed offsets {first} and {second} should be below end offset {end}");
+        assert!(
+            first.max(second) < end,
+            "committed offsets {first} and {second} should be below end offset {end}"
+        );
         all += end;
     }
     assert!(rounds == 1 || all > 3 * rounds, "only {all} rows were written");

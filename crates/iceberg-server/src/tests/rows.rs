@@ -33,10 +33,12 @@ pub async fn rows(store: &dyn ObjectStore, table: &TableMetadata) -> Vec<Row> {
     let files = Stored(store);
     let current = TableMetadata { snapshots, ..table.clone() };
     let listing = locations.iter().map(|location| (location.clone(), 0)).collect();
-    let others = maintenance::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
+    let others =
+        maintenance::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
     let mut rows = Vec::new();
     for location in locations.iter().filter(|location| !others.contains(location)) {
-        for row in Reader::new(files.read(location).await.expect("a file")).expect("valid Parquet") {
+        for row in Reader::new(files.read(location).await.expect("a file")).expect("valid Parquet")
+        {
             let mut row = row.expect("a row");
             let Value::Struct(kafka) = row.remove(0) else { panic!("expected a struct: {row:?}") };
             let [Value::Int(partition), Value::Long(offset), ..] = kafka[..] else {

@@ -62,7 +62,8 @@ impl Election {
     pub fn join(client: &ClientConfig, local: Member, job: Job) -> Self {
         let (members_sender, members) = watch::channel(Vec::new());
         let (stop, stopped) = oneshot::channel();
-        let membership_task = tokio::spawn(maintain_membership(client.clone(), local, members_sender, job, stopped));
+        let membership_task =
+            tokio::spawn(maintain_membership(client.clone(), local, members_sender, job, stopped));
         Self { local, members, stop, membership_task }
     }
 

@@ -14,7 +14,7 @@ use ottla_supervision::JobMonitor;
 use super::memory::MemoryBudget;
 use crate::catalog::{Catalog, TableVersion, now_ms, random};
 use crate::error::{Error, Outage};
-use crate::files::{TableFiles, TableDirectory};
+use crate::files::{TableDirectory, TableFiles};
 use crate::topics::TableTopic;
 
 /// Uncommitted files are abandoned at this age, well before they could be deleted as orphans.
@@ -53,7 +53,9 @@ impl Table {
         let version = catalog.open(&name, source.mode).await?;
         let directory = TableDirectory::new(Arc::clone(&store), &version.table.location)?;
         let files = Arc::new(TableFiles { directory, topic: name.clone(), jobs: jobs.clone() });
-        if Progress::from_table(&version.table).is_some_and(|found| found.topic_id != source.topic_id) {
+        if Progress::from_table(&version.table)
+            .is_some_and(|found| found.topic_id != source.topic_id)
+        {
             tracing::warn!(
                 topic = name,
                 "the Iceberg table has rows of an earlier topic of this name: they stay, and all new records are added"
@@ -89,7 +91,8 @@ impl Table {
     pub async fn commit(&mut self) -> Result<(), Error> {
         let mut outage = Outage::new(&self.name, "commit", &self.files.jobs);
         loop {
-            let permit = if self.has_upserts { Some(self.memory.acquire_file_permit().await) } else { None };
+            let permit =
+                if self.has_upserts { Some(self.memory.acquire_file_permit().await) } else { None };
             let planned = self.writer.commit(&self.version.table, now_ms()).await?;
             drop(permit);
             let Some(commit) = planned else { break };
@@ -126,7 +129,8 @@ impl Table {
         for _ in 0..MERGES_PER_ROUND {
             let permit = self.memory.acquire_file_permit().await;
             let table = &self.version.table;
-            let planned = maintenance::merge_files(&*files, table, limits, random(), now_ms()).await?;
+            let planned =
+                maintenance::merge_files(&*files, table, limits, random(), now_ms()).await?;
             drop(permit);
             let Some(commit) = planned else { break };
             self.commit_once(&commit).await?;
@@ -136,7 +140,8 @@ impl Table {
         if let Some(commit) = plan.await? {
             self.commit_once(&commit).await?;
         }
-        if let Some(expiry) = maintenance::expire(&*files, &self.version.table, limits, now_ms()).await?
+        if let Some(expiry) =
+            maintenance::expire(&*files, &self.version.table, limits, now_ms()).await?
         {
             self.commit_once(&expiry.commit).await?;
             files.directory.delete(&expiry.unused).await?;
@@ -149,7 +154,8 @@ impl Table {
         let listing = self.files.directory.list().await?;
         self.reload().await?;
         let TableVersion { location, table } = &self.version;
-        let orphans = maintenance::orphans(&*self.files, table, location, listing, now_ms()).await?;
+        let orphans =
+            maintenance::orphans(&*self.files, table, location, listing, now_ms()).await?;
         if !orphans.is_empty() {
             let topic = &self.name;
             let files = orphans.len();

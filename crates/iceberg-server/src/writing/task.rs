@@ -18,7 +18,7 @@ use super::reader::TopicReader;
 use super::schedule::Schedule;
 use super::table::Table;
 use super::{Shared, schemas};
-use crate::error::{COMMIT, Error, Outage, PARTITIONING, MAINTENANCE};
+use crate::error::{COMMIT, Error, MAINTENANCE, Outage, PARTITIONING};
 use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
 /// Time after which a reopened table that has nothing to commit is considered recovered.

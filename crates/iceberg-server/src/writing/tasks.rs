@@ -39,8 +39,9 @@ impl Tasks {
     /// Aborts the task of a table that has moved to another node. That node rereads the pending
     /// records.
     pub fn hand_over(&mut self, topic: &TableTopic) {
-        let is_same_topic =
-            |running: &RunningTask| running.settings.borrow().source.topic_id == topic.source.topic_id;
+        let is_same_topic = |running: &RunningTask| {
+            running.settings.borrow().source.topic_id == topic.source.topic_id
+        };
         if self.running.get(&topic.name).is_some_and(is_same_topic)
             && let Some(running) = self.running.remove(&topic.name)
         {

@@ -87,7 +87,7 @@ fn extend_struct(
         let placement = widen(&mut columns[index].kind, &kind, innermost, last_id, last_legacy_id);
         indexes.push(Some((index, placement)));
     }
-    Placement::Struct { width: columns.len(), places: indexes }
+    Placement::Struct { width: columns.len(), positions: indexes }
 }
 
 fn new_column(name: &str, form: &ColumnForm, last_id: &mut i32) -> Field {

@@ -29,13 +29,18 @@ fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, St
     Ok(match (step, json) {
         (DecodeStep::Wrapped(step), json) => Value::Struct(vec![value(step, json, budget)?]),
         (_, Json::Null) => Value::Null,
-        (DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step), json) => value(step, json, budget)?,
+        (DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step), json) => {
+            value(step, json, budget)?
+        }
         (DecodeStep::Json(_), json) => text(&json, budget)?,
         (DecodeStep::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
-        (DecodeStep::Long, Json::Number(digits)) => Value::Long(integer(&digits).ok_or_else(mismatch)?),
-        (DecodeStep::Date | DecodeStep::Time(_) | DecodeStep::Timestamp(_), Json::Number(digits)) => {
-            temporal_value(step, integer(&digits).ok_or_else(mismatch)?)?
+        (DecodeStep::Long, Json::Number(digits)) => {
+            Value::Long(integer(&digits).ok_or_else(mismatch)?)
         }
+        (
+            DecodeStep::Date | DecodeStep::Time(_) | DecodeStep::Timestamp(_),
+            Json::Number(digits),
+        ) => temporal_value(step, integer(&digits).ok_or_else(mismatch)?)?,
         (DecodeStep::Double, Json::Number(digits)) => {
             let number = digits.parse().ok().filter(|number: &f64| number.is_finite());
             Value::Double(number.ok_or_else(mismatch)?)
@@ -115,7 +120,9 @@ fn has_type(step: &DecodeStep, json: &Json) -> bool {
         (DecodeStep::Record { fields, .. }, Json::Object(members)) => members
             .iter()
             .all(|(name, json)| fields.get(name).is_none_or(|step| has_type(step, json))),
-        (DecodeStep::Array(step), Json::Array(items)) => items.iter().all(|item| has_type(step, item)),
+        (DecodeStep::Array(step), Json::Array(items)) => {
+            items.iter().all(|item| has_type(step, item))
+        }
         (DecodeStep::Map(step), Json::Object(members)) => {
             members.iter().all(|(_, json)| has_type(step, json))
         }

@@ -61,7 +61,12 @@ impl Placement {
         }
     }
 
-    fn map_value(&self, value: Value, budget: &mut Budget, placeholder: &str) -> Result<Value, String> {
+    fn map_value(
+        &self,
+        value: Value,
+        budget: &mut Budget,
+        placeholder: &str,
+    ) -> Result<Value, String> {
         Ok(match (self, value) {
             (Self::Widened, Value::Int(number)) => Value::Long(number.into()),
             (Self::Widened, Value::Float(number)) => Value::Double(number.into()),
@@ -99,7 +104,8 @@ impl Placement {
             }
             (Self::Map { leaves, value: placement }, Value::Map(entries)) => {
                 budget.spend_values(entries.len().saturating_mul(*leaves))?;
-                let entry = |(key, value)| Ok((key, placement.map_value(value, budget, placeholder)?));
+                let entry =
+                    |(key, value)| Ok((key, placement.map_value(value, budget, placeholder)?));
                 Value::Map(entries.into_iter().map(entry).collect::<Result<_, String>>()?)
             }
             (_, value) => value,

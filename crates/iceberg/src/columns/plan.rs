@@ -183,20 +183,31 @@ impl<'a> Planner<'a> {
             Kind::Array(item) | Kind::Entries(item) => {
                 let PlannedType { kind, step, conversion } =
                     self.plan_inner(Segment::Element, *item)?;
-                PlannedType { kind: Type::list(kind), step: DecodeStep::Array(Box::new(step)), conversion }
+                PlannedType {
+                    kind: Type::list(kind),
+                    step: DecodeStep::Array(Box::new(step)),
+                    conversion,
+                }
             }
             Kind::Map { key, value } => {
                 let key = self.plan(*key)?.kind;
                 let PlannedType { kind, step, conversion } =
                     self.plan_inner(Segment::MapValue, *value)?;
-                PlannedType { kind: Type::map(key, kind), step: DecodeStep::Map(Box::new(step)), conversion }
+                PlannedType {
+                    kind: Type::map(key, kind),
+                    step: DecodeStep::Map(Box::new(step)),
+                    conversion,
+                }
             }
             // Parquet has no empty struct.
             Kind::Record(record)
                 if !record.fields.is_empty() || self.ancestors.len() == 1 && !self.is_json() =>
             {
                 let planned = self.record(record)?;
-                self.checked(PlannedType { conversion: self.struct_conversion(id, record), ..planned })
+                self.checked(PlannedType {
+                    conversion: self.struct_conversion(id, record),
+                    ..planned
+                })
             }
             _ => PlannedType::json(id),
         })
@@ -214,7 +225,10 @@ impl<'a> Planner<'a> {
     fn checked(&self, planned: PlannedType) -> PlannedType {
         match planned.conversion {
             Some(conversion) if self.is_conditional && conversion != Conversion::Json => {
-                PlannedType { step: DecodeStep::Convertible(conversion, Box::new(planned.step)), ..planned }
+                PlannedType {
+                    step: DecodeStep::Convertible(conversion, Box::new(planned.step)),
+                    ..planned
+                }
             }
             _ => planned,
         }
@@ -370,14 +384,19 @@ impl<'a> Planner<'a> {
             Kind::UInt64 => {
                 PlannedType::new(Primitive::Decimal { precision: 20, scale: 0 }, DecodeStep::Long)
             }
-            Kind::Float32 if !self.is_json() => PlannedType::new(Primitive::Float, DecodeStep::Float),
+            Kind::Float32 if !self.is_json() => {
+                PlannedType::new(Primitive::Float, DecodeStep::Float)
+            }
             Kind::Float32 | Kind::Float64 | Kind::ExactNumber => match digits(meaning) {
-                Some(digits) if self.is_json() => PlannedType::new(Primitive::Double, DecodeStep::Digits)
-                    .converted(Conversion::Decimal(Encoding::Digits, digits)),
+                Some(digits) if self.is_json() => {
+                    PlannedType::new(Primitive::Double, DecodeStep::Digits)
+                        .converted(Conversion::Decimal(Encoding::Digits, digits))
+                }
                 _ => PlannedType::new(Primitive::Double, DecodeStep::Double),
             },
             Kind::String if meaning == Some(Meaning::ZonedTimestamp) => {
-                PlannedType::new(Primitive::String, DecodeStep::String).converted(Conversion::Timestamp)
+                PlannedType::new(Primitive::String, DecodeStep::String)
+                    .converted(Conversion::Timestamp)
             }
             Kind::String => PlannedType::new(Primitive::String, DecodeStep::String),
             Kind::Bytes if self.is_json() => {
@@ -432,22 +451,30 @@ fn temporal(meaning: Meaning) -> Option<PlannedType> {
         Meaning::Time(unit) => {
             PlannedType::new(Primitive::Time, DecodeStep::Time(unit)).converted(Conversion::Time)
         }
-        Meaning::LocalTimestamp(unit) => PlannedType::new(Primitive::Timestamp, DecodeStep::Timestamp(unit)),
-        Meaning::Timestamp(unit) => PlannedType::new(Primitive::Timestamptz, DecodeStep::Timestamp(unit)),
+        Meaning::LocalTimestamp(unit) => {
+            PlannedType::new(Primitive::Timestamp, DecodeStep::Timestamp(unit))
+        }
+        Meaning::Timestamp(unit) => {
+            PlannedType::new(Primitive::Timestamptz, DecodeStep::Timestamp(unit))
+        }
         Meaning::ZonedTimestamp | Meaning::Decimal { .. } | Meaning::Json => return None,
     })
 }
 
 /// Plans an Avro or Protobuf bytes type. `size` is set for fixed-length types.
 fn binary(declared: &model::Type, size: Option<u64>) -> PlannedType {
-    let bytes = PlannedType::new(Primitive::Binary, size.map_or(DecodeStep::Bytes, DecodeStep::Fixed));
+    let bytes =
+        PlannedType::new(Primitive::Binary, size.map_or(DecodeStep::Bytes, DecodeStep::Fixed));
     let Some(digits) = digits(declared.meaning()) else { return bytes };
     let is_avro = declared.logical.is_some_and(|one| one.vocabulary == model::Vocabulary::Avro);
     let precision = digits.precision.and_then(|precision| u8::try_from(precision).ok());
     let scale = digits.scale.and_then(|scale| u8::try_from(scale).ok());
     match (precision, scale) {
         (Some(precision @ 1..=PRECISION_MAX), Some(scale)) if is_avro && scale <= precision => {
-            PlannedType::new(Primitive::Decimal { precision, scale }, DecodeStep::Decimal { size, precision })
+            PlannedType::new(
+                Primitive::Decimal { precision, scale },
+                DecodeStep::Decimal { size, precision },
+            )
         }
         _ => bytes.converted(Conversion::Decimal(Encoding::Bytes, digits)),
     }

@@ -84,7 +84,8 @@ fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result
             Value::List(items.collect::<Result<_, _>>()?)
         }
         Written::Map(entries) => {
-            let (Type::Map { key, value, .. }, Some((key_field, value_field))) = (kind, entry(field))
+            let (Type::Map { key, value, .. }, Some((key_field, value_field))) =
+                (kind, entry(field))
             else {
                 return Err(mismatch());
             };

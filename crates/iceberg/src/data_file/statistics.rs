@@ -64,7 +64,9 @@ fn upper_bound(value: &Value) -> Option<Vec<u8>> {
             let next = |character: char| char::from_u32(u32::from(character) + 1);
             truncate_upper_bound(text.chars(), next).map(|bound| String::from_iter(bound).into())
         }
-        Value::Bytes(bytes) => truncate_upper_bound(bytes.iter().copied(), |byte| byte.checked_add(1)),
+        Value::Bytes(bytes) => {
+            truncate_upper_bound(bytes.iter().copied(), |byte| byte.checked_add(1))
+        }
         other => lower_bound(other),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::{MaintenanceLimits, DeletionCandidates, manifests_of, may_delete};
+use super::{DeletionCandidates, MaintenanceLimits, manifests_of, may_delete};
 use crate::error::Error;
 use crate::files::FileIo;
 use crate::manifest;

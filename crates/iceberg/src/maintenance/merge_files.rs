@@ -15,7 +15,7 @@ use crate::manifest::{DATA, DataFile, POSITION_DELETES};
 use crate::metadata::{Commit, Field, TableMetadata};
 use crate::partitioning::Partition;
 use crate::progress::Progress;
-use crate::snapshot::{SnapshotBuilder, LiveFile};
+use crate::snapshot::{LiveFile, SnapshotBuilder};
 
 /// Maximum number of input files per merged file.
 const GROUP_FILES_MAX: usize = 256;
@@ -122,7 +122,11 @@ fn by_partition<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Groups<'a>
 }
 
 /// Chooses the groups to merge in a commit. Each group becomes one file.
-fn choose_groups<'a>(mut data: Vec<&'a LiveFile>, deletes: &PositionDeletes, limits: &MaintenanceLimits) -> Groups<'a> {
+fn choose_groups<'a>(
+    mut data: Vec<&'a LiveFile>,
+    deletes: &PositionDeletes,
+    limits: &MaintenanceLimits,
+) -> Groups<'a> {
     data.retain(|live| live.file.location.ends_with(DATA_FILE_SUFFIX) && !live.is_foreign);
     data.sort_by_key(|live| live.sequence_number);
     let mut groups = Groups::new();
@@ -149,7 +153,11 @@ fn choose_groups<'a>(mut data: Vec<&'a LiveFile>, deletes: &PositionDeletes, lim
 }
 
 /// Chooses which of a partition's files to merge, oldest first.
-fn choose<'a>(data: &[&'a LiveFile], deletes: &PositionDeletes, limits: &MaintenanceLimits) -> Vec<&'a LiveFile> {
+fn choose<'a>(
+    data: &[&'a LiveFile],
+    deletes: &PositionDeletes,
+    limits: &MaintenanceLimits,
+) -> Vec<&'a LiveFile> {
     let deleted = |live: &LiveFile| deletes.positions(&live.file.location).len();
     let count_min = limits.files_per_merge.max(2);
 
@@ -166,7 +174,8 @@ fn choose<'a>(data: &[&'a LiveFile], deletes: &PositionDeletes, limits: &Mainten
     if let Some(tier) = tiers.into_values().rfind(is_due) {
         return take_fitting(tier, limits);
     }
-    let is_sparse = |live: &&LiveFile| deleted(live) > 0 && deleted(live) as i64 >= live.file.rows / 3;
+    let is_sparse =
+        |live: &&LiveFile| deleted(live) > 0 && deleted(live) as i64 >= live.file.rows / 3;
     take_fitting(data.iter().copied().filter(is_sparse).collect(), limits)
 }
 

@@ -23,7 +23,8 @@ pub async fn merge_manifests(
     now_ms: i64,
 ) -> Result<Option<Commit>, Error> {
     let mut names = NameGenerator::new(&table.location, seed);
-    let mut builder = SnapshotBuilder::begin(files, table, table.check_writable()?.0, &mut names).await?;
+    let mut builder =
+        SnapshotBuilder::begin(files, table, table.check_writable()?.0, &mut names).await?;
     let is_small = |manifest: &&Manifest| {
         builder.spec(manifest.spec_id).is_some() && manifest.bytes < MANIFEST_BYTES
     };

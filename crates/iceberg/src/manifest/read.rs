@@ -7,7 +7,7 @@ use ottla_file_formats::avro::Reader;
 use ottla_file_formats::parquet::Value;
 use ottla_registry::schema::avro::AvroSchema;
 
-use super::{DataFile, ManifestEntry, Manifest, PartitionSummary, EntryStatus};
+use super::{DataFile, EntryStatus, Manifest, ManifestEntry, PartitionSummary};
 use crate::columns::avro;
 use crate::error::Error;
 use crate::files::FileIo;
@@ -25,7 +25,10 @@ pub async fn read_list(files: &dyn FileIo, snapshot: &Snapshot) -> Result<Vec<Ma
 }
 
 /// Reads the added and existing entries of a manifest.
-pub async fn read_entries(files: &dyn FileIo, manifest: &Manifest) -> Result<Vec<ManifestEntry>, Error> {
+pub async fn read_entries(
+    files: &dyn FileIo,
+    manifest: &Manifest,
+) -> Result<Vec<ManifestEntry>, Error> {
     let bytes = files.read(&manifest.location).await?;
     let mut entries = records(&bytes, |record| entry(record, manifest))
         .map_err(|reason| Error::invalid(&manifest.location, reason))?;
@@ -33,7 +36,10 @@ pub async fn read_entries(files: &dyn FileIo, manifest: &Manifest) -> Result<Vec
     Ok(entries)
 }
 
-fn records<T>(bytes: &[u8], convert: impl Fn(TypedValue<'_>) -> Option<T>) -> Result<Vec<T>, String> {
+fn records<T>(
+    bytes: &[u8],
+    convert: impl Fn(TypedValue<'_>) -> Option<T>,
+) -> Result<Vec<T>, String> {
     let reader = Reader::new(bytes, BLOCK_BYTES_MAX).map_err(|error| error.to_string())?;
     let schema = AvroSchema::parse(reader.schema(), &[], false).map_err(|error| error.0)?;
     let (kind, step) = avro::plan(&schema)?;

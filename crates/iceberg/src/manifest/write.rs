@@ -8,10 +8,10 @@ use ottla_registry::framing::write_number;
 use ottla_registry::schema::avro::binary::{begin_block, write_sized};
 use serde_json::{Value, json};
 
-use super::{DATA, ManifestEntry, Manifest, PartitionSummary};
+use super::{DATA, Manifest, ManifestEntry, PartitionSummary};
 use crate::files::digest;
 use crate::metadata::{Primitive, Schema, Snapshot};
-use crate::partitioning::{PartitionField, PartitionValue, BoundSpec};
+use crate::partitioning::{BoundSpec, PartitionField, PartitionValue};
 
 /// Encodes a manifest for the given table schema and partition spec.
 pub fn manifest_bytes(

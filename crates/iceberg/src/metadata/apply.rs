@@ -2,7 +2,7 @@
 
 use super::{
     Commit, DEFAULT_SPEC_ID, LAST_PARTITION_ID, MAIN, METADATA_LOG_MAX, MetadataLogEntry,
-    PartitionSpec, SnapshotRef, Requirement, Schema, Snapshot, SnapshotLogEntry, TableMetadata,
+    PartitionSpec, Requirement, Schema, Snapshot, SnapshotLogEntry, SnapshotRef, TableMetadata,
     Update,
 };
 
@@ -81,7 +81,11 @@ impl TableMetadata {
         if is_met { Ok(()) } else { Err(CommitError::Conflict(format!("{subject} has changed"))) }
     }
 
-    fn update(&mut self, update: &Update, added_schema: &mut Option<i32>) -> Result<(), CommitError> {
+    fn update(
+        &mut self,
+        update: &Update,
+        added_schema: &mut Option<i32>,
+    ) -> Result<(), CommitError> {
         match update {
             Update::AddSchema { schema, last_column_id } => {
                 let highest = schema.highest_field_id().max(last_column_id.unwrap_or_default());
@@ -100,7 +104,9 @@ impl TableMetadata {
             Update::AddSpec { spec } => self.add_spec(spec)?,
             Update::SetDefaultSpec { spec_id } => {
                 if !self.partition_specs.iter().any(|spec| i64::from(spec.spec_id) == *spec_id) {
-                    return Err(CommitError::Invalid(format!("there is no partition spec {spec_id}")));
+                    return Err(CommitError::Invalid(format!(
+                        "there is no partition spec {spec_id}"
+                    )));
                 }
                 self.other.insert(DEFAULT_SPEC_ID.to_owned(), (*spec_id).into());
             }

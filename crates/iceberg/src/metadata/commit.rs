@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{PartitionSpec, Properties, SnapshotRef, Schema, Snapshot};
+use super::{PartitionSpec, Properties, Schema, Snapshot, SnapshotRef};
 
 /// Updates that a catalog applies atomically if the table meets the requirements. Serialized with
 /// `serde`.

@@ -78,7 +78,11 @@ pub enum Primitive {
 
 impl Schema {
     pub(crate) fn new(fields: Vec<Field>) -> Self {
-        Self { schema_id: 0, fields, other: ExtraFields::from_iter([("type".into(), "struct".into())]) }
+        Self {
+            schema_id: 0,
+            fields,
+            other: ExtraFields::from_iter([("type".into(), "struct".into())]),
+        }
     }
 
     pub(crate) fn highest_field_id(&self) -> i32 {

@@ -9,8 +9,8 @@ use prost_reflect::prost::Message as _;
 use serde_json::json;
 
 use super::fixture::{Fixture, longs, record, text};
-use crate::metadata::Field;
 use crate::maintenance::MaintenanceLimits;
+use crate::metadata::Field;
 use crate::{Mode, Record, WriteMode};
 
 const TOO_LARGE: &str = "the data decodes to more than 64 MiB; split it into smaller records";
@@ -189,7 +189,11 @@ fn floats_and_decimals_are_widened_also_in_merged_files() {
         {"rate": 1.5, "price": "3"}, {"price__2": "4"},
     ]);
     assert_eq!((fixture.values(), fixture.live().len()), (rows.clone(), 3));
-    fixture.merge(&MaintenanceLimits { file_bytes: 3 << 12, files_per_merge: 3, ..MaintenanceLimits::default() });
+    fixture.merge(&MaintenanceLimits {
+        file_bytes: 3 << 12,
+        files_per_merge: 3,
+        ..MaintenanceLimits::default()
+    });
     assert_eq!((fixture.values(), fixture.live().len()), (rows, 1));
 }
 
@@ -201,7 +205,10 @@ fn table_with_too_many_fields_keeps_records_of_further_schemas_as_bad() {
     let fields: Vec<_> = names.iter().map(|name| (name.as_str(), lists.clone())).collect();
     let prefix = fixture.avro(&fields);
     fixture.send_parts(&[&prefix, &[0; 300]]);
-    assert_eq!(fixture.writer.bad_records(), (1, Some("the table would have more than 4000 fields")));
+    assert_eq!(
+        fixture.writer.bad_records(),
+        (1, Some("the table would have more than 4000 fields"))
+    );
 }
 
 #[test]

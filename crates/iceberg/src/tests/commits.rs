@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::fixture::{Fixture, longs};
 use crate::metadata::{Commit, Update};
-use crate::{Error, Mode, Progress, Record, CommitError, TableMetadata, WriteMode, Writer};
+use crate::{CommitError, Error, Mode, Progress, Record, TableMetadata, WriteMode, Writer};
 
 fn fixture_with(values: &[&str]) -> Fixture {
     let mut fixture = Fixture::new(Mode::Raw, WriteMode::Append);
@@ -63,7 +63,8 @@ fn commit_that_arrives_after_its_retry_was_planned_is_applied_once() {
 #[test]
 fn writer_detects_a_concurrent_commit_of_its_records() {
     let mut fixture = fixture_with(&["a"]);
-    let other = Writer::open(fixture.store.clone(), &fixture.table, fixture.source.clone(), 99).unwrap();
+    let other =
+        Writer::open(fixture.store.clone(), &fixture.table, fixture.source.clone(), 99).unwrap();
     fixture.send_parts(&[b"b"]);
     fixture.plan().unwrap();
     let first = std::mem::replace(&mut fixture.writer, other);
@@ -76,7 +77,8 @@ fn writer_detects_a_concurrent_commit_of_its_records() {
 #[test]
 fn offsets_survive_external_snapshots_and_snapshot_expiration() {
     let mut fixture = fixture_with(&["a", "b"]);
-    let ours: Vec<_> = fixture.table.snapshots.iter().map(|snapshot| snapshot.snapshot_id).collect();
+    let ours: Vec<_> =
+        fixture.table.snapshots.iter().map(|snapshot| snapshot.snapshot_id).collect();
     let list = &fixture.table.current_snapshot().unwrap().manifest_list;
     let foreign = json!({"snapshot-id": 5, "parent-snapshot-id": ours[1], "sequence-number": 3, "timestamp-ms": 1,
         "manifest-list": list, "summary": {"operation": "replace"}});
@@ -151,5 +153,8 @@ fn metadata_files_beyond_the_bound_of_their_log_are_deleted() {
     for _ in 0..10 {
         fixture.apply(&updates(json!([{"action": "set-properties", "updates": bound}]))).unwrap();
     }
-    assert_eq!((fixture.table.metadata_log.len(), fixture.store.files.lock().unwrap().len()), (3, 4));
+    assert_eq!(
+        (fixture.table.metadata_log.len(), fixture.store.files.lock().unwrap().len()),
+        (3, 4)
+    );
 }

@@ -15,14 +15,14 @@ use serde_json::{Value as Json, json};
 
 use crate::deletes::PositionDeletes;
 use crate::files::NameGenerator;
+use crate::maintenance::{self, MaintenanceLimits};
 use crate::manifest::{DATA, DataFile};
 use crate::metadata::{Field, Type};
 use crate::partitioning::BoundSpec;
-use crate::snapshot::{SnapshotBuilder, LiveFile};
-use crate::maintenance::{self, MaintenanceLimits};
+use crate::snapshot::{LiveFile, SnapshotBuilder};
 use crate::{
-    Commit, Error, FileIo, MemoryPool, Mode, PartitionBy, Record, CommitError, Source, TableMetadata,
-    WriteMode, Writer, WriterOptions, data_file,
+    Commit, CommitError, Error, FileIo, MemoryPool, Mode, PartitionBy, Record, Source,
+    TableMetadata, WriteMode, Writer, WriterOptions, data_file,
 };
 
 pub const LOCATION: &str = "memory://bucket/table";
@@ -192,12 +192,14 @@ impl Fixture {
         for round in 0.. {
             assert!(round < 100, "merging did not terminate");
             let seed = self.seed();
-            let plan = run(maintenance::merge_files(&*store, &self.table, limits, seed, self.now_ms));
+            let plan =
+                run(maintenance::merge_files(&*store, &self.table, limits, seed, self.now_ms));
             let Some(commit) = plan.unwrap() else { break };
             self.apply(&commit).unwrap();
         }
         let seed = self.seed();
-        let plan = run(maintenance::merge_manifests(&*store, &self.table, limits, seed, self.now_ms));
+        let plan =
+            run(maintenance::merge_manifests(&*store, &self.table, limits, seed, self.now_ms));
         plan.unwrap().inspect(|commit| self.apply(commit).unwrap());
     }
 
@@ -214,7 +216,8 @@ impl Fixture {
         let listing =
             self.store.files.lock().unwrap().keys().map(|key| (key.clone(), written_ms)).collect();
         let location = self.metadata_location();
-        run(maintenance::orphans(&*self.store, &self.table, &location, listing, self.now_ms)).unwrap()
+        run(maintenance::orphans(&*self.store, &self.table, &location, listing, self.now_ms))
+            .unwrap()
     }
 
     pub fn live(&self) -> Vec<LiveFile> {
@@ -241,7 +244,8 @@ impl Fixture {
 fn live(store: &Store, table: &TableMetadata) -> Vec<LiveFile> {
     let schema = table.current_schema().unwrap();
     let mut names = NameGenerator::new("", 0);
-    run(run(SnapshotBuilder::begin(store, table, schema, &mut names)).unwrap().live_files()).unwrap()
+    run(run(SnapshotBuilder::begin(store, table, schema, &mut names)).unwrap().live_files())
+        .unwrap()
 }
 
 /// Returns the rows of the current snapshot, sorted by partition and offset. Nulls are omitted, and

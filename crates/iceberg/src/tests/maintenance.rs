@@ -4,8 +4,8 @@ use ottla_java::calendar::DAY_MS;
 use serde_json::json;
 
 use super::fixture::{Fixture, LOCATION, run};
-use crate::manifest;
 use crate::maintenance::MaintenanceLimits;
+use crate::manifest;
 use crate::{FileIo as _, Mode, Progress, WriteMode};
 
 fn commit_each(fixture: &mut Fixture, count: usize) {
@@ -30,7 +30,8 @@ fn merges_leave_few_files_with_the_same_rows_and_offsets() {
     let rows = fixture.rows();
     let progress = Progress::from_table(&fixture.table);
     let manifests = |fixture: &Fixture| {
-        run(manifest::read_list(&*fixture.store, fixture.table.current_snapshot().unwrap())).unwrap()
+        run(manifest::read_list(&*fixture.store, fixture.table.current_snapshot().unwrap()))
+            .unwrap()
     };
     fixture.merge(&MaintenanceLimits { file_bytes: 1, ..MaintenanceLimits::default() });
     assert_eq!((fixture.live().len(), manifests(&fixture).len()), (20, 1));

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::fixture::{Fixture, longs, text};
+use crate::maintenance::MaintenanceLimits;
 use crate::manifest::DATA;
 use crate::partitioning::PartitionValue;
-use crate::maintenance::MaintenanceLimits;
 use crate::{Mode, Record, WriteMode};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;

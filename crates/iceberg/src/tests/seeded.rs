@@ -2,7 +2,7 @@
 //! records, while injecting crashes, lost and delayed commits, and table maintenance.
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{SimRng, SeedGuard, seeds};
+use ottla_sim::{SeedGuard, SimRng, seeds};
 use serde_json::{Value as Json, json};
 
 use super::fixture::{self, Fixture, longs, text};
@@ -53,7 +53,10 @@ fn table_matches_its_topic_under_faults() {
             .keys()
             .filter(|key| key.contains("/data/"))
             .count();
-        assert_eq!((simulation.fixture.table.snapshots.len(), files), (1, simulation.fixture.live().len()));
+        assert_eq!(
+            (simulation.fixture.table.snapshots.len(), files),
+            (1, simulation.fixture.live().len())
+        );
         simulation.check();
     }
 }

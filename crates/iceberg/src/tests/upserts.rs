@@ -12,7 +12,12 @@ fn last_record_of_a_key_is_its_row_within_and_across_commits() {
     let send = |fixture: &mut Fixture, changes: &[(Option<&str>, Option<&str>)]| {
         changes.iter().for_each(|(key, value)| fixture.send(*key, value.map(str::as_bytes)));
         fixture.commit();
-        fixture.rows().iter().map(|row| row["value"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+        fixture
+            .rows()
+            .iter()
+            .map(|row| row["value"].as_str().unwrap())
+            .collect::<Vec<_>>()
+            .join(" ")
     };
     let a = Some("a");
     let b = Some("b");

@@ -120,7 +120,9 @@ impl KeyIndex {
         self.memory.resize(self.index.values().map(Vec::len).sum::<usize>() * KEY_BYTES);
         let deletes = PositionDeletes::read(files, live).await?;
         let mut found = Vec::new();
-        for LiveFile { file, is_foreign, .. } in live.iter().filter(|live| live.file.content == DATA) {
+        for LiveFile { file, is_foreign, .. } in
+            live.iter().filter(|live| live.file.content == DATA)
+        {
             if *is_foreign {
                 let reason = "another program has written files with a partition spec that upserts do not support";
                 return Err(Error::Unsupported(reason.to_owned()));

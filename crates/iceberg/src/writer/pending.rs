@@ -10,7 +10,7 @@ use crate::data_file::{DATA_FILE_SUFFIX, OpenFile};
 use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
 use crate::manifest::DataFile;
-use crate::partitioning::{Partition, PartitionBy, PartitionValue, BoundSpec, Specs};
+use crate::partitioning::{BoundSpec, Partition, PartitionBy, PartitionValue, Specs};
 
 /// The size at which an open file is uploaded. Compaction creates larger files later.
 const FILE_BYTES_MAX: usize = 32 << 20;

@@ -15,7 +15,7 @@
 //! # Layout
 //! - `filler`: reads the previous rows
 
-mod filling;
+mod filler;
 
 use std::collections::{HashMap, HashSet};
 

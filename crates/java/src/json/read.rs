@@ -197,7 +197,8 @@ impl<'t> Reader<'t> {
         let mut unit = 0;
         for _ in 0..4 {
             self.position += 1;
-            let digit = self.text.get(self.position).and_then(|byte| char::from(*byte).to_digit(16));
+            let digit =
+                self.text.get(self.position).and_then(|byte| char::from(*byte).to_digit(16));
             unit = unit * 16 + digit.ok_or_else(|| self.unexpected())?;
         }
         self.position += 1;

@@ -89,8 +89,9 @@ impl Filter<'_> {
         is_marker_obsolete: bool,
         keeps_empty: bool,
     ) -> Result<FilterOutcome, BatchError> {
-        let is_kept =
-            |record: &RecordView<'_>| !is_aborted && (batch.is_control() || self.should_retain(batch, record));
+        let is_kept = |record: &RecordView<'_>| {
+            !is_aborted && (batch.is_control() || self.should_retain(batch, record))
+        };
         // The first pass only counts, because a batch's records may not fit in memory.
         let mut records = batch.reader()?.with_record_limit(self.record_bytes_max);
         let mut kept = 0;

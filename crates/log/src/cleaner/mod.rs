@@ -13,9 +13,9 @@
 //! - `rewrite`: rewrites and merges segments
 //! - `swap`: crash-safe replacement of the old segments
 
+mod dirty_stats;
 mod filter;
 mod limits;
-mod need;
 mod offset_map;
 mod rewrite;
 mod swap;
@@ -24,8 +24,8 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub use limits::{CleanerMemory, Unthrottled, IoThrottle};
 pub use dirty_stats::DirtyStats;
+pub use limits::{CleanerMemory, IoThrottle, Unthrottled};
 pub(crate) use rewrite::SourceSegment;
 pub use rewrite::{CleanedSegments, CleanerStats, Compaction};
 pub(crate) use swap::{complete_swap, discard, rename_all};

@@ -108,7 +108,12 @@ impl Compaction {
     /// # Errors
     /// Returns [`Error::Stopped`] if `throttle` aborts the run. The new files are removed after any
     /// error.
-    pub fn run(&self, memory: &CleanerMemory, now_ms: i64, throttle: &dyn IoThrottle) -> Result<CleanedSegments> {
+    pub fn run(
+        &self,
+        memory: &CleanerMemory,
+        now_ms: i64,
+        throttle: &dyn IoThrottle,
+    ) -> Result<CleanedSegments> {
         let mut map = OffsetMap::new(memory);
         let budget = IoBudget { throttle, chunk_bytes: memory.io_bytes.max(1) };
         let cleaned_to = self.build_offset_map(&mut map, budget)?;
@@ -223,10 +228,11 @@ impl Compaction {
         source: &SourceSegment,
         located: &LocatedBatch,
     ) -> Result<bool> {
-        let batch = BatchView::first(bytes).map_err(|error| corrupt_batch(source, located, error))?;
+        let batch =
+            BatchView::first(bytes).map_err(|error| corrupt_batch(source, located, error))?;
         if batch.is_control() {
-            let marker =
-                transaction_marker(&batch).map_err(|error| corrupt_batch(source, located, error))?;
+            let marker = transaction_marker(&batch)
+                .map_err(|error| corrupt_batch(source, located, error))?;
             transactions.is_marker_obsolete(&batch, marker);
             return Ok(true);
         }
@@ -323,8 +329,8 @@ impl Compaction {
             let bytes = scan.borrow(&located)?;
             let batch =
                 BatchView::first(bytes).map_err(|error| corrupt_batch(source, &located, error))?;
-            let marker =
-                transaction_marker(&batch).map_err(|error| corrupt_batch(source, &located, error))?;
+            let marker = transaction_marker(&batch)
+                .map_err(|error| corrupt_batch(source, &located, error))?;
             let outcome = filter
                 .filter_batch(&batch, marker)
                 .map_err(|error| Error::batch(&source.records.path(), located.position, error))?;
@@ -359,6 +365,10 @@ fn append(cleaned: &mut Segment, header: &BatchHeader, bytes: &[u8], interval: u
     cleaned.append([bytes, &[]], &[batch], interval, 0)
 }
 
-fn corrupt_batch(source: &SourceSegment, located: &LocatedBatch, error: impl std::fmt::Display) -> Error {
+fn corrupt_batch(
+    source: &SourceSegment,
+    located: &LocatedBatch,
+    error: impl std::fmt::Display,
+) -> Error {
     Error::corrupt(&source.records.path(), format!("batch at {}: {error}", located.position))
 }

@@ -73,8 +73,10 @@ pub(crate) fn complete_swap(location: &SegmentLocation, names: &[String]) -> Res
     // Kafka renames multiple new segments in descending order, and none is valid until all are
     // renamed.
     let first_unready = parsed(CLEANED_SUFFIX).into_iter().map(|(base, _)| base).min();
-    let is_incomplete = |(base, _): &(i64, FileKind)| first_unready.is_some_and(|first| *base >= first);
-    let (incomplete, swapped): (Vec<_>, Vec<_>) = parsed(SWAP_SUFFIX).into_iter().partition(is_incomplete);
+    let is_incomplete =
+        |(base, _): &(i64, FileKind)| first_unready.is_some_and(|first| *base >= first);
+    let (incomplete, swapped): (Vec<_>, Vec<_>) =
+        parsed(SWAP_SUFFIX).into_iter().partition(is_incomplete);
     for (base_offset, kind) in incomplete {
         remove(disk.as_ref(), &with_suffix(&kind.path(directory, base_offset), SWAP_SUFFIX))?;
     }

@@ -7,8 +7,8 @@ use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
 use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS};
-use super::log_directory::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
 use super::future_logs::FutureLog;
+use super::log_directory::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLogOptions, RecoveryProgress, UnopenedLog};
@@ -97,7 +97,8 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<UnopenedLog> {
-        let mut options = OpenLogOptions::new(self.path.join(partition.to_string()), config, now_ms);
+        let mut options =
+            OpenLogOptions::new(self.path.join(partition.to_string()), config, now_ms);
         let offset_of = |offsets: &OffsetsByPartition| offsets.get(partition).copied().unwrap_or(0);
         options.recovery_point = offset_of(&listing.recovery_points);
         options.log_start_offset = offset_of(&listing.log_starts);

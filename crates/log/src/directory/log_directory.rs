@@ -9,7 +9,9 @@ use ottla_world::disk::{Lock, read_file, replace_file};
 use ottla_world::{DescriptorCache, Disk};
 use parking_lot::Mutex;
 
-use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, read_offsets_or_empty};
+use super::checkpoints::{
+    CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, read_offsets_or_empty,
+};
 use super::inventory::Inventory;
 use super::wal::DirectoryWal;
 use crate::config::LogConfig;
@@ -58,7 +60,8 @@ impl LogDirectory {
             }
             Err(error) => return Err(Error::io("lock", &lock_path)(error)),
         };
-        let mut high_watermarks = read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
+        let mut high_watermarks =
+            read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
         let mut directory = LogDirectory {
             inventory: Arc::new(Inventory::read(Arc::clone(&disk), path)),
             disk,

@@ -10,10 +10,10 @@
 //! - `duplicate`: logs that also exist in another directory
 mod checkpoints;
 mod duplicate;
-mod folder;
+mod future_logs;
 mod inventory;
 mod load;
-mod moving;
+mod log_directory;
 #[cfg(test)]
 mod tests;
 mod wal;
@@ -22,7 +22,7 @@ mod wal_tests;
 
 pub use checkpoints::OffsetsByPartition;
 pub use duplicate::LogContents;
-pub use log_directory::LogDirectory;
+pub use future_logs::{FutureLog, can_move};
 pub use inventory::Inventory;
 pub use load::{DirectoryListing, LoadOptions, LoadedLogs};
-pub use future_logs::{FutureLog, can_move};
+pub use log_directory::LogDirectory;

@@ -178,5 +178,8 @@ fn clean_shutdown_marker_is_used_once() {
             assert!(!is_clean(&disk), "seed {seed}, killed after {operations} operations");
         }
     }
-    assert!(killed > 40 && used_up > 40, "{killed} runs killed, {used_up} clean shutdown markers consumed");
+    assert!(
+        killed > 40 && used_up > 40,
+        "{killed} runs killed, {used_up} clean shutdown markers consumed"
+    );
 }

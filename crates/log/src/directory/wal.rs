@@ -2,7 +2,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_wal::{Wal, WalSize, Replay};
+use ottla_wal::{Replay, Wal, WalSize};
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use super::LogDirectory;
@@ -71,7 +71,9 @@ impl LogDirectory {
     /// Stops the WAL after a log has failed to open. The WAL may hold the only copy of that log's
     /// latest records, which must not be overwritten.
     pub(super) fn on_log_open_failed(&self) {
-        let Some(directory_wal) = self.wal.as_ref().filter(|directory_wal| !directory_wal.replay.is_empty()) else {
+        let Some(directory_wal) =
+            self.wal.as_ref().filter(|directory_wal| !directory_wal.replay.is_empty())
+        else {
             return;
         };
         tracing::error!(

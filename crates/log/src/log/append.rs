@@ -9,7 +9,9 @@ use super::status::Requirement;
 use crate::append::{AppendOrigin, AppendRejection, ValidatedBatch, ValidatedBatches};
 use crate::error::{AppendError, Result};
 use crate::producers::verification::VerificationRequest;
-use crate::producers::{ProducerCheck, ProducerAppend, BatchMetadata, Verification, VerificationGuard};
+use crate::producers::{
+    BatchMetadata, ProducerAppend, ProducerCheck, Verification, VerificationGuard,
+};
 use crate::segment::{AppendedBatch, LogPosition};
 
 /// Options for an append as leader.
@@ -91,7 +93,11 @@ impl Log {
     /// Starts verification for a producer that may be about to begin a transaction on this
     /// partition. Once the transaction coordinator confirms the transaction, pass the returned
     /// guard with the first batch. Returns `None` if the transaction is already open.
-    pub fn verify(&mut self, request: VerificationRequest, now_ms: i64) -> Option<VerificationGuard> {
+    pub fn verify(
+        &mut self,
+        request: VerificationRequest,
+        now_ms: i64,
+    ) -> Option<VerificationGuard> {
         self.producers.verify(request, now_ms)
     }
 
@@ -261,8 +267,9 @@ impl Log {
         let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
             return Ok(self.nothing_appended());
         };
-        let bytes = self
-            .mutate(Requirement::FreeSpace, |log| log.write_in_chunks(&batches.bytes, kept, batches.now_ms))?;
+        let bytes = self.mutate(Requirement::FreeSpace, |log| {
+            log.write_in_chunks(&batches.bytes, kept, batches.now_ms)
+        })?;
         Ok(AppendInfo {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),

@@ -11,11 +11,7 @@ use crate::segment::{AbortedRange, Segment};
 impl Log {
     /// Measures the dirty section, or returns `None` if there is nothing to compact. `cleaned_to`
     /// is the end offset of the last compaction.
-    pub fn dirty_stats(
-        &self,
-        cleaned_to: Option<i64>,
-        now_ms: i64,
-    ) -> Result<Option<DirtyStats>> {
+    pub fn dirty_stats(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<Option<DirtyStats>> {
         if !self.config.cleanup_policy.compact || self.is_offline() || self.segments.len() < 2 {
             return Ok(None);
         }

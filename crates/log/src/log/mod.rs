@@ -20,7 +20,6 @@
 //! - `memory_slice`: slices of records read from remote storage
 mod append;
 mod compact;
-mod condition;
 mod durability;
 mod full_disk;
 mod history;
@@ -35,6 +34,7 @@ mod retention;
 mod roll;
 mod slice_batches;
 mod state;
+mod status;
 mod table_hold;
 #[cfg(test)]
 mod tests;
@@ -42,7 +42,7 @@ mod tiering;
 mod truncate;
 
 pub use append::{AppendInfo, LeaderAppendOptions};
-pub use durability::{RECOVERY_MARKER_FILE, FlushedTo, PendingFlush};
+pub use durability::{FlushedTo, PendingFlush, RECOVERY_MARKER_FILE};
 pub use history::ProducersAt;
 pub use offsets::{Offsets, TimestampOffset};
 pub use open::{OpenLogOptions, RecoveryProgress, UnopenedLog};

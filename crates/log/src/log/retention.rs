@@ -51,7 +51,8 @@ impl Log {
             if let Ok(kept) = u64::try_from(log.config.retention_bytes)
                 && size >= kept
             {
-                deleted += log.delete_for(DeletionReason::Size { excess_bytes: size - kept }, now_ms)?;
+                deleted +=
+                    log.delete_for(DeletionReason::Size { excess_bytes: size - kept }, now_ms)?;
             }
             let retention_ms = log.config.retention_ms;
             if retention_ms >= 0 {
@@ -133,20 +134,27 @@ impl Log {
         Ok(deletable)
     }
 
-    fn is_breached(&self, reason: &mut DeletionReason, segment: &Segment, next: Option<i64>) -> Result<bool> {
+    fn is_breached(
+        &self,
+        reason: &mut DeletionReason,
+        segment: &Segment,
+        next: Option<i64>,
+    ) -> Result<bool> {
         Ok(match reason {
             // On a full disk no append will roll the active segment, so it can be deleted too.
             DeletionReason::LogStart => match next {
                 None => self.is_disk_full() && self.log_end <= self.log_start,
                 Some(next) => next <= self.log_start,
             },
-            DeletionReason::Size { excess_bytes } => match excess_bytes.checked_sub(segment.bytes()) {
-                Some(rest) => {
-                    *excess_bytes = rest;
-                    true
+            DeletionReason::Size { excess_bytes } => {
+                match excess_bytes.checked_sub(segment.bytes()) {
+                    Some(rest) => {
+                        *excess_bytes = rest;
+                        true
+                    }
+                    None => false,
                 }
-                None => false,
-            },
+            }
             DeletionReason::Time { now_ms, retention_ms } => {
                 now_ms.saturating_sub(segment.retention_timestamp()?) > *retention_ms
             }
@@ -209,7 +217,9 @@ impl Log {
         if self.retired.iter().all(|retired| retired.due_ms > now_ms) {
             return Ok(());
         }
-        self.mutate(Requirement::DirectoryEntries, |log| log.remove_retired(|retired| retired.due_ms <= now_ms))
+        self.mutate(Requirement::DirectoryEntries, |log| {
+            log.remove_retired(|retired| retired.due_ms <= now_ms)
+        })
     }
 
     pub(super) fn remove_all_retired(&mut self) -> Result<()> {

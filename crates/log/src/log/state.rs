@@ -7,10 +7,10 @@ use ottla_ids::ProducerEpoch;
 use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
-use super::status::LogStatus;
-use super::durability::{RecoveryMarker, WalState, UnsyncedChanges};
+use super::durability::{RecoveryMarker, UnsyncedChanges, WalState};
 use super::recent::RecentBatches;
 use super::retention::RetiredFiles;
+use super::status::LogStatus;
 use super::table_hold::TablePosition;
 use super::tiering::RemoteState;
 use crate::append::AppendPolicy;

@@ -66,7 +66,11 @@ impl Log {
 
     /// Returns the base offset of the oldest segment that retention must keep for the table. The
     /// hold does not apply on a full disk.
-    pub(super) fn first_held_from_retention(&self, reason: DeletionReason, now_ms: i64) -> Result<i64> {
+    pub(super) fn first_held_from_retention(
+        &self,
+        reason: DeletionReason,
+        now_ms: i64,
+    ) -> Result<i64> {
         match reason {
             DeletionReason::LogStart => Ok(i64::MAX),
             _ if self.is_disk_full() => Ok(i64::MAX),

@@ -108,7 +108,8 @@ impl Log {
     ) -> Result<()> {
         // This offset may be checkpointed from now on.
         self.recovery_marker.on_checkpointable(offset);
-        self.recovery_marker.set_for_full_truncation(remote.map_or(offset, |part| part.log_start))?;
+        self.recovery_marker
+            .set_for_full_truncation(remote.map_or(offset, |part| part.log_start))?;
         let outcome = self.replace_all(offset, remote, now_ms);
         if outcome.is_err() {
             // Only a restart can finish the truncation, even if the error was a full disk.

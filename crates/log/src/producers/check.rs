@@ -4,7 +4,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::BatchHeader;
 
 use super::Marker;
-use super::entry::{Producer, BatchMetadata};
+use super::entry::{BatchMetadata, Producer};
 use super::verification::{PendingVerification, Verification};
 use crate::append::{AppendOrigin, AppendRejection};
 

@@ -20,7 +20,7 @@ mod state;
 mod tests;
 pub mod verification;
 
-pub(crate) use check::{ProducerCheck, ProducerAppend};
+pub(crate) use check::{ProducerAppend, ProducerCheck};
 pub(crate) use entry::BatchMetadata;
 pub use state::ActiveProducer;
 pub(crate) use state::{LastBatch, Marker, Producers};

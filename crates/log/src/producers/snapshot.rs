@@ -13,7 +13,7 @@ use ottla_wire::records::{NO_SEQUENCE, crc32c};
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
 
-use super::entry::{Producer, BatchMetadata};
+use super::entry::{BatchMetadata, Producer};
 use crate::error::{Error, Result};
 
 const VERSION: i16 = 1;

@@ -8,9 +8,9 @@ use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchHeader, EndTransactionMarker};
 use ottla_world::Disk;
 
-use super::check::{self, ProducerCheck, ProducerAppend};
+use super::check::{self, ProducerAppend, ProducerCheck};
 use super::entry::Producer;
-use super::verification::{Verification, VerificationGuard, Verifications, VerificationRequest};
+use super::verification::{Verification, VerificationGuard, VerificationRequest, Verifications};
 use crate::error::Result;
 use crate::segment::AbortedRange;
 
@@ -108,7 +108,9 @@ impl Producers {
     /// Returns true if every producer in `other` has the same state here, and the open transactions
     /// are the same.
     pub(crate) fn agrees_with(&self, other: &Producers) -> bool {
-        let facts = |producer: &Producer| (producer.epoch, producer.last_sequence(), producer.coordinator_epoch);
+        let facts = |producer: &Producer| {
+            (producer.epoch, producer.last_sequence(), producer.coordinator_epoch)
+        };
         self.ongoing == other.ongoing
             && (other.producers.iter())
                 .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
@@ -160,7 +162,11 @@ impl Producers {
     }
 
     /// Returns a verification guard, or `None` if the producer's transaction is already open.
-    pub(crate) fn verify(&mut self, request: VerificationRequest, now_ms: i64) -> Option<VerificationGuard> {
+    pub(crate) fn verify(
+        &mut self,
+        request: VerificationRequest,
+        now_ms: i64,
+    ) -> Option<VerificationGuard> {
         if self.has_open_transaction(request.producer_id, request.producer_epoch) {
             return None;
         }

@@ -36,7 +36,11 @@ pub(crate) struct FileName {
 impl FileName {
     pub(crate) fn path(&self) -> PathBuf {
         let path = self.kind.path(&self.location.directory, self.base_offset);
-        if self.location.suffix.is_empty() { path } else { with_suffix(&path, self.location.suffix) }
+        if self.location.suffix.is_empty() {
+            path
+        } else {
+            with_suffix(&path, self.location.suffix)
+        }
     }
 
     /// Builds the error with this file's path, for `map_err`.
@@ -55,7 +59,11 @@ pub(crate) struct LazyFile {
 }
 
 impl LazyFile {
-    pub(crate) fn new(location: &Arc<SegmentLocation>, base_offset: i64, kind: FileKind) -> LazyFile {
+    pub(crate) fn new(
+        location: &Arc<SegmentLocation>,
+        base_offset: i64,
+        kind: FileKind,
+    ) -> LazyFile {
         let name = FileName { location: Arc::clone(location), base_offset, kind };
         LazyFile { name, open: Mutex::default(), is_written: AtomicBool::new(false) }
     }

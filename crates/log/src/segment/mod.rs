@@ -23,7 +23,7 @@ mod transaction_index;
 mod write;
 
 pub(crate) use file::{FileName, LazyFile, SegmentLocation};
-pub(crate) use scan::{ScanResult, LocatedBatch, Scan};
+pub(crate) use scan::{LocatedBatch, Scan, ScanResult};
 pub(crate) use search::{LogPosition, TimestampedRecord};
 pub(crate) use state::{AppendedBatch, Segment};
 pub(crate) use transaction_index::AbortedRange;

@@ -2,7 +2,7 @@
 use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
 
-use super::{ScanResult, LocatedBatch, Scan, Segment};
+use super::{LocatedBatch, Scan, ScanResult, Segment};
 use crate::error::{Error, Result};
 
 /// Position and size of a batch.

@@ -125,7 +125,8 @@ impl Segment {
 
     /// Returns an independent handle to a closed segment, for reading without the log's lock.
     pub(crate) fn duplicate(&self, location: &Arc<SegmentLocation>, config: &LogConfig) -> Segment {
-        let mut duplicate = Segment::without_files(location, self.base_offset, config, self.created_ms);
+        let mut duplicate =
+            Segment::without_files(location, self.base_offset, config, self.created_ms);
         duplicate.bytes = self.bytes;
         duplicate
     }

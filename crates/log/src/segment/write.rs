@@ -68,7 +68,11 @@ impl Segment {
     }
 
     /// Updates the size, timestamps and indexes for the next batch in the file.
-    pub(crate) fn index_batch(&mut self, batch: &AppendedBatch, index_interval_bytes: u64) -> Result<()> {
+    pub(crate) fn index_batch(
+        &mut self,
+        batch: &AppendedBatch,
+        index_interval_bytes: u64,
+    ) -> Result<()> {
         let mut largest = self.largest()?;
         if batch.max_timestamp > largest.timestamp {
             largest = TimestampAt { timestamp: batch.max_timestamp, offset: batch.last_offset };

@@ -58,16 +58,17 @@ pub fn take_invalid(
             validation_error(node_id, kind, name, allows_loggers, is_duplicate, changes.collect())
         },
     );
-    let to_response = |(at, resource, (code, message)): (usize, AlterConfigsResource, ResourceError)| {
-        let to_response = AlterConfigsResourceResponse {
-            error_code: code.code(),
-            error_message: Some(message),
-            resource_type: resource.resource_type,
-            resource_name: resource.resource_name,
-            ..AlterConfigsResourceResponse::default()
+    let to_response =
+        |(at, resource, (code, message)): (usize, AlterConfigsResource, ResourceError)| {
+            let to_response = AlterConfigsResourceResponse {
+                error_code: code.code(),
+                error_message: Some(message),
+                resource_type: resource.resource_type,
+                resource_name: resource.resource_name,
+                ..AlterConfigsResourceResponse::default()
+            };
+            (at, to_response)
         };
-        (at, to_response)
-    };
     rejected.into_iter().map(to_response).collect()
 }
 
@@ -92,16 +93,17 @@ pub fn take_invalid_incremental(
             validation_error(node_id, kind, name, allows_loggers, is_duplicate, changes.collect())
         },
     );
-    let to_response = |(at, resource, (code, message)): (usize, IncrementalResource, ResourceError)| {
-        let to_response = IncrementalResponse {
-            error_code: code.code(),
-            error_message: Some(message),
-            resource_type: resource.resource_type,
-            resource_name: resource.resource_name,
-            ..IncrementalResponse::default()
+    let to_response =
+        |(at, resource, (code, message)): (usize, IncrementalResource, ResourceError)| {
+            let to_response = IncrementalResponse {
+                error_code: code.code(),
+                error_message: Some(message),
+                resource_type: resource.resource_type,
+                resource_name: resource.resource_name,
+                ..IncrementalResponse::default()
+            };
+            (at, to_response)
         };
-        (at, to_response)
-    };
     rejected.into_iter().map(to_response).collect()
 }
 
@@ -258,7 +260,8 @@ mod tests {
                 ..IncrementalAlterConfigsRequest::default()
             };
             let rejected = take_invalid_incremental(NodeId(1), &mut request);
-            let message = rejected.first().and_then(|(_, to_response)| to_response.error_message.clone());
+            let message =
+                rejected.first().and_then(|(_, to_response)| to_response.error_message.clone());
             assert_eq!(message.as_deref(), expected, "{resource:?}");
             assert_eq!(request.resources.len() + rejected.len(), 1);
         }

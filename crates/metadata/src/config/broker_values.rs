@@ -37,7 +37,10 @@ impl BrokerValues {
 
     /// Returns a copy with these changes applied to the per-broker values. `None` removes a value.
     #[must_use]
-    pub fn with_overrides(&self, changes: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
+    pub fn with_overrides(
+        &self,
+        changes: impl IntoIterator<Item = (String, Option<String>)>,
+    ) -> Self {
         let mut own = Values::clone(&self.per_broker);
         for (name, value) in changes {
             match value {
@@ -77,7 +80,8 @@ impl BrokerValues {
     /// Returns the names of all settings that have a static or dynamic value.
     #[must_use]
     pub fn names(&self) -> BTreeSet<&str> {
-        let names = [&self.file, &self.per_broker, &self.cluster].into_iter().flat_map(|set| set.keys());
+        let names =
+            [&self.file, &self.per_broker, &self.cluster].into_iter().flat_map(|set| set.keys());
         names.map(String::as_str).collect()
     }
 

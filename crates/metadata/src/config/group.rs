@@ -310,7 +310,9 @@ pub static CLIENT_METRICS_KEYS: &[Key] = &[
 
 /// Returns the settings that DescribeConfigs lists for a group with these overrides.
 pub fn described(overrides: Option<&Values>) -> impl Iterator<Item = &'static GroupKey> {
-    let is_set = move |entry: &&GroupKey| overrides.is_some_and(|overrides| overrides.contains_key(entry.key.name));
+    let is_set = move |entry: &&GroupKey| {
+        overrides.is_some_and(|overrides| overrides.contains_key(entry.key.name))
+    };
     GROUP_KEYS.iter().chain(INTERNAL_GROUP_KEYS.iter().chain(OTTLA_GROUP_KEYS).filter(is_set))
 }
 
@@ -346,7 +348,8 @@ mod tests {
     fn internal_keys_are_described_once_they_are_set() {
         let name = "streams.num.warmup.replicas";
         let overrides = Values::from([(name.to_owned(), "3".to_owned())]);
-        let has = |overrides: Option<&Values>| described(overrides).any(|entry| entry.key.name == name);
+        let has =
+            |overrides: Option<&Values>| described(overrides).any(|entry| entry.key.name == name);
         assert!(has(Some(&overrides)) && !has(None));
     }
 }

@@ -64,7 +64,11 @@ fn ignored_by_new_brokers(delta: &MetadataDelta) -> impl Iterator<Item = String>
 }
 
 /// Returns the resource type and the reason if a value requests an unsupported feature.
-fn no_effect_reason(kind: ResourceType, key: &str, value: &str) -> Option<(&'static str, &'static str)> {
+fn no_effect_reason(
+    kind: ResourceType,
+    key: &str,
+    value: &str,
+) -> Option<(&'static str, &'static str)> {
     let (owner, key) = match kind {
         ResourceType::Topic => ("topic", &topic::find(key)?.key),
         ResourceType::Group => ("group", &group::find(key)?.key),
@@ -115,7 +119,9 @@ mod tests {
         let mut delta = MetadataDelta::new(MetadataImage::empty());
         let ordered = config(ResourceType::Group.code(), "a", "share.ordering", Some("key"));
         delta.apply(&ordered).expect("a known type");
-        for (broker_id, feature) in [(1, crate::version::OTTLA_GROUP_CONFIGS_FEATURE.0), (2, "other")] {
+        for (broker_id, feature) in
+            [(1, crate::version::OTTLA_GROUP_CONFIGS_FEATURE.0), (2, "other")]
+        {
             let features = vec![BrokerFeature { name: feature.to_owned(), ..Default::default() }];
             let record = RegisterBrokerRecord { broker_id, features, ..Default::default() };
             delta.apply(&MetadataRecord::RegisterBroker(record)).expect("a new broker");

@@ -65,14 +65,17 @@ fn endpoint(
         .collect();
     let old = old.join(" and ");
     if originals.contains_key(current_key) {
-        notices
-            .push(Notice::Warn(format!("{old} is ignored: {current_key} is set and takes precedence")));
+        notices.push(Notice::Warn(format!(
+            "{old} is ignored: {current_key} is set and takes precedence"
+        )));
         return;
     }
     let host = host.unwrap_or_default();
     let port = port.unwrap_or_else(|| "9092".to_owned());
     let value = format!("PLAINTEXT://{}:{}", host.trim(), port.trim());
-    notices.push(Notice::Warn(format!("{old} is obsolete and was translated to {current_key}={value}")));
+    notices.push(Notice::Warn(format!(
+        "{old} is obsolete and was translated to {current_key}={value}"
+    )));
     originals.insert(current_key.to_owned(), value);
 }
 

@@ -118,7 +118,9 @@ impl EffectiveValues<'_> {
             .filter(|(_, class, _)| !class.trim().is_empty());
         let rejected = configured.map(|(key, class, instead)| {
             let class = class.trim();
-            constraint_error(format!("{key}={class} is a Java class, which Ottla can't load; {instead}"))
+            constraint_error(format!(
+                "{key}={class} is a Java class, which Ottla can't load; {instead}"
+            ))
         });
         rejected.collect()
     }
@@ -135,12 +137,14 @@ impl EffectiveValues<'_> {
     fn protocols(&self) -> Option<Invalid> {
         let protocols = self.text(PROTOCOLS);
         let has_classic = list_items(&protocols).any(|protocol| protocol == "classic");
-        (!has_classic).then(|| constraint_error("Disabling the 'classic' protocol is not supported."))
+        (!has_classic)
+            .then(|| constraint_error("Disabling the 'classic' protocol is not supported."))
     }
 
     fn offsets_codec(&self) -> Option<Invalid> {
         let id = self.number("offsets.topic.compression.codec")?;
-        (!(0..=4).contains(&id)).then(|| constraint_error(format!("Unknown compression type id: {id}")))
+        (!(0..=4).contains(&id))
+            .then(|| constraint_error(format!("Unknown compression type id: {id}")))
     }
 
     fn node_id(&self) -> Option<Invalid> {

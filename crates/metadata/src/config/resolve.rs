@@ -156,7 +156,8 @@ pub fn broker(key: &Key, synonyms: &[Synonym], layers: Layers<'_>) -> Vec<Layer>
 /// first layer is effective.
 #[must_use]
 pub fn group(entry: &GroupKey, overrides: Option<&Values>, layers: Layers<'_>) -> Vec<Layer> {
-    let mut all: Vec<Layer> = override_layer(&entry.key, overrides, ConfigSource::Group).into_iter().collect();
+    let mut all: Vec<Layer> =
+        override_layer(&entry.key, overrides, ConfigSource::Group).into_iter().collect();
     if let Some(synonym) = entry.synonym {
         all.extend(layers.for_setting(synonym, Unit::Same));
     }

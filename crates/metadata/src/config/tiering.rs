@@ -78,11 +78,13 @@ pub fn snapshots_enabled(name: &str, overrides: Option<&Values>, layers: Layers<
     }
     overrides.and_then(snapshot_override).unwrap_or_else(|| {
         let is_compacted = topic::find("cleanup.policy").is_some_and(|entry| {
-            list_items(&resolve::topic_value(entry, overrides, layers)).any(|policy| policy == "compact")
+            list_items(&resolve::topic_value(entry, overrides, layers))
+                .any(|policy| policy == "compact")
         });
         let is_named_as_state = name.starts_with('_')
             || ["-changelog", "-repartition"].iter().any(|end| name.ends_with(end));
-        name != SEGMENTS_TOPIC && (overrides.is_some_and(is_enabled) || is_compacted || is_named_as_state)
+        name != SEGMENTS_TOPIC
+            && (overrides.is_some_and(is_enabled) || is_compacted || is_named_as_state)
     })
 }
 
@@ -94,8 +96,10 @@ fn flag(overrides: &Values, name: &str) -> Option<bool> {
 /// not defined in any table; the node reads them at startup.
 pub(super) fn is_plugin_setting(originals: &Values, name: &str) -> bool {
     [STORAGE_PREFIX, METADATA_PREFIX].into_iter().any(|key| {
-        let prefix =
-            originals.get(key).map(|prefix| prefix.trim()).or_else(|| broker::find(key)?.key.default);
+        let prefix = originals
+            .get(key)
+            .map(|prefix| prefix.trim())
+            .or_else(|| broker::find(key)?.key.default);
         prefix.is_some_and(|prefix| name.starts_with(prefix))
     })
 }
@@ -127,7 +131,10 @@ impl Retention {
     pub fn from_config(unit: &str, prefix: &str, effective_value: impl Fn(&str) -> String) -> Self {
         let limit = |name: &str| {
             let name = format!("{name}.{unit}");
-            Limit { value: effective_value(&name).parse().unwrap_or(-1), key: format!("{prefix}{name}") }
+            Limit {
+                value: effective_value(&name).parse().unwrap_or(-1),
+                key: format!("{prefix}{name}"),
+            }
         };
         Self {
             total: limit("retention"),
@@ -159,7 +166,11 @@ impl Retention {
     /// # Errors
     /// Returns Kafka's error for the copy lag setting.
     pub fn check_copy_lag(&self) -> Result<(), Invalid> {
-        let local = if self.local.value == USE_TOTAL_RETENTION { self.total.value } else { self.local.value };
+        let local = if self.local.value == USE_TOTAL_RETENTION {
+            self.total.value
+        } else {
+            self.local.value
+        };
         if local < 0 || self.copy_lag.value <= local {
             return Ok(());
         }

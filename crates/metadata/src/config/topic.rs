@@ -29,8 +29,9 @@ pub fn kafka_names() -> impl Iterator<Item = &'static str> {
 pub fn described_keys(overrides: Option<&Values>) -> impl Iterator<Item = &'static TopicKey> {
     TOPIC_KEYS.iter().filter(move |entry| {
         let belongs_to = |feature| entry.key.name.starts_with(feature);
-        let is_always =
-            entry.key.default.is_some() && !belongs_to("ottla.iceberg.") && !belongs_to("ottla.diskless.");
+        let is_always = entry.key.default.is_some()
+            && !belongs_to("ottla.iceberg.")
+            && !belongs_to("ottla.diskless.");
         is_always || overrides.is_some_and(|overrides| overrides.contains_key(entry.key.name))
     })
 }

@@ -123,14 +123,17 @@ fn metadata_transactions_become_visible_as_a_whole_or_not_at_all() {
         replayer.image().topics.iter().map(|topic| topic.name.to_string()).collect()
     };
     let feed = |replayer: &mut Replayer, records: &[&MetadataRecord], offset: i64| {
-        replayer.apply_batch(records.iter().copied(), at(offset)).expect("the records apply cleanly")
+        replayer
+            .apply_batch(records.iter().copied(), at(offset))
+            .expect("the records apply cleanly")
     };
     let a = topic("a", TOPIC);
     let b = topic("b", new);
     let c = topic("c", Uuid::from_halves(7, 7));
 
     let mut replayer = Replayer::default();
-    let delta = feed(&mut replayer, &[&a, &begin, &b], 2).expect("record `a` precedes the transaction");
+    let delta =
+        feed(&mut replayer, &[&a, &begin, &b], 2).expect("record `a` precedes the transaction");
     assert_eq!(delta.changes().topics.len(), 1);
     assert_eq!(names(&replayer), ["a"]);
     assert!(feed(&mut replayer, &[&c], 3).is_none());

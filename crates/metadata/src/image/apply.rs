@@ -35,7 +35,12 @@ pub enum ApplyError {
     #[error(
         "{record} names epoch {epoch} of broker {id}, which is registered with epoch {current}"
     )]
-    BrokerEpochMismatch { record: &'static str, id: NodeId, epoch: BrokerEpoch, current: BrokerEpoch },
+    BrokerEpochMismatch {
+        record: &'static str,
+        id: NodeId,
+        epoch: BrokerEpoch,
+        current: BrokerEpoch,
+    },
     #[error("{record} has unknown value {value} in {field}")]
     UnknownValue { record: &'static str, field: &'static str, value: i64 },
     #[error("producer ids must increase, but {next} follows {current}")]

@@ -65,7 +65,8 @@ impl BrokerImage {
     /// not advertise this capability.
     #[must_use]
     pub fn lacks_tiering(&self) -> bool {
-        self.supports_ottla_group_configs() && !self.features.contains_key(crate::version::TIERING_FEATURE.0)
+        self.supports_ottla_group_configs()
+            && !self.features.contains_key(crate::version::TIERING_FEATURE.0)
     }
 
     /// Returns true if the broker writes snapshots and supports diskless topics.

@@ -179,7 +179,9 @@ fn images_round_trip_through_bytes() {
     let version = image.metadata_version().expect("finalized above");
     let records = image.to_records();
     let read = records.iter().map(|record| {
-        let bytes = record.encode(version.record_version(record)).expect("the record can be encoded at this version");
+        let bytes = record
+            .encode(version.record_version(record))
+            .expect("the record can be encoded at this version");
         MetadataRecord::decode(&bytes).expect("an encoded record decodes").0
     });
     assert_eq!(image_of(&read.collect::<Vec<_>>()), image);

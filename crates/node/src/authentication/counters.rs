@@ -56,8 +56,9 @@ impl AuthCounters {
         metrics: &mut MetricsWriter<'_>,
         listeners: &[Arc<ListenerAuthentication>],
     ) -> fmt::Result {
-        let secured =
-            || listeners.iter().filter(|listener| listener.tls.is_some() || listener.sasl.is_some());
+        let secured = || {
+            listeners.iter().filter(|listener| listener.tls.is_some() || listener.sasl.is_some())
+        };
         if secured().next().is_none() {
             return Ok(());
         }

@@ -118,7 +118,13 @@ impl PeerStores {
     pub(crate) fn reload_if_changed(&self, values: &ListenerValues<'_>) -> Option<String> {
         let reload = || self.tls.reload(&|key| values.text(key));
         let purpose = "connections to other nodes";
-        self.stores.reload_if_changed(&self.listener, purpose, values, || self.tls.has_changed_files(), reload)
+        self.stores.reload_if_changed(
+            &self.listener,
+            purpose,
+            values,
+            || self.tls.has_changed_files(),
+            reload,
+        )
     }
 }
 

@@ -6,8 +6,8 @@ use ottla_metadata::config::{BrokerValues, ListenerValues};
 use ottla_tls::ServerTls;
 
 use super::counters::AuthCounters;
-use super::sasl::{SaslParts, SaslListener};
 use super::protocol::SecurityProtocol;
+use super::sasl::{SaslListener, SaslParts};
 use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
 use crate::error::StartError;
 use crate::network::Endpoint;
@@ -86,7 +86,11 @@ impl ListenerAuthentication {
     ///
     /// # Errors
     /// Returns Kafka's error message if a running node cannot apply the change.
-    pub(crate) fn validate(&self, current: &BrokerValues, proposed: &BrokerValues) -> Result<(), String> {
+    pub(crate) fn validate(
+        &self,
+        current: &BrokerValues,
+        proposed: &BrokerValues,
+    ) -> Result<(), String> {
         let prefix = format!("listener.name.{}.", self.name.to_lowercase());
         let mut names = current.names().into_iter().chain(proposed.names());
         let is_fixed = |name: &str| {
@@ -116,7 +120,8 @@ impl ListenerAuthentication {
 
 /// Returns true for listener settings that can be updated dynamically.
 fn is_dynamic(key: &str) -> bool {
-    let connection_settings = ["max.connections", "max.connection.creation.rate", "num.network.threads"];
+    let connection_settings =
+        ["max.connections", "max.connection.creation.rate", "num.network.threads"];
     DYNAMIC_TLS_SETTINGS.contains(&key) || connection_settings.contains(&key)
 }
 

@@ -12,21 +12,21 @@
 //! - `core_dumps`: disables core dumps in a process that holds keys
 //! - `store_watch`: reloads key stores and trust stores that have changed
 //! - `jaas_file`: the JAAS file specified in `KAFKA_OPTS`
-mod core_files;
+mod core_dumps;
+mod counters;
 mod credentials;
-mod follow;
+mod jaas_file;
 mod listener;
-mod login_counts;
-mod login_file;
-mod logins;
 mod node;
 pub mod protocol;
+mod reload;
+mod sasl;
 mod store_watch;
 mod token_keys;
 
+pub(crate) use counters::{AuthCounters, AuthOutcome};
 pub use credentials::node_jaas_config;
 pub(crate) use listener::ListenerAuthentication;
-pub(crate) use counters::{AuthCounters, AuthOutcome};
-pub(crate) use sasl::SaslListener;
 pub(crate) use node::NodeAuthentication;
 pub use protocol::{ProtocolMap, SecurityProtocol};
+pub(crate) use sasl::SaslListener;

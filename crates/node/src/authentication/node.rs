@@ -15,12 +15,14 @@ use ottla_wire::additions::Certificate;
 use tokio::sync::Notify;
 
 use super::core_dumps;
-use super::credentials::{BROKER_MECHANISM_KEY, CONTROLLER_MECHANISM_KEY, PeerListener, PeerStores};
-use super::reload::{StoreUsers, spawn_reload_task};
-use super::listener::ListenerAuthentication;
+use super::credentials::{
+    BROKER_MECHANISM_KEY, CONTROLLER_MECHANISM_KEY, PeerListener, PeerStores,
+};
 use super::jaas_file;
-use super::sasl::SaslParts;
+use super::listener::ListenerAuthentication;
 use super::protocol::{ProtocolMap, SecurityProtocol};
+use super::reload::{StoreUsers, spawn_reload_task};
+use super::sasl::SaslParts;
 use crate::controller::bootstrap::listener_name;
 use crate::error::StartError;
 use crate::membership::Membership;
@@ -120,7 +122,8 @@ impl NodeAuthentication {
             let name = listener.name;
             let values = config.listener(listener.name);
             // Controllers may be configured differently, but all brokers share the same settings.
-            let mut candidates = self.listeners.iter().filter(|_| listener.mechanism_key == BROKER_MECHANISM_KEY);
+            let mut candidates =
+                self.listeners.iter().filter(|_| listener.mechanism_key == BROKER_MECHANISM_KEY);
             let own = candidates.find(|own| own.name == name).and_then(|own| own.tls.as_ref());
             match listener.security(&values, self.jaas_file.as_deref(), own) {
                 Err(error) if membership.is_standalone => {
@@ -149,7 +152,8 @@ impl NodeAuthentication {
         for own in brokers.filter(|endpoint| endpoint.name == endpoints.inter_broker) {
             let name = own.name.as_str();
             let protocol = own.protocol;
-            peers.brokers = security_at(PeerListener { name, protocol, mechanism_key: BROKER_MECHANISM_KEY })?;
+            peers.brokers =
+                security_at(PeerListener { name, protocol, mechanism_key: BROKER_MECHANISM_KEY })?;
         }
         peers.stores = stores;
         Ok(peers)

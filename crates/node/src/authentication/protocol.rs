@@ -143,7 +143,9 @@ mod tests {
         let protocol_for = |lines: &str, name: &str| {
             let lines = format!("controller.listener.names=C\n{lines}");
             let (config, _) = ServerConfig::new(parse(&lines)).expect("valid values");
-            ProtocolMap::new(&config).and_then(|map| map.protocol_for(name)).map_err(|error| error.detail)
+            ProtocolMap::new(&config)
+                .and_then(|map| map.protocol_for(name))
+                .map_err(|error| error.detail)
         };
         let missing = "No security protocol defined for listener C".to_owned();
         for (lines, name, expected) in [

@@ -144,7 +144,8 @@ impl Keys {
                         backoff.reset();
                         sleep(UNKNOWN_KEY_FETCH_INTERVAL).await;
                         // Fetch again on either a notification or a timeout.
-                        let _ = timeout(source.refresh_interval, refresh_requested.notified()).await;
+                        let _ =
+                            timeout(source.refresh_interval, refresh_requested.notified()).await;
                     }
                     Err(error) => {
                         tracing::warn!(

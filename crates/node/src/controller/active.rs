@@ -150,7 +150,12 @@ impl ActiveController {
     ///
     /// # Errors
     /// The records cannot be written.
-    pub fn decide(&mut self, request: Request, responder: Responder, now: Now) -> Result<(), LogError> {
+    pub fn decide(
+        &mut self,
+        request: Request,
+        responder: Responder,
+        now: Now,
+    ) -> Result<(), LogError> {
         let token = Token(self.next_token);
         self.next_token += 1;
         self.runner.set_wall_clock_lead(now.wall_ms - now.monotonic_ms.0);
@@ -187,8 +192,7 @@ impl ActiveController {
     /// Returns the next monotonic time at which [`ActiveController::expire`] has work to do.
     pub fn next_deadline(&self) -> Option<MonotonicMillis> {
         let next = self.runner.next_deadline().filter(|_| self.is_activation_started());
-        let grace_until =
-            self.stalls.map_or(MonotonicMillis(i64::MIN), Stalls::grace_until);
+        let grace_until = self.stalls.map_or(MonotonicMillis(i64::MIN), Stalls::grace_until);
         next.map(|at| at.max(grace_until))
     }
 
@@ -311,13 +315,18 @@ mod tests {
         active.decide(Request::call(request, 7, [3, 4]), responder, NOW).expect("encoded");
         assert_eq!(active.take_batches(), None, "there is no broker for the topic");
         let mut publisher = Publisher::new(MetadataImage::empty());
-        let published = active.publish_before(end, &mut publisher).expect("the records apply cleanly");
+        let published =
+            active.publish_before(end, &mut publisher).expect("the records apply cleanly");
         assert_eq!(published, first.len() as u64);
         assert_eq!(publisher.image().provenance.offset, end - 1);
         active.respond_before(end);
-        assert!(active.is_active(end) && receiver.try_recv().is_err(), "the response depends on a later record");
+        assert!(
+            active.is_active(end) && receiver.try_recv().is_err(),
+            "the response depends on a later record"
+        );
         active.respond_before(end + 1);
-        let response = receiver.try_recv().expect("a response").expect("the request succeeds").into_body();
+        let response =
+            receiver.try_recv().expect("a response").expect("the request succeeds").into_body();
         assert!(matches!(response, Some(ResponseBody::CreateTopics(_))));
     }
 

@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Bytes, BytesMut};
 use ottla_broker::metrics::jobs::job_failures;
 use ottla_broker::{
-    Completion, Broker, Connection, ControllerChannel as _, AuthorizingController, RequestOutcome, ResponseChunk,
-    controller_api_versions, node_error,
+    AuthorizingController, Broker, Completion, Connection, ControllerChannel as _, RequestOutcome,
+    ResponseChunk, controller_api_versions, node_error,
 };
 use ottla_ids::NodeId;
 use ottla_raft::SERVED_APIS;
@@ -102,7 +102,8 @@ impl ControllerApis {
             RequestBody::DescribeCluster(request) => {
                 let mut described = self.describe_cluster(&request, connection);
                 if request.include_cluster_authorized_operations && described.error_code == 0 {
-                    described.cluster_authorized_operations = self.gate.authorized_operations(sender);
+                    described.cluster_authorized_operations =
+                        self.gate.authorized_operations(sender);
                 }
                 described.into()
             }

@@ -241,7 +241,8 @@ mod tests {
 
     #[tokio::test]
     async fn newer_formatted_levels_are_rejected_before_the_log_is_written() {
-        let levels = bootstrap::bootstrap_checkpoint([(METADATA_VERSION, 1000)], &[], 0).expect("records");
+        let levels =
+            bootstrap::bootstrap_checkpoint([(METADATA_VERSION, 1000)], &[], 0).expect("records");
         let environment = formatted(&levels);
         let error = run(&environment).await.expect_err("an unsupported feature level");
         assert!(error.detail.contains("metadata.version is 1000"), "{error}");

@@ -251,7 +251,8 @@ impl BrokerRegistration {
     /// to other brokers, or after `wait_max`.
     pub async fn shut_down(&self, wait_max: Duration) {
         let shutting_down = async {
-            let mut backoff = ExponentialBackoff::new(FAST_HEARTBEAT_INTERVAL, SHUTDOWN_INTERVAL_MAX);
+            let mut backoff =
+                ExponentialBackoff::new(FAST_HEARTBEAT_INTERVAL, SHUTDOWN_INTERVAL_MAX);
             let mut last_response_at = Instant::now();
             loop {
                 // A hung controller never responds.
@@ -263,7 +264,8 @@ impl BrokerRegistration {
                     Ok(_) => last_response_at = Instant::now(),
                     // The controller may just be busy, or the whole cluster may be shutting down
                     // with no controller left.
-                    Err(ErrorCode::RequestTimedOut) if last_response_at.elapsed() < CONTROLLER_TIMEOUT => {}
+                    Err(ErrorCode::RequestTimedOut)
+                        if last_response_at.elapsed() < CONTROLLER_TIMEOUT => {}
                     Err(code) => {
                         tracing::warn!(
                             code = code.name(),

@@ -155,7 +155,9 @@ impl ActiveControllerChannel {
                             AttemptError::Permanent(ErrorCode::UnknownServerError)
                         })
                     }
-                    None => send_direct(&connection, &request, version, time_left, &controller).await,
+                    None => {
+                        send_direct(&connection, &request, version, time_left, &controller).await
+                    }
                 }
             };
             let attempt = tokio::select! {

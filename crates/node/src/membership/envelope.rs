@@ -124,7 +124,9 @@ pub(crate) enum EnvelopeError {
 }
 
 /// Decodes the request inside an envelope.
-pub(crate) fn unwrap_request(envelope: &EnvelopeRequest) -> Result<EnvelopedRequest, EnvelopeError> {
+pub(crate) fn unwrap_request(
+    envelope: &EnvelopeRequest,
+) -> Result<EnvelopedRequest, EnvelopeError> {
     let mut reader = Reader::bounded(&envelope.request_data, ELEMENT_BYTES_MAX);
     let start = decode_request_header(&mut reader)?;
     let api = start.api_key;

@@ -29,7 +29,7 @@ use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::listeners::{Probe, connection_to, wait_for_close, passes_probe};
+use self::listeners::{Probe, connection_to, passes_probe, wait_for_close};
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum backoff between probes of a broker whose connection has closed. Its
@@ -93,7 +93,12 @@ impl Contact {
     }
 
     fn next(self, epoch: BrokerEpoch, seen_at: Instant) -> Self {
-        Self { epoch, seen_at, intervals: [Some(seen_at - self.seen_at), self.intervals[0]], ..self }
+        Self {
+            epoch,
+            seen_at,
+            intervals: [Some(seen_at - self.seen_at), self.intervals[0]],
+            ..self
+        }
     }
 
     /// Returns when the broker should be probed. A single late heartbeat does not extend the
@@ -118,7 +123,8 @@ impl Liveness {
     /// exits.
     pub fn start(node_id: NodeId, quorum: Arc<QuorumHandle>, config: &ServerConfig) -> Arc<Self> {
         let probes_enabled = !config.is_configured("broker.session.timeout.ms");
-        let liveness = Arc::new(Self { node_id, quorum, probes_enabled, contacts: Mutex::default() });
+        let liveness =
+            Arc::new(Self { node_id, quorum, probes_enabled, contacts: Mutex::default() });
         tokio::spawn(Arc::clone(&liveness).follow_controllers());
         liveness
     }
@@ -148,7 +154,8 @@ impl Liveness {
         let broker = NodeId(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         let link = Link::Heartbeats(connection);
-        if let Some(contact) = self.contacts.lock().get_mut(&broker).filter(|known| known.link == link)
+        if let Some(contact) =
+            self.contacts.lock().get_mut(&broker).filter(|known| known.link == link)
         {
             *contact = contact.next(epoch, Instant::now());
             return;
@@ -266,7 +273,11 @@ impl Liveness {
             } else {
                 Probe::Connection
             };
-            tokio::spawn(Arc::clone(self).probe_after_failover(broker, probe, Link::Outbound(epoch)));
+            tokio::spawn(Arc::clone(self).probe_after_failover(
+                broker,
+                probe,
+                Link::Outbound(epoch),
+            ));
         }
     }
 
@@ -335,7 +346,8 @@ mod tests {
     fn probe_time_follows_the_heartbeat_interval() {
         let started_at = Instant::now();
         let second = Duration::from_secs(1);
-        let mut contact = Contact { seen_at: started_at, ..Contact::new(Link::Heartbeats(1), BrokerEpoch(1)) };
+        let mut contact =
+            Contact { seen_at: started_at, ..Contact::new(Link::Heartbeats(1), BrokerEpoch(1)) };
         let silence = |contact: Contact| contact.probe_at() - contact.seen_at;
         assert_eq!((silence(contact), contact.stuck_at()), (SILENCE_MIN, None));
         for beat in 1..=3 {
@@ -343,7 +355,11 @@ mod tests {
         }
         assert_eq!(silence(contact), 4 * second);
         contact = contact.next(BrokerEpoch(1), started_at + 30 * second);
-        assert_eq!(silence(contact), 4 * second, "a single late heartbeat should not extend the allowed silence");
+        assert_eq!(
+            silence(contact),
+            4 * second,
+            "a single late heartbeat should not extend the allowed silence"
+        );
         assert_eq!(contact.stuck_at(), Some(contact.seen_at + 8 * second));
     }
 }

@@ -210,7 +210,10 @@ impl MetadataLog {
     /// # Errors
     /// An I/O error occurs.
     pub fn truncate(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
-        self.log.truncate_to(offset, now_ms).map(drop).map_err(|error| LogError::from_write_error(&error))
+        self.log
+            .truncate_to(offset, now_ms)
+            .map(drop)
+            .map_err(|error| LogError::from_write_error(&error))
     }
 
     /// Syncs all appended records.
@@ -227,7 +230,10 @@ impl MetadataLog {
     /// # Errors
     /// The log is offline.
     pub fn commit_before(&mut self, end: i64) -> Result<(), LogError> {
-        self.log.update_high_watermark(end).map(drop).map_err(|error| LogError::from_write_error(&error))
+        self.log
+            .update_high_watermark(end)
+            .map(drop)
+            .map_err(|error| LogError::from_write_error(&error))
     }
 
     /// Accounts for `bytes` of newly committed records, and starts a snapshot of `image` if one is
@@ -256,7 +262,9 @@ impl MetadataLog {
         let failed = |error: &dyn std::fmt::Display| LogError::Write(error.to_string());
         while let Some(oldest) = self.snapshots.drop_oldest(self.log.size(), now_ms, monotonic_ms) {
             self.log.increment_log_start_offset(oldest.offset).map_err(|error| failed(&error))?;
-            self.log.delete_old_segments(now_ms).map_err(|error| LogError::from_write_error(&error))?;
+            self.log
+                .delete_old_segments(now_ms)
+                .map_err(|error| LogError::from_write_error(&error))?;
         }
         self.log.remove_deleted_files(now_ms).map_err(|error| LogError::from_write_error(&error))
     }

@@ -260,7 +260,11 @@ pub(super) fn remove_part(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> 
 }
 
 /// Reads the beginning of a snapshot file, which includes the header batch.
-pub(super) fn read_header(disk: &dyn Disk, directory: &Path, id: SnapshotId) -> Result<Bytes, LogError> {
+pub(super) fn read_header(
+    disk: &dyn Disk,
+    directory: &Path,
+    id: SnapshotId,
+) -> Result<Bytes, LogError> {
     let failed = |error: io::Error| LogError::Read {
         offset: id.offset,
         detail: format!("snapshot {id}: {error}"),

@@ -188,7 +188,8 @@ impl SnapshotStore {
         let directory = &self.directory;
         let failed = |error: std::io::Error| LogError::Write(format!("snapshot {id}: {error}"));
         if position == 0
-            && let Some(unfinished) = self.fetching.replace(id).filter(|unfinished| *unfinished != id)
+            && let Some(unfinished) =
+                self.fetching.replace(id).filter(|unfinished| *unfinished != id)
         {
             snapshot_file::remove_part(disk, directory, unfinished).map_err(failed)?;
         }
@@ -355,7 +356,8 @@ impl SnapshotStore {
     }
 
     fn remove_deleted(&mut self, monotonic_ms: MonotonicMillis) {
-        let due: Vec<_> = self.deleted.extract_if(.., |(due_ms, _)| *due_ms <= monotonic_ms).collect();
+        let due: Vec<_> =
+            self.deleted.extract_if(.., |(due_ms, _)| *due_ms <= monotonic_ms).collect();
         for (_, id) in due {
             let removed = snapshot_file::remove_deleted(self.disk.as_ref(), &self.directory, id);
             self.job.report(DELETING, &removed);

@@ -307,7 +307,9 @@ fn snapshot_with_newer_levels_is_rejected_with_the_downgrade() {
     };
     loaded.commit(MetadataRecord::FeatureLevel(newer));
     loaded.log.close(NOW).expect("closed");
-    let error = LoadedLog::open(&disk, &config, NOW).map(|_| ()).expect_err("the log was written by a newer version");
+    let error = LoadedLog::open(&disk, &config, NOW)
+        .map(|_| ())
+        .expect_err("the log was written by a newer version");
     let downgrade = format!("downgrade --feature metadata.version={}", MetadataVersion::LATEST.0);
     assert!(error.contains("and this version supports 7 to"), "{error}");
     assert!(error.contains(&downgrade), "{error}");

@@ -85,7 +85,9 @@ mod tests {
     #[test]
     fn request_waits_until_others_complete() {
         let budget = MemoryBudget::new(10 * 1024);
-        let Poll::Ready(first) = poll(pin!(budget.reserve(8 * 1024))) else { panic!("should fit within the limit") };
+        let Poll::Ready(first) = poll(pin!(budget.reserve(8 * 1024))) else {
+            panic!("should fit within the limit")
+        };
         let mut second = pin!(budget.reserve(4 * 1024));
         assert!(!budget.has_waiters());
         assert!(poll(second.as_mut()).is_pending());
@@ -98,7 +100,9 @@ mod tests {
     #[test]
     fn request_larger_than_the_budget_takes_all_of_it() {
         let budget = MemoryBudget::new(1024);
-        let Poll::Ready(all) = poll(pin!(budget.reserve(1 << 20))) else { panic!("an oversized request should fit when it is the only one") };
+        let Poll::Ready(all) = poll(pin!(budget.reserve(1 << 20))) else {
+            panic!("an oversized request should fit when it is the only one")
+        };
         assert!(poll(pin!(budget.reserve(1))).is_pending());
         drop(all);
     }

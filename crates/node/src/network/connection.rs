@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_broker::metrics::requests::Phase;
-use ottla_broker::{Completion, Broker, Connection};
+use ottla_broker::{Broker, Completion, Connection};
 use ottla_security::sasl::Claim;
 use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
@@ -26,12 +26,12 @@ use tokio::time::{Instant, timeout};
 
 use super::budget::{MemoryBudget, Reservation};
 use super::halves::{Incoming, Outgoing};
-use super::read_buffer::{ReadBuffer, ReadEvent, READ_BYTES, poll_once};
-use super::sasl::SaslAuthenticator;
-use super::write_buffer::WriteBuffer;
 use super::pipeline::{InFlight, Pipeline};
+use super::read_buffer::{READ_BYTES, ReadBuffer, ReadEvent, poll_once};
 use super::response_times::ResponseTimes;
-use super::secured::{Channel, AuthenticatedConnection};
+use super::sasl::SaslAuthenticator;
+use super::secured::{AuthenticatedConnection, Channel};
+use super::write_buffer::WriteBuffer;
 
 /// Responses are written once they reach this size, even while more requests wait to be handled.
 const WRITE_BUFFER_BYTES: usize = 256 * 1024;
@@ -175,7 +175,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         limits: ConnectionLimits,
         sasl: Option<Box<SaslAuthenticator>>,
     ) -> Self {
-        let write_buffer = WriteBuffer::new(limits.idle_timeout, ResponseTimes::new(Arc::clone(broker)));
+        let write_buffer =
+            WriteBuffer::new(limits.idle_timeout, ResponseTimes::new(Arc::clone(broker)));
         let pipeline = Pipeline::new(broker, writer, write_buffer);
         Self { reader, broker, connection, read_buffer, pipeline, limits, sasl }
     }
@@ -254,7 +255,9 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             match next {
                 ReadEvent::Bytes => return Ok(()),
                 // A client waiting for a response is not idle.
-                ReadEvent::Idle if !self.pipeline.is_drained() => self.read_buffer.reset_idle(Instant::now()),
+                ReadEvent::Idle if !self.pipeline.is_drained() => {
+                    self.read_buffer.reset_idle(Instant::now())
+                }
                 ReadEvent::Idle if let Some(at) = last_sent_at => self.read_buffer.reset_idle(at),
                 next => return Err(incomplete_request(next, 0)),
             }
@@ -262,7 +265,11 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     }
 
     /// Handles the request at the front of the inbox.
-    async fn handle_request(&mut self, length: i32, arrived_at: MonotonicTime) -> Result<(), Disconnect> {
+    async fn handle_request(
+        &mut self,
+        length: i32,
+        arrived_at: MonotonicTime,
+    ) -> Result<(), Disconnect> {
         let length = match usize::try_from(length) {
             Ok(length) if length <= self.limits.request_bytes_max => length,
             _ => return Err(oversized(length, self.limits.request_limit())),

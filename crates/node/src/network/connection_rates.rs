@@ -275,7 +275,11 @@ mod tests {
         let rates = rates(&limited, &names);
         assert_eq!(count_served(&rates, "BROKERS", A), 20);
         assert_eq!(count_served(&rates, "SLOW", A), 10);
-        assert_eq!(count_served(&rates, "FAST", A), 9, "the other listener's connections count too");
+        assert_eq!(
+            count_served(&rates, "FAST", A),
+            9,
+            "the other listener's connections count too"
+        );
         rates.configure(&values(&[]), &names);
         assert_eq!(count_served(&rates, "SLOW", A), 100);
     }

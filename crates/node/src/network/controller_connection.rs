@@ -7,12 +7,12 @@ use bytes::Bytes;
 use ottla_broker::{Broker, Connection};
 use tokio::net::TcpStream;
 
-use super::connection::{ConnectionLimits, Disconnect, CloseReason, close_reason};
+use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
 use super::halves::{Incoming, Outgoing, write_all};
-use super::read_buffer::ReadBuffer;
 use super::listener::Service;
+use super::read_buffer::ReadBuffer;
 use super::sasl::SaslAuthenticator;
-use super::secured::{Channel, AuthenticatedConnection};
+use super::secured::{AuthenticatedConnection, Channel};
 use crate::controller::apis::ControllerApis;
 
 impl Service for Arc<ControllerApis> {
@@ -28,10 +28,18 @@ impl Service for Arc<ControllerApis> {
     ) -> CloseReason {
         let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
         let channel = Channel::Tcp(stream);
-        self.serve_secured(AuthenticatedConnection { channel, read_buffer, connection, sasl: None }, limits).await
+        self.serve_secured(
+            AuthenticatedConnection { channel, read_buffer, connection, sasl: None },
+            limits,
+        )
+        .await
     }
 
-    async fn serve_secured(self, opened: AuthenticatedConnection, limits: ConnectionLimits) -> CloseReason {
+    async fn serve_secured(
+        self,
+        opened: AuthenticatedConnection,
+        limits: ConnectionLimits,
+    ) -> CloseReason {
         let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
         let id = connection.id;
         let serving = ControllerConnection { apis: &self, connection, limits, read_buffer, sasl };
@@ -43,7 +51,11 @@ impl Service for Arc<ControllerApis> {
         end
     }
 
-    async fn handle_one(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
+    async fn handle_one(
+        &self,
+        connection: &Arc<Connection>,
+        frame: Bytes,
+    ) -> Result<Bytes, String> {
         let response = ControllerApis::handle(self, connection, frame).await?;
         response.ok_or_else(|| "the controller has shut down".to_owned())
     }

@@ -153,7 +153,8 @@ fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String
     let by_name = "inter.broker.listener.name";
     let by_protocol = "security.inter.broker.protocol";
     let named = config.text(by_name).map(upper);
-    let protocol = config.text(by_protocol).filter(|_| config.is_configured(by_protocol)).map(upper);
+    let protocol =
+        config.text(by_protocol).filter(|_| config.is_configured(by_protocol)).map(upper);
     let is_known = |name: &str| advertised.iter().any(|endpoint| endpoint.name == name);
     match (named, protocol) {
         (Some(_), Some(_)) => {

@@ -85,7 +85,9 @@ impl State {
             let candidates =
                 self.taken.iter().filter(|(_, taken)| !is_network_full || taken.network == network);
             let silent = candidates.min_by_key(|(_, taken)| taken.last_message_at);
-            let Some((id, last_message_at)) = silent.map(|(id, taken)| (*id, taken.last_message_at)) else {
+            let Some((id, last_message_at)) =
+                silent.map(|(id, taken)| (*id, taken.last_message_at))
+            else {
                 return Err(now + idle_max);
             };
             if last_message_at + idle_max > now {
@@ -96,7 +98,8 @@ impl State {
         let id = self.next_id;
         self.next_id += 1;
         let evicted = Arc::<Notify>::default();
-        self.taken.insert(id, Occupant { network, last_message_at: now, evicted: Arc::clone(&evicted) });
+        self.taken
+            .insert(id, Occupant { network, last_message_at: now, evicted: Arc::clone(&evicted) });
         *self.by_network.entry(network).or_default() += 1;
         Ok((id, evicted))
     }
@@ -171,7 +174,10 @@ mod tests {
         let next = next.await;
         let started_at = Instant::now();
         drop(slots.acquire(address(1)).await);
-        assert!(started_at.elapsed() <= IDLE_MAX_PER_NETWORK, "silent connections are evicted here too");
+        assert!(
+            started_at.elapsed() <= IDLE_MAX_PER_NETWORK,
+            "silent connections are evicted here too"
+        );
         drop(next);
         drop(taken);
         assert!(slots.state.lock().by_network.is_empty(), "idle addresses are forgotten");
@@ -190,7 +196,10 @@ mod tests {
         tokio::time::advance(IDLE_MAX / 2).await;
         taken[0].record_activity();
         let mut next = pin!(slots.acquire(address(5)));
-        assert!(poll_once(next.as_mut()).await.is_pending(), "the slot holders may be about to authenticate");
+        assert!(
+            poll_once(next.as_mut()).await.is_pending(),
+            "the slot holders may be about to authenticate"
+        );
         let next = timeout(IDLE_MAX, next).await.expect("a slot");
         let mut evicted = Vec::new();
         for (index, slot) in taken.iter().enumerate() {
@@ -198,7 +207,10 @@ mod tests {
                 evicted.push(index);
             }
         }
-        assert!(matches!(&evicted[..], [index] if *index != 0), "one that was silent, not {evicted:?}");
+        assert!(
+            matches!(&evicted[..], [index] if *index != 0),
+            "one that was silent, not {evicted:?}"
+        );
         assert_eq!(slots.state.lock().taken.len(), SLOTS);
         drop((taken, next));
         assert!(slots.state.lock().taken.is_empty());

@@ -174,7 +174,11 @@ impl Limits {
     /// Acquires a permit for a connection from `address`. Returns `None` if the address has reached
     /// its limit.
     #[must_use]
-    pub fn try_acquire(self: &Arc<Self>, listener: &str, address: IpAddr) -> Option<ConnectionPermit> {
+    pub fn try_acquire(
+        self: &Arc<Self>,
+        listener: &str,
+        address: IpAddr,
+    ) -> Option<ConnectionPermit> {
         let listener = self.listener_index(listener);
         let mut state = self.state.lock();
         let max = *state.overrides.get(&address).unwrap_or(&state.settings.max_per_address);
@@ -262,7 +266,10 @@ mod tests {
         let limits = limits(&settings, &["L"]);
         let first = limits.try_acquire("L", A).expect("the first connection is allowed");
         assert!(limits.try_acquire("L", A).is_none());
-        let _others = [limits.try_acquire("L", B).expect("should succeed"), limits.try_acquire("L", B).expect("a second connection is allowed")];
+        let _others = [
+            limits.try_acquire("L", B).expect("should succeed"),
+            limits.try_acquire("L", B).expect("a second connection is allowed"),
+        ];
         assert!(limits.try_acquire("L", B).is_none());
         drop(first);
         assert!(limits.try_acquire("L", A).is_some());

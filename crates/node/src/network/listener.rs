@@ -26,12 +26,12 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::connection::{self, ConnectionLimits, CloseReason};
+use super::connection::{self, CloseReason, ConnectionLimits};
 use super::endpoint::Endpoint;
-use super::limits::Limits;
 use super::handshake_slots::HandshakeSlots;
+use super::limits::Limits;
 use super::secured::{self, AuthenticatedConnection};
-use crate::authentication::{ListenerAuthentication, AuthOutcome, SecurityProtocol};
+use crate::authentication::{AuthOutcome, ListenerAuthentication, SecurityProtocol};
 use crate::controller::apis::{ControllerApis, call_broker};
 use crate::error::{LIST_SOCKETS, StartError};
 
@@ -203,12 +203,20 @@ impl Service for Arc<Broker> {
         connection::serve(stream, self, connection, limits).await
     }
 
-    async fn serve_secured(self, opened: AuthenticatedConnection, limits: ConnectionLimits) -> CloseReason {
+    async fn serve_secured(
+        self,
+        opened: AuthenticatedConnection,
+        limits: ConnectionLimits,
+    ) -> CloseReason {
         let _connected = ConnectionGuard { broker: Arc::clone(&self), id: opened.connection.id };
         connection::serve_secured(opened, self, limits).await
     }
 
-    async fn handle_one(&self, connection: &Arc<Connection>, frame: Bytes) -> Result<Bytes, String> {
+    async fn handle_one(
+        &self,
+        connection: &Arc<Connection>,
+        frame: Bytes,
+    ) -> Result<Bytes, String> {
         call_broker(self, connection, frame, ApiKey::ApiVersions).await
     }
 }
@@ -270,7 +278,8 @@ impl Network {
         for (listener, security) in bound {
             let is_inter_broker = limits.is_inter_broker(&listener.endpoint.name);
             let slots = if is_inter_broker { &broker_slots } else { &client_slots };
-            let guard = ListenerSecurity { security, slots: Arc::clone(slots), node_id: options.node_id };
+            let guard =
+                ListenerSecurity { security, slots: Arc::clone(slots), node_id: options.node_id };
             accepting.spawn(accept(
                 listener,
                 guard,
@@ -432,8 +441,12 @@ fn log_close(connection: &Connection, end: CloseReason) {
         CloseReason::Closed | CloseReason::Idle | CloseReason::Expired => {
             tracing::debug!(connection = connection.id, ?end, "connection ended");
         }
-        CloseReason::InvalidRequest(reason) => tracing::warn!(%peer, reason, "connection closed: bad request"),
-        CloseReason::Unauthenticated { reason, .. } => tracing::info!(%peer, reason, "login failed"),
+        CloseReason::InvalidRequest(reason) => {
+            tracing::warn!(%peer, reason, "connection closed: bad request")
+        }
+        CloseReason::Unauthenticated { reason, .. } => {
+            tracing::info!(%peer, reason, "login failed")
+        }
         CloseReason::Failed(error) => tracing::warn!(%peer, error, "connection failed"),
     }
 }
@@ -454,9 +467,19 @@ impl ListenerSecurity {
         match secured::serve(service.clone(), stream, served, security, slots, limits).await {
             CloseReason::Unauthenticated { is_reauthentication, reason, claim } => {
                 let local = local.map_or_else(|_| String::new(), |local| local.to_string());
-                self.report_failure(&connection, &local, is_reauthentication, &reason, claim.as_deref());
+                self.report_failure(
+                    &connection,
+                    &local,
+                    is_reauthentication,
+                    &reason,
+                    claim.as_deref(),
+                );
                 if let Some(broker) = service.broker() {
-                    broker.activity.record_authentication_failure(connection.peer, claim.as_deref(), &reason);
+                    broker.activity.record_authentication_failure(
+                        connection.peer,
+                        claim.as_deref(),
+                        &reason,
+                    );
                 }
             }
             end => {
@@ -568,7 +591,8 @@ mod tests {
             let sizes = (socket.send_buffer_size(), socket.recv_buffer_size());
             (sizes.0.expect("a size"), sizes.1.expect("a size"))
         };
-        let untouched = Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP)).expect("should succeed");
+        let untouched =
+            Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP)).expect("should succeed");
         let system = (untouched.send_buffer_size(), untouched.recv_buffer_size());
         assert_eq!(sizes(None, None), (system.0.expect("a size"), system.1.expect("a size")));
         // Linux doubles the requested size to account for its overhead.

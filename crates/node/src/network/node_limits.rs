@@ -29,7 +29,8 @@ impl NodeLimits {
         let names = |endpoints: &[Endpoint]| {
             endpoints.iter().map(|endpoint| endpoint.name.clone()).collect::<Vec<_>>()
         };
-        let broker_names = ListenerNames::new(names(&endpoints.broker), Some(&endpoints.inter_broker));
+        let broker_names =
+            ListenerNames::new(names(&endpoints.broker), Some(&endpoints.inter_broker));
         let controller_names = ListenerNames::new(names(&endpoints.controller), None);
         Self {
             broker: Limits::new(&values, broker_names),
@@ -65,9 +66,7 @@ impl NodeLimits {
         }
         let kinds: [(&str, &str, fn(&ThrottleTimes) -> i64); 2] = [
             ("connection_accept", "due to its connection rate limit", |time| time.accept_ms),
-            ("ip_connection_accept", "due to per-IP connection rate limits", |time| {
-                time.per_ip_ms
-            }),
+            ("ip_connection_accept", "due to per-IP connection rate limits", |time| time.per_ip_ms),
         ];
         for (kind, reason, milliseconds) in kinds {
             let name = format!("kafka_server_socket_server_metrics_{kind}_throttle_time_seconds");

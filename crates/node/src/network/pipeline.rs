@@ -9,11 +9,11 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
-use ottla_broker::{Completion, Broker, DelayedProduce, RequestOutcome};
+use ottla_broker::{Broker, Completion, DelayedProduce, RequestOutcome};
 use tokio::time::Instant;
 
 use super::budget::Reservation;
-use super::connection::{Disconnect, CloseReason};
+use super::connection::{CloseReason, Disconnect};
 use super::halves::Outgoing;
 use super::write_buffer::WriteBuffer;
 
@@ -79,16 +79,27 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     ///
     /// # Errors
     /// The request requires closing the connection.
-    pub(super) fn add(&mut self, request: InFlight, completion: Completion) -> Result<(), Disconnect> {
+    pub(super) fn add(
+        &mut self,
+        request: InFlight,
+        completion: Completion,
+    ) -> Result<(), Disconnect> {
         let InFlight { api, bytes, reservation } = request;
         let allows_pipelining = match completion {
-            Completion::Ready(outcome) if self.pending.is_empty() => return self.push(api, outcome),
+            Completion::Ready(outcome) if self.pending.is_empty() => {
+                return self.push(api, outcome);
+            }
             Completion::Ready(_) => true,
             Completion::Delayed(ref delayed) => delayed.allows_pipelining(),
         };
         self.pending_bytes += bytes;
-        let response =
-            PendingResponse { api, request_bytes: bytes, completion, allows_pipelining, _reservation: reservation };
+        let response = PendingResponse {
+            api,
+            request_bytes: bytes,
+            completion,
+            allows_pipelining,
+            _reservation: reservation,
+        };
         self.pending.push_back(response);
         Ok(())
     }
@@ -119,7 +130,9 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     fn collect(&mut self) -> Result<(), Disconnect> {
         while let Some(first) = self.pending.front_mut() {
             let outcome = match &mut first.completion {
-                Completion::Ready(outcome) => std::mem::replace(outcome, RequestOutcome::NoResponse),
+                Completion::Ready(outcome) => {
+                    std::mem::replace(outcome, RequestOutcome::NoResponse)
+                }
                 Completion::Delayed(delayed) => match delayed.try_complete(self.broker) {
                     Some(outcome) => outcome,
                     None => break,
@@ -132,7 +145,8 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
 
     /// Moves the first response to the write buffer.
     fn pop(&mut self, outcome: RequestOutcome) -> Result<(), Disconnect> {
-        let first = self.pending.pop_front().expect("the outcome belongs to the first pending response");
+        let first =
+            self.pending.pop_front().expect("the outcome belongs to the first pending response");
         self.pending_bytes -= first.request_bytes;
         self.push(first.api, outcome)
     }
@@ -141,7 +155,9 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     async fn first(pending: &mut VecDeque<PendingResponse>, broker: &Broker) -> RequestOutcome {
         match pending.front_mut().map(|first| &mut first.completion) {
             Some(Completion::Delayed(delayed)) => DelayedProduce::complete(delayed, broker).await,
-            Some(Completion::Ready(outcome)) => std::mem::replace(outcome, RequestOutcome::NoResponse),
+            Some(Completion::Ready(outcome)) => {
+                std::mem::replace(outcome, RequestOutcome::NoResponse)
+            }
             None => std::future::pending().await,
         }
     }

@@ -274,7 +274,9 @@ mod tests {
         let sending = async {
             let mut bytes = Vec::new();
             for frame in sent {
-                bytes.extend_from_slice(&u32::try_from(frame.len()).expect("the length fits").to_be_bytes());
+                bytes.extend_from_slice(
+                    &u32::try_from(frame.len()).expect("the length fits").to_be_bytes(),
+                );
                 bytes.extend_from_slice(frame);
             }
             for chunk in bytes.chunks(7_777) {
@@ -293,7 +295,10 @@ mod tests {
                         frames.push(read_buffer.take(length));
                     }
                     None => {
-                        assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Bytes);
+                        assert_eq!(
+                            read_buffer.read(&mut stream).await.expect("readable"),
+                            ReadEvent::Bytes
+                        );
                     }
                 }
             }
@@ -310,14 +315,18 @@ mod tests {
         let (_stop, stopping) = watch::channel(false);
         let mut connections = Vec::new();
         for _ in 0..2 {
-            connections.push((pair().await, ReadBuffer::new(Duration::from_secs(60), stopping.clone())));
+            connections
+                .push((pair().await, ReadBuffer::new(Duration::from_secs(60), stopping.clone())));
         }
         let mut addresses = Vec::new();
         for ((stream, peer), read_buffer) in &mut connections {
             let (mut stream, _) = stream.split();
             for round in 0..2 {
                 peer.write_all(b"\0\0\0\x01a").await.expect("written");
-                assert_eq!(read_buffer.read(&mut stream).await.expect("readable"), ReadEvent::Bytes);
+                assert_eq!(
+                    read_buffer.read(&mut stream).await.expect("readable"),
+                    ReadEvent::Bytes
+                );
                 let frame = read_buffer.take(1);
                 addresses.push(frame.as_ptr());
                 let held = (round == 1).then_some(frame);
@@ -380,6 +389,9 @@ mod tests {
         read_buffer.idle_since = None;
         let started_at = Instant::now();
         let filled = read_buffer.fill(&mut stream, 1 << 20, Some(&budget)).await.expect("readable");
-        assert_eq!((filled, started_at.elapsed() < 2 * MIN_RATE_WINDOW), (Err(ReadEvent::Slow), true));
+        assert_eq!(
+            (filled, started_at.elapsed() < 2 * MIN_RATE_WINDOW),
+            (Err(ReadEvent::Slow), true)
+        );
     }
 }

@@ -15,11 +15,11 @@ use ottla_wire::header::{decode_request_header, encode_response_header};
 use ottla_wire::messages::{ApiVersionsResponse, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ottla_wire::{ApiKey, ErrorCode};
 
-use super::connection::{Disconnect, CloseReason, RequestLimit};
+use super::connection::{CloseReason, Disconnect, RequestLimit};
 use super::halves::{Incoming, Outgoing, write_all};
-use super::read_buffer::ReadBuffer;
-use super::listener::Service;
 use super::handshake_slots::HandshakeSlot;
+use super::listener::Service;
+use super::read_buffer::ReadBuffer;
 use crate::authentication::{AuthOutcome, SaslListener};
 
 const HANDSHAKE: i16 = ApiKey::SaslHandshake.number();
@@ -90,7 +90,8 @@ impl SaslAuthenticator {
             slot.record_activity();
             if self.is_api_versions(&frame) {
                 let result = service.handle_one(&self.connection, frame).await;
-                let response = result.map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason)))?;
+                let response = result
+                    .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason)))?;
                 write_all(writer, &response, wait_max).await?;
             } else {
                 self.serve(&frame, writer, wait_max).await?;
@@ -122,7 +123,11 @@ impl SaslAuthenticator {
     /// Builds the close reason for an authentication failure.
     fn failed(&self, reason: String) -> Disconnect {
         let claim = self.session.claim().cloned().map(Box::new);
-        Disconnect::Close(CloseReason::Unauthenticated { is_renewal: self.is_reauthentication, reason, claim })
+        Disconnect::Close(CloseReason::Unauthenticated {
+            is_reauthentication: self.is_reauthentication,
+            reason,
+            claim,
+        })
     }
 
     fn is_api_versions(&self, frame: &Bytes) -> bool {
@@ -165,9 +170,7 @@ impl SaslAuthenticator {
                 frame.extend_from_slice(&bytes);
                 SaslAction::Respond(frame.freeze())
             }
-            Answer::RespondAndClose(_, reason) | Answer::Close(reason) => {
-                SaslAction::Close(reason)
-            }
+            Answer::RespondAndClose(_, reason) | Answer::Close(reason) => SaslAction::Close(reason),
         }
     }
 

@@ -10,13 +10,13 @@ use ottla_tls::TlsFailure;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::connection::{ConnectionLimits, Disconnect, CloseReason, close_reason};
-use super::read_buffer::ReadBuffer;
-use super::listener::Service;
-use super::sasl::SaslAuthenticator;
+use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
 use super::handshake_slots::{HandshakeSlot, HandshakeSlots};
+use super::listener::Service;
+use super::read_buffer::ReadBuffer;
+use super::sasl::SaslAuthenticator;
 use super::tls_stream::TlsStream;
-use crate::authentication::{ListenerAuthentication, AuthOutcome};
+use crate::authentication::{AuthOutcome, ListenerAuthentication};
 
 /// Combined timeout for the TLS handshake and SASL authentication.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -106,13 +106,27 @@ async fn open(
             Channel::Tcp(stream) => {
                 let (mut reader, writer) = stream.split();
                 authenticator
-                    .authenticate(&mut reader, &writer, &mut read_buffer, service, AUTHENTICATION_TIMEOUT, slot)
+                    .authenticate(
+                        &mut reader,
+                        &writer,
+                        &mut read_buffer,
+                        service,
+                        AUTHENTICATION_TIMEOUT,
+                        slot,
+                    )
                     .await?;
             }
             Channel::Tls(stream) => {
                 let (mut reader, writer) = stream.split();
                 authenticator
-                    .authenticate(&mut reader, &writer, &mut read_buffer, service, AUTHENTICATION_TIMEOUT, slot)
+                    .authenticate(
+                        &mut reader,
+                        &writer,
+                        &mut read_buffer,
+                        service,
+                        AUTHENTICATION_TIMEOUT,
+                        slot,
+                    )
                     .await?;
             }
         }
@@ -131,5 +145,9 @@ fn handshake_failed(error: io::Error) -> Disconnect {
 }
 
 fn unauthenticated(reason: String) -> Disconnect {
-    Disconnect::Close(CloseReason::Unauthenticated { is_renewal: false, reason, claim: None })
+    Disconnect::Close(CloseReason::Unauthenticated {
+        is_reauthentication: false,
+        reason,
+        claim: None,
+    })
 }

@@ -452,7 +452,8 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_and_files_go_out_while_the_peer_reads_slowly() {
-        let directory = std::env::temp_dir().join(format!("ottla-tls-stream-{}", std::process::id()));
+        let directory =
+            std::env::temp_dir().join(format!("ottla-tls-stream-{}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("a writable directory");
         let path = directory.join("segment");
         let contents = numbers(5 << 20);

@@ -62,7 +62,9 @@ impl WriteBuffer {
         self.len += 4 + size as usize;
         for chunk in chunks {
             match chunk {
-                ResponseChunk::Bytes(bytes) if bytes.len() <= COPY_BYTES_MAX => self.tail.put(bytes),
+                ResponseChunk::Bytes(bytes) if bytes.len() <= COPY_BYTES_MAX => {
+                    self.tail.put(bytes)
+                }
                 ResponseChunk::Bytes(bytes) => {
                     self.seal_tail();
                     self.queue.push_back(QueuedChunk::Bytes(bytes));

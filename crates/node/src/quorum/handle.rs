@@ -82,7 +82,11 @@ impl QuorumHandle {
     /// # Errors
     /// `NOT_CONTROLLER` if this controller is not active; `REQUEST_TIMED_OUT` if too many requests
     /// are queued.
-    pub async fn call_controller(&self, body: RequestBody, version: i16) -> Result<ResponseBody, ErrorCode> {
+    pub async fn call_controller(
+        &self,
+        body: RequestBody,
+        version: i16,
+    ) -> Result<ResponseBody, ErrorCode> {
         self.submit(self.request(body, version, Requester::BROKER)?).await
     }
 

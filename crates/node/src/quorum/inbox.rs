@@ -175,7 +175,8 @@ mod tests {
             receivers.push(receiver);
         }
         assert_eq!(inbox.send_request(request().0), Err(ErrorCode::RequestTimedOut));
-        let failed = Message::Response { correlation: 1, outcome: Err(SendError::ConnectionRefused) };
+        let failed =
+            Message::Response { correlation: 1, outcome: Err(SendError::ConnectionRefused) };
         inbox.send(failed).expect("messages have their own queue limit");
         let wakeup = inbox.wait(Duration::from_secs(60));
         assert_eq!((wakeup.messages.len(), wakeup.is_stop_requested), (1, false));
@@ -195,7 +196,9 @@ mod tests {
         let heartbeat = BrokerHeartbeatRequest::default();
         for request in [Request::activate([0, 0]), Request::call(heartbeat, 1, [0, 0])] {
             let (responder, _) = oneshot::channel();
-            inbox.send_request(ControllerRequest { request, responder }).expect("the queue has space");
+            inbox
+                .send_request(ControllerRequest { request, responder })
+                .expect("the queue has space");
         }
         let is_call = || {
             let next = inbox.next_request().expect("two requests were queued");

@@ -19,8 +19,8 @@ use ottla_controller::Settings;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::{MetadataImage, Provenance};
 use ottla_raft::{
-    Effect, Event, InboundRequest, Leadership, LogPosition, Payload, Quorum, QuorumConfig, SendError,
-    Token, VoterSet,
+    Effect, Event, InboundRequest, Leadership, LogPosition, Payload, Quorum, QuorumConfig,
+    SendError, Token, VoterSet,
 };
 use ottla_supervision::JobMonitor;
 use ottla_time::MonotonicMillis;
@@ -245,7 +245,9 @@ impl Replica {
             let now = self.now();
             let slept_ms = now.monotonic_ms.millis_since(started_ms) - iteration_ms;
             let late_ms = slept_ms - i64::try_from(wait_max.as_millis()).unwrap_or(i64::MAX);
-            if let Some(active) = self.active.as_mut().filter(|_| iteration_ms.max(late_ms) > STALL_MS) {
+            if let Some(active) =
+                self.active.as_mut().filter(|_| iteration_ms.max(late_ms) > STALL_MS)
+            {
                 active.record_stall(now);
             }
             started_ms = now.monotonic_ms;
@@ -336,7 +338,7 @@ impl Replica {
             }
             Message::Response { correlation, outcome } => {
                 let leader_committed = self.inspect_response(&outcome);
-                self.step(Event::Response { correlation, outcome })?;
+                self.step(Event::Response { correlation_id: correlation, outcome })?;
                 if leader_committed.is_some_and(|committed| committed <= self.applied) {
                     self.mark_caught_up();
                 }
@@ -356,7 +358,8 @@ impl Replica {
     fn process_requests(&mut self) -> Result<(), LogError> {
         self.append_pending()?;
         let started_at = self.now();
-        if let Some(active) = self.active.as_mut().filter(|active| !active.is_activation_started()) {
+        if let Some(active) = self.active.as_mut().filter(|active| !active.is_activation_started())
+        {
             let random = &self.parts.random;
             active.activate([random.next_u64(), random.next_u64()], started_at)?;
         }
@@ -445,7 +448,9 @@ impl Replica {
                     };
                     self.channels.transport.send(&to.address, request, Box::new(on_response));
                 }
-                Effect::Respond { token, response, payload: chunk } => self.respond(token, response, chunk),
+                Effect::Respond { token, response, payload: chunk } => {
+                    self.respond(token, response, chunk)
+                }
                 Effect::WriteSnapshot { id, position, bytes } => {
                     self.log.write_snapshot(id, position, &bytes)?;
                 }
@@ -537,7 +542,9 @@ impl Replica {
             Payload::Log { offset, bytes_max } => {
                 self.log.read(offset, usize::try_from(bytes_max).unwrap_or(0))
             }
-            Payload::Snapshot { id, position, bytes } => self.log.read_snapshot(id, position, bytes),
+            Payload::Snapshot { id, position, bytes } => {
+                self.log.read_snapshot(id, position, bytes)
+            }
         }
     }
 

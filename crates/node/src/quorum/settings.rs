@@ -164,7 +164,8 @@ mod tests {
         assert_eq!((quick.timeouts.append_linger_ms, quick.timeouts.fetch_ms), (0, 2000));
         assert_eq!(quick.timeouts.dead_leader_ms, Some(LEADER_EXIT_ELECTION_MS));
         assert_eq!(quick.timeouts.silent_leader_ms, SILENT_LEADER_MS);
-        let configured = "controller.quorum.append.linger.ms=7\ncontroller.quorum.fetch.timeout.ms=9\n";
+        let configured =
+            "controller.quorum.append.linger.ms=7\ncontroller.quorum.fetch.timeout.ms=9\n";
         let (configured, _) = read(configured, true).expect("valid");
         let timeouts = configured.timeouts;
         let found = (timeouts.append_linger_ms, timeouts.fetch_ms, timeouts.dead_leader_ms);

@@ -160,7 +160,11 @@ fn reopen(
 }
 
 /// Rejects requests for `REOPEN_BACKOFF`. Returns false if the process shuts down first.
-fn reject_requests(handover: &mut Handover, parts: &ReplicaParts, channels: &QuorumChannels) -> bool {
+fn reject_requests(
+    handover: &mut Handover,
+    parts: &ReplicaParts,
+    channels: &QuorumChannels,
+) -> bool {
     let QuorumChannels { inbox, state, .. } = channels;
     let assume_active = |controller| state.send_modify(|state| state.controller = controller);
     let due = parts.clock.monotonic_time() + REOPEN_BACKOFF;

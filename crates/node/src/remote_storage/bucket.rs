@@ -73,7 +73,11 @@ impl Bucket {
     /// Wraps another object store in the same bucket, so that its requests fail unless the bucket
     /// belongs to this cluster.
     pub(crate) fn guard(&self, store: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
-        Arc::new(GuardedStore { store, guard: Arc::clone(&self.identity.guard), new_partitions: None })
+        Arc::new(GuardedStore {
+            store,
+            guard: Arc::clone(&self.identity.guard),
+            new_partitions: None,
+        })
     }
 
     /// Waits briefly for the identity check, then gives `tiering` a guarded object store.
@@ -87,7 +91,8 @@ impl Bucket {
         metadata: &MetadataSource,
     ) -> Result<(), StartError> {
         let wait_max = millis(node.config.long("initial.broker.registration.timeout.ms"));
-        let first = log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
+        let first =
+            log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
         self.identity.admit_broker(&first).await?;
         tiering.store = self.log_store().expect("a broker with tiering stores logs");
         Ok(())

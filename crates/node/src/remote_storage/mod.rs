@@ -12,10 +12,10 @@
 //! - `prefixed`: an object store with a key prefix
 //! - `tiering`: startup checks and lifecycle of a broker's tiered storage
 mod bucket;
-mod duties;
+mod controller_tasks;
 mod identity;
 mod images;
-mod plug_in;
+mod plugin;
 mod prefixed;
 mod requests;
 mod restore;

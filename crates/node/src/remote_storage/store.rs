@@ -226,7 +226,10 @@ mod tests {
                 .map(|settings| settings.expect("a store"))
         };
         let settings = read(format!("{AZURE_SAS_TOKEN}=sig=hush")).expect("valid");
-        assert_eq!(settings.azure_credentials, Some(AzureCredentials::SasToken(Secret("sig=hush".into()))));
+        assert_eq!(
+            settings.azure_credentials,
+            Some(AzureCredentials::SasToken(Secret("sig=hush".into())))
+        );
         assert!(!format!("{settings:?}").contains("hush"));
         let settings = read(format!("{GCS_CREDENTIALS_PATH}=key.json")).expect("valid");
         assert_eq!(settings.gcs_credentials_path.as_deref(), Some("key.json"));
@@ -244,6 +247,9 @@ mod tests {
         assert_eq!(settings.effective_region(), "south");
         assert_eq!(settings.effective_endpoint(), Some("http://127.0.0.1:1"));
         assert!(settings.is_virtual_hosted);
-        assert_eq!(ignored_settings(&config), ["rsm.config.chunk.size", "rsm.config.storage.s3.region"]);
+        assert_eq!(
+            ignored_settings(&config),
+            ["rsm.config.chunk.size", "rsm.config.storage.s3.region"]
+        );
     }
 }

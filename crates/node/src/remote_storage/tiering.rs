@@ -57,9 +57,8 @@ impl Tiering {
         }
         let Some(store) = segment_store(config)? else {
             let hint = format!("set {STORE_URL} to {URL_FORMS}");
-            return Err(
-                config_error(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set")).hint(hint)
-            );
+            return Err(config_error(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set"))
+                .hint(hint));
         };
         let built_in = broker::find(METADATA_MANAGER).and_then(|entry| entry.key.default);
         if let Some(class) = config.text(METADATA_MANAGER).filter(|class| Some(*class) != built_in)

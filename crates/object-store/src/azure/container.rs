@@ -19,7 +19,8 @@ impl Container {
         let (account, domain) = host.split_once('.').ok_or(FORM)?;
         let suffix = domain.strip_prefix("dfs.").or_else(|| domain.strip_prefix("blob."));
         let suffix = suffix.filter(|suffix| check_name("domain", suffix).is_ok()).ok_or(FORM)?;
-        let is_plain = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit();
+        let is_plain =
+            |character: char| character.is_ascii_lowercase() || character.is_ascii_digit();
         if !(3..=24).contains(&account.len()) || !account.chars().all(is_plain) {
             return Err(
                 "the name of a storage account must consist of 3 to 24 lowercase letters and \

@@ -44,7 +44,8 @@ impl<'a> Access<'a> {
                 let own = secret(field(text, "AccountKey"), field(text, "SharedAccessSignature"));
                 let missing =
                     || format!("{CONNECTION_STRING} has no AccountKey or SharedAccessSignature");
-                credentials = Some(credentials.or(own).or_else(from_variables).ok_or_else(missing)?);
+                credentials =
+                    Some(credentials.or(own).or_else(from_variables).ok_or_else(missing)?);
             } else if credentials.is_none() {
                 return Err(format!("{CONNECTION_STRING} is not for the account {account}"));
             }

@@ -52,10 +52,13 @@ pub(super) fn to_store_error(url: String, error: &Error) -> StoreError {
     let text = error.to_string();
     let code = element(&text, "Code").unwrap_or_default();
     let detail = detail(&text);
-    if let Some((_, hint)) = AZURE_PERMANENT_ERRORS.iter().find(|(known_code, _)| *known_code == code) {
+    if let Some((_, hint)) =
+        AZURE_PERMANENT_ERRORS.iter().find(|(known_code, _)| *known_code == code)
+    {
         return StoreError::Rejected { url, detail: format!("{detail}; hint: {hint}") };
     }
-    if let Some(known_code) = OAUTH_REJECTIONS.iter().find(|name| text.contains(&format!("\"{name}\"")))
+    if let Some(known_code) =
+        OAUTH_REJECTIONS.iter().find(|name| text.contains(&format!("\"{name}\"")))
     {
         let detail = format!("the token service rejects the credentials ({known_code}): {detail}");
         return StoreError::Rejected { url, detail };

@@ -96,7 +96,8 @@ mod tests {
             let path = ("AWS_SHARED_CREDENTIALS_FILE", file.path().to_str().expect("UTF-8"));
             let environment = Environment::new([path].iter().chain(variables).copied());
             let mut settings = StoreSettings::new("s3://bucket", environment);
-            settings.credentials = configured.and_then(|configured| access_key(|_| Some(configured)));
+            settings.credentials =
+                configured.and_then(|configured| access_key(|_| Some(configured)));
             let builder = add(AmazonS3Builder::new(), &settings)?;
             let client =
                 builder.with_bucket_name("bucket").with_http_connector(Connections::default());

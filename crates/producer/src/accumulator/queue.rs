@@ -19,9 +19,9 @@ use ottla_wire::records::BuildError;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{AppendResult, BatchConfig};
-use crate::batch::{RecordContent, Millis, OpenBatch, BatchOrder, SealedBatch};
+use crate::batch::{BatchOrder, Millis, OpenBatch, RecordContent, SealedBatch};
 use crate::config::IDEMPOTENT_IN_FLIGHT_MAX;
-use crate::delivery::{BatchedRecord, BatchCompletion, PendingDelivery};
+use crate::delivery::{BatchCompletion, BatchedRecord, PendingDelivery};
 use crate::sequences::{ProducerIdentity, Sequences};
 
 /// A partition's batches.
@@ -72,7 +72,8 @@ impl PartitionQueue {
         now: Millis,
     ) -> Result<Option<AppendResult>, BuildError> {
         let size = config.batch_size;
-        let needs_new_batch = !self.open.back().is_some_and(|last| last.has_room(content, ratio, size));
+        let needs_new_batch =
+            !self.open.back().is_some_and(|last| last.has_room(content, ratio, size));
         if needs_new_batch {
             let Some(permit) = memory.take() else { return Ok(None) };
             let BatchConfig { compression, is_transactional, .. } = *config;
@@ -119,7 +120,12 @@ impl PartitionQueue {
     }
 
     /// Returns when the first batch will be ready, or `None` if it must wait for another batch.
-    pub(super) fn ready_at(&self, config: &BatchConfig, ratio: f32, flushing: bool) -> Option<Millis> {
+    pub(super) fn ready_at(
+        &self,
+        config: &BatchConfig,
+        ratio: f32,
+        flushing: bool,
+    ) -> Option<Millis> {
         if config.one_at_a_time && !self.in_flight.is_empty() {
             return None;
         }
@@ -150,8 +156,10 @@ impl PartitionQueue {
     /// of order. A request can be outstanding for that long if its broker hangs while another
     /// broker has already become the leader.
     fn would_evict_in_flight_batch(&self) -> bool {
-        let oldest =
-            self.recently_sent.front().filter(|_| self.recently_sent.len() == IDEMPOTENT_IN_FLIGHT_MAX);
+        let oldest = self
+            .recently_sent
+            .front()
+            .filter(|_| self.recently_sent.len() == IDEMPOTENT_IN_FLIGHT_MAX);
         oldest.is_some_and(|oldest| self.in_flight.iter().any(|batch| batch.order == *oldest))
     }
 

@@ -32,7 +32,11 @@ fn add(accumulator: &mut Accumulator, partition: i32, now: Millis) -> AppendResu
     added.expect("valid").expect("memory was reserved")
 }
 
-fn drain(accumulator: &mut Accumulator, now: Millis, identity: Option<ProducerIdentity>) -> DrainResult {
+fn drain(
+    accumulator: &mut Accumulator,
+    now: Millis,
+    identity: Option<ProducerIdentity>,
+) -> DrainResult {
     let leader = |key: &TopicPartition| Some(key.partition % 2).filter(|_| key.partition < 10);
     accumulator.drain(now, &drain_context(&leader, identity))
 }
@@ -98,7 +102,12 @@ fn the_sender_is_woken_once_for_the_batches_that_wait_for_a_broker() {
 fn records_without_keys_switch_partitions_between_batches() {
     let mut accumulator = Accumulator::new(config());
     let topic: Arc<str> = "t".into();
-    let input = PartitionerInput { topic: &topic, key: None, partition_count: 2, available: &|| vec![0, 1] };
+    let input = PartitionerInput {
+        topic: &topic,
+        key: None,
+        partition_count: 2,
+        available: &|| vec![0, 1],
+    };
     let mut chosen = Vec::new();
     for random in [0, 0, 0, 0, 1, 1, 1, 1, 0] {
         // A record that does not fit completes the batch and chooses a partition again.
@@ -380,7 +389,10 @@ fn batches_of_an_aborted_transaction_fail_unless_they_may_be_written() {
     accumulator.requeue(&order, vec![following]);
     let unsent = add(&mut accumulator, 0, 2).delivery.completion;
     accumulator.fail_unwritten(&Error::TransactionAborted);
-    assert!(unsent.is_complete() && !completions[1].is_complete(), "the batch may have been written");
+    assert!(
+        unsent.is_complete() && !completions[1].is_complete(),
+        "the batch may have been written"
+    );
     accumulator.abandon(&rejected);
     accumulator.fail_unwritten(&Error::TransactionAborted);
     assert!(completions[1].is_complete(), "nothing after a gap is written");

@@ -19,7 +19,10 @@ use ottla_wire::messages::{
 use ottla_wire::{ApiKey, ErrorCode, Uuid};
 
 use super::call::TransactionalCall;
-use super::request::{CoordinatorResponse, CompletedRequest, CoordinatorVersions, GroupOffsets, OutgoingRequest, Request};
+use super::request::{
+    CompletedRequest, CoordinatorResponse, CoordinatorVersions, GroupOffsets, OutgoingRequest,
+    Request,
+};
 use crate::sequences::ProducerIdentity;
 
 /// Newest version of AddPartitionsToTxn for clients; later ones are for brokers.
@@ -33,7 +36,11 @@ const OFFSET_TOPIC_IDS_MIN_VERSION: i16 = 6;
 const EPOCH_BUMP_MIN_VERSION: i16 = 3;
 
 /// Sends a request after its backoff and waits for the response.
-pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: OutgoingRequest) -> CompletedRequest {
+pub(crate) async fn exchange(
+    cluster: &Cluster,
+    timeout_ms: i32,
+    outgoing: OutgoingRequest,
+) -> CompletedRequest {
     if !outgoing.backoff.is_zero() {
         tokio::time::sleep(outgoing.backoff).await;
     }
@@ -48,8 +55,7 @@ pub(crate) async fn exchange(cluster: &Cluster, timeout_ms: i32, outgoing: Outgo
         }
         Err(error) => (Err(error), None),
     };
-    let result =
-        result.map_err(|error| make_auth_error_retriable(cluster, &outgoing.call, error));
+    let result = result.map_err(|error| make_auth_error_retriable(cluster, &outgoing.call, error));
     if let Some(error) = coordinator_error(&result) {
         cluster.invalidate_on_error(&target, &error);
     }
@@ -94,7 +100,8 @@ fn versions(versions: &BrokerVersions) -> CoordinatorVersions {
     CoordinatorVersions {
         features_epoch: versions.finalized_epoch,
         transaction_version: level.map_or(0, |feature| feature.max_level),
-        bumps_epochs: identify.is_some_and(|(_, max_version)| *max_version >= EPOCH_BUMP_MIN_VERSION),
+        bumps_epochs: identify
+            .is_some_and(|(_, max_version)| *max_version >= EPOCH_BUMP_MIN_VERSION),
     }
 }
 
@@ -108,7 +115,9 @@ struct Exchange<'a> {
 impl Exchange<'_> {
     async fn run(&self, timeout_ms: i32) -> Result<CoordinatorResponse, Error> {
         match &self.outgoing.request {
-            Request::InitProducerId { current } => self.init_producer_id(*current, timeout_ms).await,
+            Request::InitProducerId { current } => {
+                self.init_producer_id(*current, timeout_ms).await
+            }
             Request::AddPartitions { partitions } => self.add_partitions(partitions).await,
             Request::AddOffsets { commit } => self.add_offsets(commit).await,
             Request::CommitOffsets { commit } => self.commit_offsets(commit).await,
@@ -123,7 +132,8 @@ impl Exchange<'_> {
         build: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, Error> {
         let requested = 0..=max_version;
-        let version = self.connection.versions().newest::<R>(self.connection.address(), &requested)?;
+        let version =
+            self.connection.versions().newest::<R>(self.connection.address(), &requested)?;
         let timeout = self.cluster.config().request_timeout;
         self.connection.call(&build(version), version, timeout).await
     }
@@ -137,7 +147,11 @@ impl Exchange<'_> {
         self.outgoing.transactional_id.to_string()
     }
 
-    async fn init_producer_id(&self, current: Option<ProducerIdentity>, timeout_ms: i32) -> Result<CoordinatorResponse, Error> {
+    async fn init_producer_id(
+        &self,
+        current: Option<ProducerIdentity>,
+        timeout_ms: i32,
+    ) -> Result<CoordinatorResponse, Error> {
         let (producer_id, producer_epoch) =
             current.map_or((-1, -1), |current| (current.producer_id, current.epoch));
         let request = InitProducerIdRequest {
@@ -154,7 +168,10 @@ impl Exchange<'_> {
         Ok(CoordinatorResponse::ProducerId(ProducerIdentity { producer_id, epoch }))
     }
 
-    async fn add_partitions(&self, partitions: &[TopicPartition]) -> Result<CoordinatorResponse, Error> {
+    async fn add_partitions(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<CoordinatorResponse, Error> {
         let (producer_id, producer_epoch) = self.identity();
         let topics = by_topic(partitions.iter().map(|key| (key.clone(), ())), |index, ()| index);
         let topic = |(name, partitions)| AddPartitionsToTxnTopic {
@@ -295,10 +312,12 @@ impl Exchange<'_> {
             committed,
             ..EndTxnRequest::default()
         };
-        let max_version = if self.outgoing.is_implicit { i16::MAX } else { IMPLICIT_END_MIN_VERSION - 1 };
+        let max_version =
+            if self.outgoing.is_implicit { i16::MAX } else { IMPLICIT_END_MIN_VERSION - 1 };
         let response = self.call(max_version, |_| request).await?;
         ApiError::check(response.error_code, None)?;
-        let next = ProducerIdentity { producer_id: response.producer_id, epoch: response.producer_epoch };
+        let next =
+            ProducerIdentity { producer_id: response.producer_id, epoch: response.producer_epoch };
         Ok(CoordinatorResponse::Ended(Some(next).filter(|next| next.producer_id >= 0)))
     }
 }

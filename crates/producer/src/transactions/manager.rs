@@ -8,7 +8,7 @@
 //! This file handles calls, state transitions and requests. [`responses`] handles coordinator
 //! responses.
 
-mod answers;
+mod responses;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -241,7 +241,9 @@ impl TransactionManager {
     /// Handles a sequence gap that no other batch can fill. Returns whether the state changed.
     pub(crate) fn sequences_lost(&mut self) -> bool {
         let before = self.state;
-        if self.needs_new_epoch || matches!(before, TransactionState::AbortableError | TransactionState::FatalError) {
+        if self.needs_new_epoch
+            || matches!(before, TransactionState::AbortableError | TransactionState::FatalError)
+        {
             return false;
         }
         let lost = "The client hasn't received acknowledgment for some previously sent messages and can no longer \
@@ -273,7 +275,11 @@ impl TransactionManager {
 
     /// Returns true from `begin_transaction` until the coordinator has ended the transaction.
     pub(crate) fn is_open(&self) -> bool {
-        self.is_ending() || matches!(self.state, TransactionState::InTransaction | TransactionState::AbortableError)
+        self.is_ending()
+            || matches!(
+                self.state,
+                TransactionState::InTransaction | TransactionState::AbortableError
+            )
     }
 
     /// Returns true while a request is queued or in flight.
@@ -382,7 +388,12 @@ impl TransactionManager {
         call
     }
 
-    fn enqueue(&mut self, request: Request, call: Arc<TransactionalCall>, backoff: Option<Duration>) {
+    fn enqueue(
+        &mut self,
+        request: Request,
+        call: Arc<TransactionalCall>,
+        backoff: Option<Duration>,
+    ) {
         self.queue.push(QueuedRequest { request, call, backoff });
     }
 
@@ -403,7 +414,10 @@ impl TransactionManager {
     }
 
     /// Returns the timed-out call that `operation` retries. Fails if a different call is pending.
-    fn retried_call(&self, operation: &'static str) -> Result<Option<Arc<TransactionalCall>>, Error> {
+    fn retried_call(
+        &self,
+        operation: &'static str,
+    ) -> Result<Option<Arc<TransactionalCall>>, Error> {
         match self.pending_call() {
             Some(open) if open.operation == operation => Ok(Some(Arc::clone(&open.call))),
             Some(open) => Err(pending_call_error(operation, open.operation)),

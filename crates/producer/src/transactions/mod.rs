@@ -23,7 +23,7 @@
 //! - `call`: the awaitable result of a call
 
 mod call;
-mod consequence;
+mod error_action;
 mod exchange;
 mod manager;
 mod request;

@@ -124,7 +124,7 @@ impl Cluster {
     pub fn shut_down(&mut self, id: NodeId) -> Result<(), String> {
         self.print(id, "shuts down");
         let incarnation = self.nodes[&id].incarnation;
-        self.schedule(SHUTDOWN_MS, SimEvent::EndShutdown { node: id, life: incarnation });
+        self.schedule(SHUTDOWN_MS, SimEvent::EndShutdown { node: id, incarnation });
         self.step(id, Event::Shutdown)
     }
 
@@ -276,7 +276,10 @@ impl Cluster {
                 if self.links.cut.contains(&(from, caller.id)) || !is_current {
                     return Ok(());
                 }
-                self.step(caller.id, Event::Response { correlation: caller.correlation_id, outcome })
+                self.step(
+                    caller.id,
+                    Event::Response { correlation_id: caller.correlation_id, outcome },
+                )
             }
         }
     }
@@ -341,12 +344,7 @@ impl Cluster {
         self.schedule(delay_ms, SimEvent::Request { to, caller, version, body });
     }
 
-    fn respond(
-        &mut self,
-        from: NodeId,
-        caller: Caller,
-        outcome: Result<ResponseBody, SendError>,
-    ) {
+    fn respond(&mut self, from: NodeId, caller: Caller, outcome: Result<ResponseBody, SendError>) {
         if caller.id == ADMINISTRATOR {
             if let Ok(body) = outcome {
                 self.print(from, &format!("answers {body:?}"));

@@ -155,7 +155,9 @@ impl Disk {
             next = id.offset;
         }
         for batch in self.batches_from(next) {
-            index.append(&BatchView::first(&batch.bytes).expect("a complete batch")).expect("a valid log");
+            index
+                .append(&BatchView::first(&batch.bytes).expect("a complete batch"))
+                .expect("a valid log");
         }
         index
     }

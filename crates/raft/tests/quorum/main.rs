@@ -53,6 +53,9 @@ fn same_seed_is_deterministic() {
 fn driver_contract_violations_are_detected() {
     for violation in ContractViolation::ALL {
         let found = (0..SEEDS).find_map(|seed| simulate(seed, Some(violation)).err());
-        println!("{violation:?}: {}", found.unwrap_or_else(|| panic!("{violation:?} has no effect")));
+        println!(
+            "{violation:?}: {}",
+            found.unwrap_or_else(|| panic!("{violation:?} has no effect"))
+        );
     }
 }

@@ -24,7 +24,8 @@ fn is_elected(
         replicas
             .insert(address_of(NodeId(*host)), Replica::start_with(config, log(voters), None).0);
     }
-    let mut candidate = replicas.remove(&address_of(NodeId(running[0].1))).expect("replica 1 is running");
+    let mut candidate =
+        replicas.remove(&address_of(NodeId(running[0].1))).expect("replica 1 is running");
     let mut effects = VecDeque::new();
     let end = candidate.now + 60_000;
     while candidate.now < end && candidate.quorum.role() != Role::Leader {
@@ -36,7 +37,7 @@ fn is_elected(
                 let outcome = receiver
                     .map(|receiver| response(&receiver.send_request(request)).clone())
                     .ok_or(SendError::ConnectionRefused);
-                effects.extend(candidate.step(Event::Response { correlation: correlation_id, outcome }));
+                effects.extend(candidate.step(Event::Response { correlation_id, outcome }));
             }
             Some(_) => {}
             None => effects.extend(candidate.advance(10)),

@@ -166,7 +166,7 @@ impl Node {
             Effect::Send { correlation_id, to, request } => {
                 let host = to.address.host.strip_prefix('n').and_then(|id| id.parse().ok());
                 let to = host.expect("a simulated address");
-                return Ok(Some(Outgoing::Request { to, correlation: correlation_id, body: request }));
+                return Ok(Some(Outgoing::Request { to, correlation_id, body: request }));
             }
             Effect::Respond { token, mut response, payload } => {
                 if let Some(payload) = payload {
@@ -180,7 +180,8 @@ impl Node {
             }
             Effect::InstallSnapshot(id) => {
                 self.disk.install_snapshot(id);
-                let (_, snapshot) = self.disk.newest_snapshot().expect("the snapshot was installed");
+                let (_, snapshot) =
+                    self.disk.newest_snapshot().expect("the snapshot was installed");
                 let state = read_state(snapshot);
                 if state.end < self.applied.end {
                     return Err(format!("{} loses applied records by a snapshot", self.key()));

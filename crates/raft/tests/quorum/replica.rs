@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_raft::{
-    Effect, ElectionState, Event, InboundRequest, LogIndex, LogPosition, Quorum, QuorumConfig, ReplicaKey,
-    Role, Token, VersionRange, Voter, VoterSet,
+    Effect, ElectionState, Event, InboundRequest, LogIndex, LogPosition, Quorum, QuorumConfig,
+    ReplicaKey, Role, Token, VersionRange, Voter, VoterSet,
 };
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -119,7 +119,11 @@ impl Replica {
         self.send_request_with_version(*body.api_key().versions().end(), body)
     }
 
-    pub fn send_request_with_version(&mut self, version: i16, body: impl Into<RequestBody>) -> Vec<Effect> {
+    pub fn send_request_with_version(
+        &mut self,
+        version: i16,
+        body: impl Into<RequestBody>,
+    ) -> Vec<Effect> {
         let body = body.into();
         self.tokens += 1;
         let token = Token(self.tokens);
@@ -130,8 +134,9 @@ impl Replica {
     /// Delivers a response to the matching request in `effects`.
     pub fn reply(&mut self, effects: &[Effect], response: impl Into<ResponseBody>) -> Vec<Effect> {
         let response = response.into();
-        let correlation_id = sent(effects, response.api_key()).expect("a request for this API was sent");
-        self.step(Event::Response { correlation: correlation_id, outcome: Ok(response) })
+        let correlation_id =
+            sent(effects, response.api_key()).expect("a request for this API was sent");
+        self.step(Event::Response { correlation_id, outcome: Ok(response) })
     }
 
     /// Advances time from deadline to deadline without responding to any request.
@@ -159,12 +164,14 @@ impl Replica {
                 return effects;
             }
             let responded = effects.iter().find_map(|effect| match effect {
-                Effect::Send { correlation_id, request, .. } => Some((*correlation_id, respond(request)?)),
+                Effect::Send { correlation_id, request, .. } => {
+                    Some((*correlation_id, respond(request)?))
+                }
                 _ => None,
             });
             effects = match responded {
                 Some((correlation_id, response)) => {
-                    self.step(Event::Response { correlation: correlation_id, outcome: Ok(response) })
+                    self.step(Event::Response { correlation_id, outcome: Ok(response) })
                 }
                 None => {
                     self.now = self.quorum.next_deadline().max(self.now);
@@ -179,7 +186,9 @@ impl Replica {
 /// Returns the correlation ID of the `api` request in `effects`.
 pub fn sent(effects: &[Effect], api: ApiKey) -> Option<u64> {
     effects.iter().find_map(|effect| match effect {
-        Effect::Send { correlation_id, request, .. } if request.api_key() == api => Some(*correlation_id),
+        Effect::Send { correlation_id, request, .. } if request.api_key() == api => {
+            Some(*correlation_id)
+        }
         _ => None,
     })
 }

@@ -1,7 +1,9 @@
 //! Isolated tests for Raft rules that are easy to get wrong.
 
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_raft::{Effect, ElectionState, Event, QuorumError, LogPosition, Payload, Role, SendError};
+use ottla_raft::{
+    Effect, ElectionState, Event, LogPosition, Payload, QuorumError, Role, SendError,
+};
 use ottla_wire::messages::fetch_response::{EpochEndOffset, PartitionData};
 use ottla_wire::messages::{DescribeQuorumRequest, EndQuorumEpochRequest, describe_quorum_request};
 use ottla_wire::messages::{RequestBody, ResponseBody, end_quorum_epoch_request as end};
@@ -31,7 +33,10 @@ fn vote_is_on_disk_before_its_response() {
         panic!("{effects:?}")
     };
     let election = ElectionState::read(text).unwrap();
-    assert_eq!(election, ElectionState { epoch: LeaderEpoch(1), leader: None, voted: Some(key(2)) });
+    assert_eq!(
+        election,
+        ElectionState { epoch: LeaderEpoch(1), leader: None, voted: Some(key(2)) }
+    );
     assert_eq!(vote(&effects), (0, true));
 
     // The vote survives a restart and applies only to that exact replica.
@@ -90,7 +95,7 @@ fn stopping_leader_waits_for_a_successor_only_if_there_can_be_one() {
     assert!(replica.clone().send_request(begin_epoch(2, 2)).contains(&Effect::Stopped));
     // Without this node and the one that is down, there is no majority.
     let outcome = Err(SendError::ConnectionRefused);
-    let effects = replica.step(Event::Response { correlation: correlation_id, outcome });
+    let effects = replica.step(Event::Response { correlation_id, outcome });
     assert!(effects.contains(&Effect::Stopped));
 }
 
@@ -180,7 +185,8 @@ fn voters_count_from_their_append_until_a_truncation() {
 fn follower_syncs_before_its_next_fetch() {
     let (mut replica, _) = Replica::start(dynamic_log(&[1, 2, 3]), None);
     let following = replica.send_request(begin_epoch(2, 1));
-    let effects = replica.reply(&following, build_fetch_response(2, 1, records(&[batch(1, 0)], -1)));
+    let effects =
+        replica.reply(&following, build_fetch_response(2, 1, records(&[batch(1, 0)], -1)));
     let is_in_order = matches!(
         effects.as_slice(),
         [Effect::Append(_), Effect::Flush, Effect::Send { request: RequestBody::Fetch(_), .. }]
@@ -200,7 +206,8 @@ fn damaged_batches_are_fetched_again() {
         (effects.first(), replica.quorum.log().end()),
         (Some(&Effect::Append(batch(1, 0))), 1)
     );
-    let effects = replica.reply(&effects, build_fetch_response(2, 1, records(&[damaged.into()], -1)));
+    let effects =
+        replica.reply(&effects, build_fetch_response(2, 1, records(&[damaged.into()], -1)));
     assert!(effects.iter().all(|effect| !matches!(effect, Effect::Append(_))), "{effects:?}");
 }
 
@@ -322,8 +329,10 @@ fn voters_stand_for_election_in_the_order_of_their_logs() {
             partitions: vec![partition],
             ..end::TopicData::default()
         };
-        replica
-            .send_request(EndQuorumEpochRequest { topics: vec![topic], ..EndQuorumEpochRequest::default() });
+        replica.send_request(EndQuorumEpochRequest {
+            topics: vec![topic],
+            ..EndQuorumEpochRequest::default()
+        });
         if wait_ms > 0 {
             replica.advance(wait_ms - 1);
             assert_eq!(replica.quorum.role(), Role::Follower);
@@ -339,7 +348,7 @@ fn voter_without_pre_votes_is_asked_for_its_vote() {
     let effects = replica.run(effects, |quorum| quorum.role() == Role::Prospective, |_| None);
     let correlation_id = sent(&effects, ApiKey::Vote).expect("a request was sent");
     let outcome = Err(SendError::UnsupportedVersion);
-    replica.step(Event::Response { correlation: correlation_id, outcome });
+    replica.step(Event::Response { correlation_id, outcome });
     assert_eq!((replica.quorum.role(), replica.quorum.epoch()), (Role::Candidate, LeaderEpoch(1)));
 }
 
@@ -351,7 +360,7 @@ fn refused_connection_to_the_leader_hastens_an_election() {
     let following = replica.send_request(begin_epoch(2, 1));
     let effects = replica.reply(&following, build_fetch_response(2, 1, records(&[], -1)));
     let correlation_id = sent(&effects, ApiKey::Fetch).expect("the next fetch");
-    replica.step(Event::Response { correlation: correlation_id, outcome: Err(SendError::ConnectionRefused) });
+    replica.step(Event::Response { correlation_id, outcome: Err(SendError::ConnectionRefused) });
     replica.advance(100);
     assert_eq!(replica.quorum.role(), Role::Prospective);
 }
@@ -375,8 +384,10 @@ fn voters_that_still_had_a_leader_are_asked_again() {
     };
     let response = |replica: &mut Replica, correlation_id: Option<u64>, is_granted| {
         let correlation_id = correlation_id.expect("a request was sent");
-        replica
-            .step(Event::Response { correlation: correlation_id, outcome: Ok(build_vote_response(1, is_granted).into()) })
+        replica.step(Event::Response {
+            correlation_id,
+            outcome: Ok(build_vote_response(1, is_granted).into()),
+        })
     };
     response(&mut replica, find_request(&effects), false);
     assert_eq!(replica.quorum.role(), Role::Prospective, "the leader has not responded");
@@ -397,7 +408,8 @@ fn refused_connections_to_the_other_voters_leave_no_majority() {
             Effect::Send { correlation_id: other, .. } => *other != correlation_id,
             _ => true,
         });
-        replica.step(Event::Response { correlation: correlation_id, outcome: Err(SendError::ConnectionRefused) });
+        replica
+            .step(Event::Response { correlation_id, outcome: Err(SendError::ConnectionRefused) });
         assert_eq!(replica.quorum.has_lost_majority(), left == 1);
     }
     replica.send_request(begin_epoch(2, 1));
@@ -423,7 +435,8 @@ fn every_version_describes_the_quorum() {
         let ResponseBody::DescribeQuorum(response) = response(&effects) else {
             panic!("{effects:?}")
         };
-        ottla_wire::codec::Message::encode_to_bytes(response.as_ref(), version).expect("the message can be encoded at this version");
+        ottla_wire::codec::Message::encode_to_bytes(response.as_ref(), version)
+            .expect("the message can be encoded at this version");
         let partition = &response.topics[0].partitions[0];
         let ends: Vec<i64> =
             partition.current_voters.iter().map(|voter| voter.log_end_offset).collect();

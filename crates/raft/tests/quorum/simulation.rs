@@ -6,7 +6,7 @@ use ottla_sim::SimRng;
 use ottla_wire::Uuid;
 
 use crate::cluster::{Cluster, Links};
-use crate::faults::{administer, inject_fault, heal};
+use crate::faults::{administer, heal, inject_fault};
 use crate::history::Applied;
 use crate::node::{LISTENER, Node, address_of, config, snapshot};
 

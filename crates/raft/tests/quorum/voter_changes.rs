@@ -103,17 +103,26 @@ fn new_voter_joins_once_caught_up() {
     replica.send_request(fetch(key(2), 1, at(1, 3)));
     let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(0));
-    assert_eq!(code(&effects), ErrorCode::InvalidRequest, "the new voter does not support voter changes");
+    assert_eq!(
+        code(&effects),
+        ErrorCode::InvalidRequest,
+        "the new voter does not support voter changes"
+    );
     let effects = replica.send_request(add(2));
     let correlation_id = sent(&effects, ApiKey::ApiVersions).expect("a request was sent");
-    let effects = replica.step(Event::Response { correlation: correlation_id, outcome: Err(SendError::ConnectionRefused) });
+    let effects = replica
+        .step(Event::Response { correlation_id, outcome: Err(SendError::ConnectionRefused) });
     assert_eq!(code(&effects), ErrorCode::RequestTimedOut);
     replica.advance(20);
     let effects = replica.send_request(add(2));
     let effects = replica.reply(&effects, versions(1));
     assert!(matches!(effects.as_slice(), [Effect::Append(_), Effect::Flush, ..]), "{effects:?}");
     assert_eq!(replica.quorum.log().voters().len(), 2);
-    assert_eq!(code(&replica.send_request(remove(1))), ErrorCode::RequestTimedOut, "one change at a time");
+    assert_eq!(
+        code(&replica.send_request(remove(1))),
+        ErrorCode::RequestTimedOut,
+        "one change at a time"
+    );
     // The change is committed by a majority of the new voter set.
     let effects = replica.send_request(fetch(key(2), 1, at(1, 4)));
     assert_eq!(effects[0], Effect::Commit(4));
@@ -134,7 +143,11 @@ fn add_voter_without_commit_ack_responds_immediately() {
     let effects = replica.send_request(AddRaftVoterRequest { ack_when_committed: false, ..add(2) });
     assert_eq!(code(&replica.reply(&effects, versions(1))), ErrorCode::None);
     assert_eq!(replica.quorum.high_watermark(), Some(3));
-    assert_eq!(code(&replica.send_request(remove(2))), ErrorCode::RequestTimedOut, "the previous change is not committed yet");
+    assert_eq!(
+        code(&replica.send_request(remove(2))),
+        ErrorCode::RequestTimedOut,
+        "the previous change is not committed yet"
+    );
 }
 
 #[test]

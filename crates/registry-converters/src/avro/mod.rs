@@ -4,9 +4,9 @@
 //! - `from_connect`, `write`: convert Connect schemas and values to Avro
 //! - `to_connect`, `read`: convert Avro schemas and data to Connect
 
-mod describe;
+mod from_connect;
 mod read;
-mod understand;
+mod to_connect;
 mod write;
 
 use std::sync::Arc;

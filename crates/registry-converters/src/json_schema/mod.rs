@@ -5,9 +5,9 @@
 //! - `from_connect`, `write`: convert Connect schemas and values to JSON Schema and JSON
 //! - `to_connect`, `read`: convert JSON Schema models and JSON data to Connect
 
-mod describe;
+mod from_connect;
 mod read;
-mod understand;
+mod to_connect;
 mod write;
 
 use std::sync::Arc;

@@ -28,7 +28,11 @@ pub enum SchemaStyle {
 }
 
 /// Generates the `.proto` file for a schema.
-pub fn text(format: &Protobuf, schema: &Schema, style: SchemaStyle) -> Result<String, ConnectError> {
+pub fn text(
+    format: &Protobuf,
+    schema: &Schema,
+    style: SchemaStyle,
+) -> Result<String, ConnectError> {
     if schema.kind != Type::Struct {
         wrapper(schema.kind).ok_or_else(|| {
             let kind = schema.kind.name();

@@ -110,7 +110,11 @@ impl Protobuf {
         Ok(schema)
     }
 
-    fn field(&self, field: &FieldDescriptor, open: &mut ConversionState<'_>) -> Result<Schema, ConnectError> {
+    fn field(
+        &self,
+        field: &FieldDescriptor,
+        open: &mut ConversionState<'_>,
+    ) -> Result<Schema, ConnectError> {
         let entry = entry_of(field);
         let mut schema = match (&entry, field.kind()) {
             (Some([key, value]), Kind::Message(entry)) => {

@@ -18,7 +18,11 @@ pub(super) struct AccessControl {
 }
 
 /// Rejects requests from disallowed origins and from unauthenticated or unauthorized users.
-pub(super) async fn check(State(access): State<AccessControl>, request: Request, next: Next) -> Response {
+pub(super) async fn check(
+    State(access): State<AccessControl>,
+    request: Request,
+    next: Next,
+) -> Response {
     let AccessControl { gate, http } = access;
     let is_preflight = gate.is_preflight(&request);
     let foreign = "Host or Origin names another site: list the allowed origins in access.control.allow.origin";

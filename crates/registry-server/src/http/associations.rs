@@ -10,9 +10,9 @@ use ottla_registry::state::associations::{
 use ottla_registry::state::{Registry, SchemaRequest, VersionNumber};
 use serde::{Deserialize, Serialize};
 
-use super::request_context::RequestContext;
 use super::entity::{SchemaBody, SchemaEntity};
 use super::reply::JsonResponse;
+use super::request_context::RequestContext;
 use crate::error::RestError;
 
 /// Wildcard for a resource name or namespace.
@@ -71,12 +71,18 @@ fn list(call: &RequestContext, filter: &AssociationFilter) -> Result<JsonRespons
     })
 }
 
-pub(super) async fn by_subject(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn by_subject(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = Some(call.subject(&name).to_string());
     list(&call, &AssociationFilter { subject, ..filter(&call)? })
 }
 
-pub(super) async fn by_resource_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn by_resource_id(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     list(&call, &AssociationFilter { resource_id: Some(id), ..filter(&call)? })
 }
 
@@ -196,7 +202,10 @@ pub(super) async fn create(call: RequestContext) -> Result<JsonResponse, RestErr
     associate(&call, body, true).await
 }
 
-pub(super) async fn upsert(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn upsert(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let mut body: ResourceBody<AssociationBody> = call.body()?;
     if body.resource_id.get_or_insert_with(|| id.clone()) != &id {
         let message = "The association specified an invalid value for property: 'resourceId', detail: Resource ID in \
@@ -227,7 +236,10 @@ async fn associate(
     call.read(|registry| JsonResponse::new(&ResourceEntity::new(registry, response)))
 }
 
-pub(super) async fn delete(Path(id): Path<String>, call: RequestContext) -> Result<HttpResponse, RestError> {
+pub(super) async fn delete(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<HttpResponse, RestError> {
     let filter = AssociationFilter { resource_id: Some(id), lifecycle: None, ..filter(&call)? };
     let cascade = call.flag("cascadeLifecycle");
     let dry_run = call.flag("dryRun");
@@ -365,9 +377,9 @@ fn find(
     let associations = found.iter().map(|association| {
         let subject = ottla_registry::state::Subject::parse(&association.subject);
         let latest = registry.version(&subject, VersionNumber::Latest, false).ok();
-        let schema = latest
-            .filter(|_| with_schemas)
-            .map(|(number, version)| SchemaEntity::for_version(registry, &subject, number, version));
+        let schema = latest.filter(|_| with_schemas).map(|(number, version)| {
+            SchemaEntity::for_version(registry, &subject, number, version)
+        });
         AssociatedEntity {
             subject: association.subject.clone(),
             association_type: association.association_type.clone(),

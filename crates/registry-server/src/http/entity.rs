@@ -162,8 +162,9 @@ impl<'a> OutputOptions<'a> {
         if has_format || !self.requested_tags.is_empty() {
             let parsed = parse(registry, context, content)?;
             entity.schema_tags = parsed.tags();
-            let matches =
-                |tag: &String| self.requested_tags.iter().any(|requested| requested == "*" || requested == tag);
+            let matches = |tag: &String| {
+                self.requested_tags.iter().any(|requested| requested == "*" || requested == tag)
+            };
             entity.schema_tags.retain(|found| found.tags.iter().any(matches));
             if has_format {
                 entity.schema = match parsed {
@@ -184,7 +185,10 @@ impl<'a> OutputOptions<'a> {
 
 fn parse(registry: &Registry, context: &str, content: &Content) -> Result<ParsedSchema, RestError> {
     let invalid = |error: InvalidSchema| {
-        RestError::from(RegistryError { code: ErrorCode::InvalidSchema, message: error.to_string() })
+        RestError::from(RegistryError {
+            code: ErrorCode::InvalidSchema,
+            message: error.to_string(),
+        })
     };
     let dependencies = registry
         .dependencies(&Subject::of_context(context), &content.references)

@@ -159,7 +159,9 @@ async fn forward(
             *response.status_mut() = status;
             Some(response)
         }
-        Err(HttpError::Connect { .. }) if leader.transactional && service.config.is_leader_eligible => {
+        Err(HttpError::Connect { .. })
+            if leader.transactional && service.config.is_leader_eligible =>
+        {
             tracing::info!(leader = leader.authority(), "leader is gone, writing on this instance");
             None
         }

@@ -7,9 +7,9 @@ use ottla_registry::state::content::{Content, RuleSet};
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, Subject, VersionNumber};
 use serde::Serialize;
 
-use super::request_context::RequestContext;
 use super::entity::{OutputOptions, SchemaEntity};
 use super::reply::JsonResponse;
+use super::request_context::RequestContext;
 use super::subjects::Prefix;
 use crate::error::RestError;
 
@@ -17,7 +17,10 @@ pub(super) async fn types() -> Result<JsonResponse, RestError> {
     JsonResponse::new(&["JSON", "PROTOBUF", "AVRO"])
 }
 
-pub(super) async fn by_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn by_id(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let id = number(&id)?;
     let entity = call.read(|registry| {
         let context = context_of(registry, &call, id);
@@ -39,7 +42,10 @@ pub(super) async fn by_id(Path(id): Path<String>, call: RequestContext) -> Resul
     JsonResponse::new(&entity)
 }
 
-pub(super) async fn text_by_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn text_by_id(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let id = number(&id)?;
     let entity = call.read(|registry| {
         let context = context_of(registry, &call, id);
@@ -50,13 +56,19 @@ pub(super) async fn text_by_id(Path(id): Path<String>, call: RequestContext) -> 
     Ok(JsonResponse::text(entity.schema))
 }
 
-pub(super) async fn subjects_of_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn subjects_of_id(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let versions = versions(&call, &id)?;
     let subjects: BTreeSet<String> = versions.into_iter().map(|version| version.subject).collect();
     JsonResponse::new(&call.page(subjects)?)
 }
 
-pub(super) async fn versions_of_id(Path(id): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn versions_of_id(
+    Path(id): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     JsonResponse::new(&call.page(versions(&call, &id)?)?)
 }
 
@@ -81,7 +93,10 @@ fn versions(call: &RequestContext, id: &str) -> Result<Vec<SubjectVersion>, Rest
     })
 }
 
-pub(super) async fn by_guid(Path(guid): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn by_guid(
+    Path(guid): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let entity = call.read(|registry| {
         let (context, id) = *ids(registry, &guid)?.first().ok_or_else(|| not_found(&guid))?;
         let (content, _) = registry.schema(context, id)?;
@@ -97,7 +112,10 @@ struct ContextId {
     id: i32,
 }
 
-pub(super) async fn ids_of_guid(Path(guid): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn ids_of_guid(
+    Path(guid): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let ids = call.read(|registry| {
         let ids = ids(registry, &guid)?.into_iter();
         Ok(ids

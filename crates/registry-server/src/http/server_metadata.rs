@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::request_context::RequestContext;
 use super::reply::JsonResponse;
+use super::request_context::RequestContext;
 use crate::error::RestError;
 
 pub(super) async fn root() -> JsonResponse {

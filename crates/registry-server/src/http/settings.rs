@@ -7,8 +7,8 @@ use ottla_registry::state::{ErrorCode, Mode, RegistryError, Request, Response, S
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::request_context::RequestContext;
 use super::reply::JsonResponse;
+use super::request_context::RequestContext;
 use super::subjects::unexpected;
 use crate::error::RestError;
 
@@ -23,11 +23,17 @@ pub(super) async fn config(call: RequestContext) -> Result<JsonResponse, RestErr
     show_config(call.scope().as_ref(), &call)
 }
 
-pub(super) async fn subject_config(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn subject_config(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     show_config(scope_named(&name, &call)?.as_ref(), &call)
 }
 
-fn show_config(subject: Option<&Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
+fn show_config(
+    subject: Option<&Subject>,
+    call: &RequestContext,
+) -> Result<JsonResponse, RestError> {
     let config = call.read(|registry| {
         if call.flag("defaultToGlobal") {
             Ok(registry.config_in_scope(subject))
@@ -60,7 +66,10 @@ pub(super) async fn update_subject_config(
 }
 
 /// Updates the settings in the request body, and responds with all of the subject's settings.
-async fn update(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
+async fn update(
+    subject: Option<Subject>,
+    call: &RequestContext,
+) -> Result<JsonResponse, RestError> {
     let mut members: Map<String, Value> = call.body()?;
     if let Some(level) = members.remove(LEVEL) {
         let level = if level.is_null() {
@@ -96,7 +105,10 @@ pub(super) async fn delete_subject_config(
     remove_config(scope_named(&name, &call)?, &call).await
 }
 
-async fn remove_config(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
+async fn remove_config(
+    subject: Option<Subject>,
+    call: &RequestContext,
+) -> Result<JsonResponse, RestError> {
     match call.write(Request::DeleteConfig { subject }).await? {
         Response::Config(config) => JsonResponse::new(&config),
         _ => Err(unexpected()),
@@ -117,7 +129,10 @@ pub(super) async fn mode(call: RequestContext) -> Result<JsonResponse, RestError
     show_mode(call.scope().as_ref(), &call)
 }
 
-pub(super) async fn subject_mode(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn subject_mode(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     show_mode(scope_named(&name, &call)?.as_ref(), &call)
 }
 
@@ -143,7 +158,10 @@ pub(super) async fn set_subject_mode(
     change_mode(scope_named(&name, &call)?, &call).await
 }
 
-async fn change_mode(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
+async fn change_mode(
+    subject: Option<Subject>,
+    call: &RequestContext,
+) -> Result<JsonResponse, RestError> {
     check_mutable(call)?;
     let body: ModeBody = call.body()?;
     let Some(name) = body.mode else {
@@ -169,7 +187,10 @@ pub(super) async fn delete_subject_mode(
     remove_mode(scope_named(&name, &call)?, &call).await
 }
 
-async fn remove_mode(subject: Option<Subject>, call: &RequestContext) -> Result<JsonResponse, RestError> {
+async fn remove_mode(
+    subject: Option<Subject>,
+    call: &RequestContext,
+) -> Result<JsonResponse, RestError> {
     check_mutable(call)?;
     let recursive = call.flag("recursive");
     mode_response(call.write(Request::DeleteMode { subject, recursive }).await?)

@@ -9,9 +9,9 @@ use ottla_registry::state::{
 };
 use serde::Serialize;
 
-use super::request_context::RequestContext;
 use super::entity::{OutputOptions, SchemaBody, SchemaEntity};
 use super::reply::JsonResponse;
+use super::request_context::RequestContext;
 use crate::error::RestError;
 
 /// A subject name prefix. It applies to one context, or to all contexts if it starts with `:*:`.
@@ -51,7 +51,10 @@ pub(super) async fn list(call: RequestContext) -> Result<JsonResponse, RestError
     JsonResponse::new(&names)
 }
 
-pub(super) async fn versions(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn versions(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let deleted = call.flag("deleted");
     let deleted_only = call.flag("deletedOnly");
@@ -110,7 +113,10 @@ fn render_version(
 }
 
 /// Returns the latest version whose metadata has the requested properties.
-pub(super) async fn with_metadata(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn with_metadata(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let requested: Vec<_> = call.texts("key").into_iter().zip(call.texts("value")).collect();
     let entity = call.read(|registry| {
@@ -160,7 +166,9 @@ pub(super) fn registered(
             id: Some(*id),
             ..SchemaEntity::new(&found.content)
         };
-        OutputOptions::from_query(call).apply(registry, &subject.context, &found.content, entity).map(Some)
+        OutputOptions::from_query(call)
+            .apply(registry, &subject.context, &found.content, entity)
+            .map(Some)
     })?;
     match entity {
         Some(mut entity) => {
@@ -171,7 +179,10 @@ pub(super) fn registered(
     }
 }
 
-pub(super) async fn register(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn register(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let (body, schema) = SchemaBody::parse(&call)?;
     // Clients send -1 for no ID and 0 for no version. Version -1 means the next version.
@@ -186,7 +197,10 @@ pub(super) async fn register(Path(name): Path<String>, call: RequestContext) -> 
     registered(&call, &subject, &call.write(change).await?, descriptor)
 }
 
-pub(super) async fn lookup(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn lookup(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let (_, schema) = SchemaBody::parse(&call)?;
     let deleted = call.flag("deleted");
@@ -203,7 +217,10 @@ pub(super) async fn lookup(Path(name): Path<String>, call: RequestContext) -> Re
     JsonResponse::new(&entity.await?)
 }
 
-pub(super) async fn delete(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn delete(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(&name)?;
     let permanent = call.flag("permanent");
     match call.write(Request::DeleteSubject { subject, permanent }).await? {
@@ -232,7 +249,10 @@ struct Compatibility {
     messages: Vec<String>,
 }
 
-pub(super) async fn compatibility(Path(name): Path<String>, call: RequestContext) -> Result<JsonResponse, RestError> {
+pub(super) async fn compatibility(
+    Path(name): Path<String>,
+    call: RequestContext,
+) -> Result<JsonResponse, RestError> {
     check(&name, None, &call).await
 }
 
@@ -243,7 +263,11 @@ pub(super) async fn compatibility_with_version(
     check(&name, Some(VersionNumber::parse(&number)?), &call).await
 }
 
-async fn check(name: &str, version: Option<VersionNumber>, call: &RequestContext) -> Result<JsonResponse, RestError> {
+async fn check(
+    name: &str,
+    version: Option<VersionNumber>,
+    call: &RequestContext,
+) -> Result<JsonResponse, RestError> {
     let subject = call.resolved(name)?;
     let (_, schema) = SchemaBody::parse(call)?;
     let is_verbose = call.flag("verbose");

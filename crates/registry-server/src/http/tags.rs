@@ -7,8 +7,8 @@ use ottla_registry::state::tags::TagRequest;
 use ottla_registry::state::{Subject, VersionNumber};
 use serde::Deserialize;
 
-use super::request_context::{RequestContext, deduplicate};
 use super::reply::JsonResponse;
+use super::request_context::{RequestContext, deduplicate};
 use super::subjects::registered;
 use crate::error::RestError;
 

@@ -162,10 +162,11 @@ impl Checker<'_> {
             (Kind::Union(branches), _) => {
                 // A union can have many records, so skip those whose names do not match.
                 let fits = |branch: &TypeId| {
-                    let has_matching_name = match (self.reader.kind(*branch).named(), writer.named()) {
-                        (Some(reader), Some(writer)) => names_match(reader, writer),
-                        _ => true,
-                    };
+                    let has_matching_name =
+                        match (self.reader.kind(*branch).named(), writer.named()) {
+                            (Some(reader), Some(writer)) => names_match(reader, writer),
+                            _ => true,
+                        };
                     has_matching_name && self.pair(*branch, writer_id, "").is_empty()
                 };
                 if branches.iter().any(fits) {
@@ -319,5 +320,9 @@ fn symbols(reader: &Symbols, writer: &Symbols, location: &str) -> Option<Incompa
     }
     missing.sort_unstable();
     let message = format!("[{}]", missing.join(", "));
-    Some(incompatibility(IncompatibilityType::MissingEnumSymbols, &step(location, "symbols"), message))
+    Some(incompatibility(
+        IncompatibilityType::MissingEnumSymbols,
+        &step(location, "symbols"),
+        message,
+    ))
 }

@@ -253,7 +253,9 @@ impl<'a> Comparison<'a> {
             (None, None) => {}
             (None, Some(_)) => found.add(changes::SCHEMA_ADDED, path),
             (Some(_), None) => found.add(changes::SCHEMA_REMOVED, path),
-            (Some(old), Some(new)) => self.compare_nested(path, original.at(old), update.at(new), found),
+            (Some(old), Some(new)) => {
+                self.compare_nested(path, original.at(old), update.at(new), found)
+            }
         }
     }
 
@@ -289,7 +291,13 @@ impl<'a> Comparison<'a> {
     }
 
     /// Compares two nodes that are both at `path`.
-    fn compare_nested(&mut self, path: &str, original: Side<'a>, update: Side<'a>, found: &mut Differences) {
+    fn compare_nested(
+        &mut self,
+        path: &str,
+        original: Side<'a>,
+        update: Side<'a>,
+        found: &mut Differences,
+    ) {
         self.trail.push(path.to_owned());
         let nested = self.compare(original, update);
         self.trail.pop();

@@ -101,7 +101,8 @@ impl Meter {
     fn varint(&mut self, kind: Option<&Kind>, bytes: &mut &[u8]) -> Result<(), MeasureError> {
         let number = decode_varint(bytes).map_err(|_| MeasureError::Malformed)?;
         // The decoder truncates enum numbers in the same way.
-        let symbol = kind.and_then(Kind::as_enum).and_then(|descriptor| descriptor.get_value(number as i32));
+        let symbol =
+            kind.and_then(Kind::as_enum).and_then(|descriptor| descriptor.get_value(number as i32));
         Ok(self.budget.spend(symbol.map_or(0, |symbol| symbol.name().len()))?)
     }
 

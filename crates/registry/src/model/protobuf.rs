@@ -126,7 +126,10 @@ impl Builder<'_> {
         let presence = if is_optional { Presence::Optional } else { Presence::Required };
         let oneof = field.containing_oneof().filter(|oneof| !oneof.is_synthetic()).map(|oneof| {
             let index = field.parent_message().oneofs().position(|other| other == oneof);
-            (index.expect("a oneof belongs to the same message as its fields"), oneof.name().to_owned())
+            (
+                index.expect("a oneof belongs to the same message as its fields"),
+                oneof.name().to_owned(),
+            )
         });
         Field { oneof, ..Field::new(field.name(), id, presence) }
     }

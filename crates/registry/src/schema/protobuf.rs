@@ -1,7 +1,7 @@
 //! Protobuf schemas, given as `.proto` text or as the Base64 file descriptor that some clients
 //! send.
 
-mod earlier;
+mod legacy;
 pub(crate) mod source;
 mod tags;
 mod well_known;

@@ -54,7 +54,10 @@ pub(super) mod refusals {
     }
 
     pub fn no_version(subject: &str) -> RequestError {
-        request_error(40907, format!("No active (non-deleted) version exists for subject '{subject}'"))
+        request_error(
+            40907,
+            format!("No active (non-deleted) version exists for subject '{subject}'"),
+        )
     }
 
     pub fn frozen(kind: &str, subject: &str) -> RequestError {

@@ -44,7 +44,8 @@ impl Registry {
         if permanent {
             // Delete the newest version first, since later versions may refer to earlier ones.
             let tombstones = numbers.iter().rev().map(|number| tombstone(&subject, *number));
-            let mut records: Vec<Record> = [self.last_ids()].into_iter().chain(tombstones).collect();
+            let mut records: Vec<Record> =
+                [self.last_ids()].into_iter().chain(tombstones).collect();
             records.extend(self.without_settings(&subject));
             return Ok((numbers, records));
         }

@@ -256,7 +256,10 @@ impl Record {
 
     /// Extracts the subject, the version and, if readable, the ID from a schema record that
     /// `decode` rejected.
-    pub(super) fn reserved_identifiers(key: &[u8], value: Option<&[u8]>) -> Option<(Subject, i32, Option<i32>)> {
+    pub(super) fn reserved_identifiers(
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Option<(Subject, i32, Option<i32>)> {
         let Ok(Key::Schema { subject, version, .. }) = serde_json::from_slice(key) else {
             return None;
         };

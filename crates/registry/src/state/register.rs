@@ -109,7 +109,9 @@ impl Registry {
         }
         let requested_version = version.filter(|version| *version != -1);
         let (registered, content) = match id {
-            Some(id) => self.import(subject, &requested, id, requested_version.map_or(next, Ok)?)?,
+            Some(id) => {
+                self.import(subject, &requested, id, requested_version.map_or(next, Ok)?)?
+            }
             None => {
                 let next = next?;
                 let RequestedSchema { mut content, earlier, parsed, .. } = requested;
@@ -363,7 +365,8 @@ impl Registry {
             let stored = self.stored(subject).into_iter().flatten().rev();
             stored.filter(|(_, version)| deleted || !version.deleted)
         };
-        let mut found = stored().find(|(number, known)| requested.matches(&known.content, **number));
+        let mut found =
+            stored().find(|(number, known)| requested.matches(&known.content, **number));
         // Serializers may send an Avro schema with its referenced types inlined.
         if let (None, ParsedSchema::Avro(avro), true) =
             (found, parsed, content.references.is_empty())

@@ -139,11 +139,7 @@ impl Registry {
     /// Returns `subject` if it satisfies `matches`. Otherwise, an unqualified name is searched
     /// for in the other contexts. Falls back to `subject` if nothing matches.
     #[must_use]
-    pub fn in_any_context(
-        &self,
-        subject: &Subject,
-        matches: impl Fn(&Subject) -> bool,
-    ) -> Subject {
+    pub fn in_any_context(&self, subject: &Subject, matches: impl Fn(&Subject) -> bool) -> Subject {
         if subject.context != DEFAULT_CONTEXT || subject.name.is_empty() || matches(subject) {
             return subject.clone();
         }

@@ -79,7 +79,11 @@ impl Registry {
     /// encoding that holds a value.
     #[must_use]
     pub fn keys_of(&self, entry: &Entry) -> Vec<Vec<u8>> {
-        if entry.is_end() { self.foreign_keys.tombstone_keys(entry.key()) } else { vec![entry.key()] }
+        if entry.is_end() {
+            self.foreign_keys.tombstone_keys(entry.key())
+        } else {
+            vec![entry.key()]
+        }
     }
 
     /// Returns the keys that still hold deleted state. Write tombstones for them before anything

@@ -8,7 +8,7 @@ mod json;
 mod protobuf;
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{SimRng, SeedGuard, seeds};
+use ottla_sim::{SeedGuard, SimRng, seeds};
 
 /// The scale of all decimals.
 const SCALE: u32 = 2;
@@ -45,7 +45,11 @@ pub fn check_leaves(check: impl Fn(&Case) -> String, forms: impl Fn(&Leaf) -> Ve
             let decoded = check(&case);
             for leaf in &case.leaves {
                 let is_found = forms(leaf).iter().any(|form| decoded.contains(form));
-                assert!(is_found, "{leaf:?} is missing from\n{decoded}\nfor schema\n{}", case.schema);
+                assert!(
+                    is_found,
+                    "{leaf:?} is missing from\n{decoded}\nfor schema\n{}",
+                    case.schema
+                );
             }
         }
     }

@@ -192,7 +192,11 @@ impl Schedule {
     }
 
     /// Marks a log uncleanable. It is skipped until the settings change or the node restarts.
-    pub(super) fn mark_uncleanable(&self, partition: &Partition, error: &(dyn std::error::Error + 'static)) {
+    pub(super) fn mark_uncleanable(
+        &self,
+        partition: &Partition,
+        error: &(dyn std::error::Error + 'static),
+    ) {
         let topic = partition.topic();
         let index = partition.index();
         tracing::warn!(%topic, partition = index, error, "log will not be compacted until a log.cleaner setting changes or the node restarts");

@@ -60,8 +60,11 @@ mod tests {
     fn unlimited_throttle_never_sleeps() {
         let mut throttle = Throttle::new(MonotonicTime::ZERO);
         for millis in 0..1000 {
-            let delay =
-                throttle.record_bytes(1 << 40, f64::MAX, MonotonicTime(Duration::from_millis(millis)));
+            let delay = throttle.record_bytes(
+                1 << 40,
+                f64::MAX,
+                MonotonicTime(Duration::from_millis(millis)),
+            );
             assert_eq!(delay, Duration::ZERO);
         }
     }
@@ -69,6 +72,9 @@ mod tests {
     #[test]
     fn large_batches_are_throttled_for_all_their_bytes() {
         let mut throttle = Throttle::new(MonotonicTime::ZERO);
-        assert_eq!(throttle.record_bytes(10_000, 1000.0, MonotonicTime::ZERO), Duration::from_secs(10));
+        assert_eq!(
+            throttle.record_bytes(10_000, 1000.0, MonotonicTime::ZERO),
+            Duration::from_secs(10)
+        );
     }
 }

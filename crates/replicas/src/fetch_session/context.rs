@@ -172,8 +172,11 @@ impl FetchSessions {
             RequestKind::Sessionless => Ok(NO_SESSION),
             RequestKind::Full { uses_topic_ids, is_from_follower } => {
                 let mut session = Session::new(uses_topic_ids);
-                let mut to_read: HashMap<_, _> =
-                    context.to_read.into_iter().map(|to_read| (to_read.key.clone(), to_read)).collect();
+                let mut to_read: HashMap<_, _> = context
+                    .to_read
+                    .into_iter()
+                    .map(|to_read| (to_read.key.clone(), to_read))
+                    .collect();
                 for (key, response) in responses.iter() {
                     if let Some(PartitionToRead { topic, request, .. }) = to_read.remove(key) {
                         session.set(key, topic.as_ref(), request);

@@ -90,7 +90,9 @@ impl Session {
 
     /// Adds a partition, or changes its fetch parameters.
     pub fn set(&mut self, key: &PartitionKey, name: Option<&Arc<str>>, request: PartitionRequest) {
-        if let Some(cached) = self.positions.get(key).and_then(|position| self.queue.get_mut(position)) {
+        if let Some(cached) =
+            self.positions.get(key).and_then(|position| self.queue.get_mut(position))
+        {
             // A follower discards any response from the previous leader epoch, including its
             // offsets.
             if request.is_from_follower()
@@ -139,7 +141,9 @@ impl Session {
 
     /// Records the partition state sent in a full response.
     pub fn remember(&mut self, key: &PartitionKey, state: &ReportedState) {
-        if let Some(cached) = self.positions.get(key).and_then(|position| self.queue.get_mut(position)) {
+        if let Some(cached) =
+            self.positions.get(key).and_then(|position| self.queue.get_mut(position))
+        {
             cached.remember(state);
         }
     }

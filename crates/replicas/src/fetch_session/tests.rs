@@ -237,8 +237,11 @@ fn partitions_with_records_are_served_last() {
     let state_for = |key: &PartitionKey| ReportedState { has_records: key.partition == 0, ..QUIET };
     round(&sessions, request(session, 1, &[]), 0, state_for).expect("an open session");
     let mut context = sessions.open(request(session, 2, &[]), 0, resolve).expect("open");
-    let order: Vec<_> =
-        context.take_partitions_to_read().into_iter().map(|to_read| to_read.key.partition).collect();
+    let order: Vec<_> = context
+        .take_partitions_to_read()
+        .into_iter()
+        .map(|to_read| to_read.key.partition)
+        .collect();
     assert_eq!(order, [1, 2, 0]);
 }
 
@@ -252,8 +255,9 @@ fn topic_ids_get_names_once_they_are_known() {
         context.take_partitions_to_read().into_iter().map(|to_read| to_read.topic).collect();
     assert_eq!(names, [Some("seven".into()), None]);
     let mut responses = vec![(id(0), QUIET), (unknown, ReportedState { has_error: true, ..QUIET })];
-    let session =
-        sessions.close(context, &mut responses, |state| *state, 0, || 5 << 33).expect("a new session");
+    let session = sessions
+        .close(context, &mut responses, |state| *state, 0, || 5 << 33)
+        .expect("a new session");
     let next = SessionRequest { uses_topic_ids: true, ..request(session, 1, &[]) };
     let mut context = sessions.open(next, 0, |_| Some("found".into())).expect("open");
     let names: Vec<_> =

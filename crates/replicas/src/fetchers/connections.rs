@@ -118,10 +118,13 @@ impl BrokerConnections {
 
     fn address_of(&self, broker: NodeId) -> Result<String, BrokerConnectionError> {
         let image = self.cluster.image();
-        let endpoint =
-            image.broker(broker).and_then(|known| known.endpoint(&self.listener.name)).ok_or_else(
-                || BrokerConnectionError::NoAddress { broker, listener: self.listener.name.clone() },
-            )?;
+        let endpoint = image
+            .broker(broker)
+            .and_then(|known| known.endpoint(&self.listener.name))
+            .ok_or_else(|| BrokerConnectionError::NoAddress {
+            broker,
+            listener: self.listener.name.clone(),
+        })?;
         let host = &endpoint.host;
         let port = endpoint.port;
         Ok(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })

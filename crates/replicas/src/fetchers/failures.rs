@@ -20,7 +20,12 @@ impl Failures {
         Self { job, failing: BTreeMap::new() }
     }
 
-    pub(super) fn on_failure(&mut self, partition: &Partition, leader: NodeId, error: &dyn Display) {
+    pub(super) fn on_failure(
+        &mut self,
+        partition: &Partition,
+        leader: NodeId,
+        error: &dyn Display,
+    ) {
         let id = partition.key();
         let name = self.failing.entry(id).or_insert_with(|| partition.name());
         self.job.failed(name, format_args!("fetch from broker {leader}: {error}"));

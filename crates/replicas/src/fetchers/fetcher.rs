@@ -17,13 +17,13 @@ use tokio::time::Instant;
 
 use super::connections::BrokerConnectionError;
 use super::failures::Failures;
-use super::followed::{FollowedPartitions, FollowedPartition, ReadyPartitions};
-use super::remote_bootstrap::RemoteBootstrap;
-use super::manager::Shared;
+use super::followed::{FollowedPartition, FollowedPartitions, ReadyPartitions};
 use super::leader_endpoint::LeaderEndpoint;
+use super::manager::Shared;
+use super::remote_bootstrap::RemoteBootstrap;
 use super::session::{FetchSession, RequestedPartition, SessionRequest};
 use crate::jobs::FETCH;
-use crate::partition::{FetchedRecords, FollowerError, FollowPosition, timestamp};
+use crate::partition::{FetchedRecords, FollowPosition, FollowerError, timestamp};
 
 /// The first Fetch version with topic IDs. Every supported `metadata.version` allows it.
 const FETCH_VERSION_MIN: i16 = 13;
@@ -131,7 +131,10 @@ impl Fetcher {
         }
     }
 
-    async fn fetch(&mut self, partitions: &RequestedPartitions) -> Result<FetchResponse, BrokerConnectionError> {
+    async fn fetch(
+        &mut self,
+        partitions: &RequestedPartitions,
+    ) -> Result<FetchResponse, BrokerConnectionError> {
         let connection = match &self.connection {
             Some(connection) => connection.clone(),
             None => {
@@ -213,7 +216,11 @@ impl Fetcher {
         request
     }
 
-    async fn process_response(&mut self, partitions: &RequestedPartitions, response: FetchResponse) {
+    async fn process_response(
+        &mut self,
+        partitions: &RequestedPartitions,
+        response: FetchResponse,
+    ) {
         if response.error_code != ErrorCode::None.code() {
             let code = ErrorCode::from_code(response.error_code);
             tracing::debug!(leader = self.leader.0, code = code.name(), "fetch session ended");

@@ -60,7 +60,8 @@ impl FollowedPartitions {
         };
         if !partitions.get(&id).is_some_and(is_same) {
             let partition = Arc::clone(partition);
-            partitions.insert(id, FollowedPartition { partition, leader_epoch, next: NextFetch::Now });
+            partitions
+                .insert(id, FollowedPartition { partition, leader_epoch, next: NextFetch::Now });
             self.changed.notify_one();
         }
     }

@@ -54,8 +54,9 @@ impl LeaderEndpoint<'_> {
     /// epoch.
     pub async fn epoch_end(&self, leader_epoch: LeaderEpoch) -> Result<Option<EpochEnd>, String> {
         let Self { shared, connection, followed } = self;
-        let version =
-            connection.newest_version::<OffsetForLeaderEpochRequest>(&(3..=4)).map_err(error_message)?;
+        let version = connection
+            .newest_version::<OffsetForLeaderEpochRequest>(&(3..=4))
+            .map_err(error_message)?;
         let partition = OffsetForLeaderPartition {
             partition: followed.partition.index(),
             current_leader_epoch: followed.leader_epoch.0,

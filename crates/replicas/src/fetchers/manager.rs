@@ -16,7 +16,7 @@ use tokio::task::AbortHandle;
 
 use super::connections::{BrokerConnections, BrokerListener};
 use super::fetcher::Fetcher;
-use super::followed::{FollowedPartitions, FollowedPartition};
+use super::followed::{FollowedPartition, FollowedPartitions};
 use crate::cluster::Cluster;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;

@@ -16,11 +16,11 @@ mod connections;
 mod failures;
 mod fetcher;
 mod followed;
-mod from_store;
+mod leader_endpoint;
 mod manager;
-mod questions;
+mod remote_bootstrap;
 mod session;
 
-pub use connections::{BrokerConnections, BrokerListener, BrokerConnectionError};
+pub use connections::{BrokerConnectionError, BrokerConnections, BrokerListener};
 pub use manager::FetcherConfig;
 pub(crate) use manager::ReplicaFetchers;

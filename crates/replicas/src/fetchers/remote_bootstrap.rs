@@ -12,9 +12,9 @@ use ottla_tiered::{Error, LeaderStart, LockedLog};
 use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
-use super::followed::{FollowedPartitions, FollowedPartition};
-use super::manager::Shared;
+use super::followed::{FollowedPartition, FollowedPartitions};
 use super::leader_endpoint::LeaderEndpoint;
+use super::manager::Shared;
 use crate::partition::{ReplicaLog, timestamp};
 use crate::remote::RemoteLogManager;
 

@@ -114,7 +114,10 @@ mod tests {
         assert_eq!((third.epoch, names(&third)), (2, (vec![], vec![0, 2])));
         session.on_failure();
         let after_reset = session.request(partitions(&[(1, 6)]));
-        assert_eq!((after_reset.id, after_reset.epoch, names(&after_reset)), (77, 0, (vec![1], vec![])));
+        assert_eq!(
+            (after_reset.id, after_reset.epoch, names(&after_reset)),
+            (77, 0, (vec![1], vec![]))
+        );
     }
 
     #[test]

@@ -81,8 +81,12 @@ impl LeaderTask {
             leader.require_claim();
         }
         let jobs = Arc::new(LeaderJobs::new(&manager.remote.jobs));
-        let progress =
-            StorageTaskProgress { phase, as_of: Instant::now(), committed_range: CommittedRange::default(), is_failing: false };
+        let progress = StorageTaskProgress {
+            phase,
+            as_of: Instant::now(),
+            committed_range: CommittedRange::default(),
+            is_failing: false,
+        };
         let progress = Arc::new(Mutex::new(progress));
         let retries = Retries::new(BACKOFF_MAX);
         Self {
@@ -115,7 +119,8 @@ impl LeaderTask {
 
     /// Runs until the task is aborted or the broker shuts down.
     pub async fn run(mut self, mut is_shutting_down: watch::Receiver<bool>) {
-        let ending = async { drop(is_shutting_down.wait_for(|is_shutting_down| *is_shutting_down).await) };
+        let ending =
+            async { drop(is_shutting_down.wait_for(|is_shutting_down| *is_shutting_down).await) };
         tokio::select! {
             biased;
             () = ending => {}
@@ -239,7 +244,8 @@ impl LeaderTask {
     /// Writes a snapshot if anything has changed. Returns the number of bytes uploaded.
     async fn snapshot(&mut self) -> Result<u64, Error> {
         let as_of = Instant::now();
-        let committed_range = self.log.with_log(CommittedRange::from_log).ok_or(Error::Cancelled)?;
+        let committed_range =
+            self.log.with_log(CommittedRange::from_log).ok_or(Error::Cancelled)?;
         let mut bytes = 0;
         let mut needs_remote_segments = false;
         // A log that has never held a record can be restored without a snapshot.

@@ -15,7 +15,6 @@
 //! - `retries`: backoff and rate-limited warnings
 //! - `jobs`: job monitor entries
 //! - `report`: metrics
-mod duties;
 mod failovers;
 mod jobs;
 mod journal;
@@ -24,6 +23,7 @@ mod manager;
 mod progress;
 mod report;
 mod retries;
+mod tasks;
 #[cfg(test)]
 mod tests;
 

@@ -142,8 +142,9 @@ impl LogStoreManager {
         for partition in replicas.all() {
             let Some(task_spec) = partition.storage_task_spec() else { continue };
             let id = partition.key();
-            let is_same =
-                |task: &Task| task.task_spec == task_spec && Arc::ptr_eq(&task.log.partition, &partition);
+            let is_same = |task: &Task| {
+                task.task_spec == task_spec && Arc::ptr_eq(&task.log.partition, &partition)
+            };
             match former.remove(&id).filter(is_same) {
                 Some(task) => drop(tasks.insert(id, task)),
                 None => due.push((id, partition, task_spec)),

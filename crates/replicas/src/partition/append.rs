@@ -11,8 +11,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendOrigin, AppendInfo, DurablePosition, Durability, LeaderAppendOptions, Log, Offsets,
-    RecordError, AppendRejection, Verification, VerificationGuard, VerificationRequest,
+    AppendError, AppendInfo, AppendOrigin, AppendRejection, Durability, DurablePosition,
+    LeaderAppendOptions, Log, Offsets, RecordError, Verification, VerificationGuard,
+    VerificationRequest,
 };
 use ottla_wire::ErrorCode;
 
@@ -130,10 +131,13 @@ impl Partition {
             verification: append.verification,
         };
         let log = state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
-        let batches = validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;
+        let batches =
+            validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;
         let appended = match log.append_as_leader(batches, options) {
             Ok(appended) => appended,
-            Err(AppendError::Rejected(error)) => return Err(PartitionAppendError::from_rejection(error, log)),
+            Err(AppendError::Rejected(error)) => {
+                return Err(PartitionAppendError::from_rejection(error, log));
+            }
             Err(AppendError::Storage(error)) => {
                 let is_offline = log.is_offline();
                 drop(state);
@@ -176,7 +180,11 @@ impl Partition {
     ///
     /// # Errors
     /// Returns the error that [`Partition::append`] would return.
-    pub fn would_append(&self, records: Bytes, append: AppendOptions) -> Result<(), PartitionAppendError> {
+    pub fn would_append(
+        &self,
+        records: Bytes,
+        append: AppendOptions,
+    ) -> Result<(), PartitionAppendError> {
         let validated = self.policy.load().validate(records, append.origin, append.now_ms);
         let mut state = self.state.lock();
         let options = LeaderAppendOptions {
@@ -185,12 +193,18 @@ impl Partition {
             transaction_version: append.transaction_version,
             verification: append.verification,
         };
-        let log = state.leader_log(self.identity.broker_id).map_err(PartitionAppendError::from_code)?;
-        let batches = validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;
+        let log =
+            state.leader_log(self.identity.broker_id).map_err(PartitionAppendError::from_code)?;
+        let batches =
+            validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;
         match log.would_append(&batches, options) {
             Ok(()) => Ok(()),
-            Err(AppendError::Rejected(error)) => Err(PartitionAppendError::from_rejection(error, log)),
-            Err(AppendError::Storage(_)) => Err(PartitionAppendError::from_code(ErrorCode::KafkaStorageError)),
+            Err(AppendError::Rejected(error)) => {
+                Err(PartitionAppendError::from_rejection(error, log))
+            }
+            Err(AppendError::Storage(_)) => {
+                Err(PartitionAppendError::from_code(ErrorCode::KafkaStorageError))
+            }
         }
     }
 

@@ -81,7 +81,10 @@ mod tests {
             while !cleaning_guard.is_cancelled() {
                 std::thread::yield_now();
             }
-            assert!(!ended.load(Ordering::Acquire), "ending should wait for the running compaction");
+            assert!(
+                !ended.load(Ordering::Acquire),
+                "ending should wait for the running compaction"
+            );
             drop(cleaning_guard);
         });
         assert!(ended.load(Ordering::Acquire));

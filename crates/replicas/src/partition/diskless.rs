@@ -30,7 +30,7 @@ use super::settings::SnapshotSettings;
 use super::state::PartitionState;
 use super::storage_state::{JournalProgress, StorageTaskSpec};
 use crate::object_storage::UploadHandle;
-use crate::waiters::{WakeCondition, Waiter};
+use crate::waiters::{Waiter, WakeCondition};
 
 /// How long produce requests wait instead of being rejected, measured from the start of a failover.
 /// Most failovers finish within this time, and a slow failover must not block the other partitions
@@ -174,7 +174,8 @@ impl LeaderLogHandle {
         let mut state = self.state()?;
         let PartitionState { log, stored, .. } = &mut *state;
         if stored.journaling.is_none() {
-            let log = log.as_ref().filter(|_| stored.settings.is_diskless).ok_or(Error::Cancelled)?;
+            let log =
+                log.as_ref().filter(|_| stored.settings.is_diskless).ok_or(Error::Cancelled)?;
             // A failover may truncate the log, even below its high watermark.
             let (log_start, end) = if stored.needs_recovery {
                 (0, 0)
@@ -205,8 +206,7 @@ impl LeaderLogHandle {
         if !matches!(state.leadership.role, Role::Recovering(_)) {
             return Err(Error::Cancelled);
         }
-        if let Err(error) =
-            partition.make_leader(&mut state).and_then(|()| state.commit_uploaded())
+        if let Err(error) = partition.make_leader(&mut state).and_then(|()| state.commit_uploaded())
         {
             drop(state);
             partition.on_failure(&error);
@@ -229,7 +229,11 @@ impl LeaderLogHandle {
 
     fn state(&self) -> Result<CriticalGuard<'_, PartitionState>, Error> {
         let state = self.partition.state.lock();
-        if state.stored.led_epoch == Some(self.leader_epoch) { Ok(state) } else { Err(Error::Cancelled) }
+        if state.stored.led_epoch == Some(self.leader_epoch) {
+            Ok(state)
+        } else {
+            Err(Error::Cancelled)
+        }
     }
 }
 

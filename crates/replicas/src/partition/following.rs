@@ -13,7 +13,7 @@ use ottla_log::{AppendError, Durability, EpochEnd, Log};
 
 use super::Partition;
 use super::state::PartitionState;
-use crate::waiters::{WakeCondition, Waiter};
+use crate::waiters::{Waiter, WakeCondition};
 
 /// Maximum time that a throttled replica waits before checking again, since the quota may change.
 const THROTTLED_MAX: Duration = Duration::from_secs(1);
@@ -109,32 +109,35 @@ impl Partition {
         now_ms: i64,
     ) -> Result<(), FollowerError> {
         let bytes = fetched.records.len();
-        let (advanced, is_flush_due, has_padding) = self.with_follower_state(leader_epoch, |state| {
-            let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
-            let log_end = log.log_end_offset();
-            if !fetched.records.is_empty() && fetched.fetch_offset == log_end {
-                // After an unclean election, the leader's log may start at this offset in the
-                // middle of a batch. Only an empty log accepts such a batch.
-                let first = (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
-                match (log.append_as_follower(fetched.records, leader_epoch, now_ms), first) {
-                    (Err(AppendError::Rejected(_)), Some(first)) if log.size() > 0 => {
-                        log.truncate_fully_and_start_at(log_end, now_ms)?;
-                        log.append_as_follower(first, leader_epoch, now_ms)?
-                    }
-                    (outcome, _) => outcome?,
-                };
-            }
-            let lag = fetched.high_watermark.saturating_sub(log.log_end_offset()).max(0);
-            let before = log.high_watermark();
-            let after = log.update_high_watermark(fetched.high_watermark.max(before))?;
-            match log.increment_log_start_offset(fetched.log_start_offset.min(after)) {
-                Err(AppendError::Storage(error)) => return Err(error.into()),
-                Ok(_) | Err(AppendError::Rejected(_)) => {}
-            }
-            let has_padding = log.has_padding();
-            state.lag = lag;
-            Ok(((after > before).then_some(after), state.is_flush_due(), has_padding))
-        })?;
+        let (advanced, is_flush_due, has_padding) =
+            self.with_follower_state(leader_epoch, |state| {
+                let log =
+                    Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
+                let log_end = log.log_end_offset();
+                if !fetched.records.is_empty() && fetched.fetch_offset == log_end {
+                    // After an unclean election, the leader's log may start at this offset in the
+                    // middle of a batch. Only an empty log accepts such a batch.
+                    let first =
+                        (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
+                    match (log.append_as_follower(fetched.records, leader_epoch, now_ms), first) {
+                        (Err(AppendError::Rejected(_)), Some(first)) if log.size() > 0 => {
+                            log.truncate_fully_and_start_at(log_end, now_ms)?;
+                            log.append_as_follower(first, leader_epoch, now_ms)?
+                        }
+                        (outcome, _) => outcome?,
+                    };
+                }
+                let lag = fetched.high_watermark.saturating_sub(log.log_end_offset()).max(0);
+                let before = log.high_watermark();
+                let after = log.update_high_watermark(fetched.high_watermark.max(before))?;
+                match log.increment_log_start_offset(fetched.log_start_offset.min(after)) {
+                    Err(AppendError::Storage(error)) => return Err(error.into()),
+                    Ok(_) | Err(AppendError::Rejected(_)) => {}
+                }
+                let has_padding = log.has_padding();
+                state.lag = lag;
+                Ok(((after > before).then_some(after), state.is_flush_due(), has_padding))
+            })?;
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();
@@ -264,7 +267,9 @@ impl From<AppendError> for LockedFollowerError {
     fn from(error: AppendError) -> Self {
         match error {
             AppendError::Storage(error) => Self::Storage(error),
-            AppendError::Rejected(rejection) => Self::Follow(FollowerError::Rejected(rejection.message)),
+            AppendError::Rejected(rejection) => {
+                Self::Follow(FollowerError::Rejected(rejection.message))
+            }
         }
     }
 }
@@ -320,15 +325,27 @@ mod tests {
             last_fetched_epoch: LeaderEpoch(1),
         };
         assert_eq!(partition.follow_position(LeaderEpoch(1)), Some(position));
-        assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(1), "expected the leader's high watermark");
+        assert_eq!(
+            partition.readable_end(Isolation::HighWatermark),
+            Ok(1),
+            "expected the leader's high watermark"
+        );
         partition
             .append_fetched(LeaderEpoch(1), fetched(3, Bytes::new(), 9), START_MS)
             .expect("the replica should be a follower");
-        assert_eq!(partition.readable_end(Isolation::HighWatermark), Ok(3), "should be capped at the local log end offset");
+        assert_eq!(
+            partition.readable_end(Isolation::HighWatermark),
+            Ok(3),
+            "should be capped at the local log end offset"
+        );
         assert_eq!(partition.follow_position(LeaderEpoch(0)), None);
         let late =
             partition.append_fetched(LeaderEpoch(0), fetched(3, replicated(0, 3), 1), START_MS);
-        assert_eq!(late, Err(FollowerError::Cancelled), "a response from the previous leader should be rejected");
+        assert_eq!(
+            late,
+            Err(FollowerError::Cancelled),
+            "a response from the previous leader should be rejected"
+        );
         partition
             .append(batch(&["3"]), append(1))
             .expect_err("a follower should reject client appends");
@@ -356,9 +373,16 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
-        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("the replica should be a follower");
+        partition
+            .append_fetched(LeaderEpoch(1), raised, START_MS)
+            .expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_start, 2);
-        let reported = || partition.follow_position(LeaderEpoch(1)).expect("the replica should be a follower").log_start_offset;
+        let reported = || {
+            partition
+                .follow_position(LeaderEpoch(1))
+                .expect("the replica should be a follower")
+                .log_start_offset
+        };
         assert_eq!(reported(), 0);
         fixture.partitions().log_start_raised().await;
         assert!(fixture.partitions().checkpoint_log_starts().is_empty());
@@ -377,14 +401,22 @@ mod tests {
     async fn log_start_inside_the_first_fetched_batch_requests_one_checkpoint() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.handle_out_of_range(LeaderEpoch(1), 11, 13, START_MS).expect("the replica should be a follower");
+        partition
+            .handle_out_of_range(LeaderEpoch(1), 11, 13, START_MS)
+            .expect("the replica should be a follower");
         let options =
             BatchOptions { base_offset: 10, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(11, batch_with(options, &["10", "11", "12"]), 13);
         let around = FetchedRecords { log_start_offset: 11, ..around };
-        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("the replica should be a follower");
-        let reported =
-            || partition.follow_position(LeaderEpoch(1)).expect("the replica should be a follower").log_start_offset;
+        partition
+            .append_fetched(LeaderEpoch(1), around, START_MS)
+            .expect("the replica should be a follower");
+        let reported = || {
+            partition
+                .follow_position(LeaderEpoch(1))
+                .expect("the replica should be a follower")
+                .log_start_offset
+        };
         assert_eq!(reported(), 0);
         assert!(is_checkpoint_requested(&fixture).await);
         assert_eq!(reported(), 0);
@@ -398,11 +430,21 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, Bytes::new(), 3) };
-        partition.append_fetched(LeaderEpoch(1), raised, START_MS).expect("the replica should be a follower");
+        partition
+            .append_fetched(LeaderEpoch(1), raised, START_MS)
+            .expect("the replica should be a follower");
         fixture.partitions().checkpoint_log_starts();
         is_checkpoint_requested(&fixture).await;
-        partition.handle_out_of_range(LeaderEpoch(1), 0, 0, START_MS).expect("the replica should be a follower");
-        assert_eq!(partition.follow_position(LeaderEpoch(1)).expect("the replica should be a follower").log_start_offset, 0);
+        partition
+            .handle_out_of_range(LeaderEpoch(1), 0, 0, START_MS)
+            .expect("the replica should be a follower");
+        assert_eq!(
+            partition
+                .follow_position(LeaderEpoch(1))
+                .expect("the replica should be a follower")
+                .log_start_offset,
+            0
+        );
         assert!(is_checkpoint_requested(&fixture).await);
     }
 
@@ -411,7 +453,9 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         let late = fetched(2, replicated(1, 3), 1);
-        partition.append_fetched(LeaderEpoch(1), late, START_MS).expect("the replica should be a follower");
+        partition
+            .append_fetched(LeaderEpoch(1), late, START_MS)
+            .expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_end, 3);
     }
 
@@ -421,11 +465,15 @@ mod tests {
         let mut fixture = Fixture::new();
         let id = fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         let partition = fixture.partition("a", 0);
-        let appended = partition.append(batch(&["lost"]), append(-1)).expect("the replica should be the leader");
+        let appended = partition
+            .append(batch(&["lost"]), append(-1))
+            .expect("the replica should be the leader");
         assert_eq!(partition.is_acknowledged(&appended, -1), Ok(false));
         fixture.move_leadership(id, 2);
         let empty = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 0 };
-        partition.truncate_to_leader(LeaderEpoch(1), empty, START_MS).expect("the replica should be a follower");
+        partition
+            .truncate_to_leader(LeaderEpoch(1), empty, START_MS)
+            .expect("the replica should be a follower");
         partition
             .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 1), START_MS)
             .expect("the replica should be a follower");
@@ -438,7 +486,9 @@ mod tests {
             Err(ErrorCode::NotLeaderOrFollower)
         );
         // Re-electing the same leader does not affect pending appends.
-        let appended = partition.append(batch(&["kept"]), append(1)).expect("the replica should be the leader");
+        let appended = partition
+            .append(batch(&["kept"]), append(1))
+            .expect("the replica should be the leader");
         fixture.move_leadership(id, BROKER);
         assert_eq!(partition.is_acknowledged(&appended, 1), Ok(true));
         assert!(partition.offsets_led_since(LeaderEpoch(2)).is_ok());
@@ -468,7 +518,9 @@ mod tests {
             BatchOptions { base_offset: 2, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(3, batch_with(options, &["2", "3", "4"]), 5);
         let around = FetchedRecords { log_start_offset: 3, ..around };
-        partition.append_fetched(LeaderEpoch(1), around, START_MS).expect("the replica should be a follower");
+        partition
+            .append_fetched(LeaderEpoch(1), around, START_MS)
+            .expect("the replica should be a follower");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end), (3, 5));
     }
@@ -477,9 +529,13 @@ mod tests {
     async fn log_outside_the_leaders_range_is_fully_truncated() {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
-        partition.handle_out_of_range(LeaderEpoch(1), 0, 2, START_MS).expect("the replica should be a follower");
+        partition
+            .handle_out_of_range(LeaderEpoch(1), 0, 2, START_MS)
+            .expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_end, 2);
-        partition.handle_out_of_range(LeaderEpoch(1), 50, 90, START_MS).expect("the replica should be a follower");
+        partition
+            .handle_out_of_range(LeaderEpoch(1), 50, 90, START_MS)
+            .expect("the replica should be a follower");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end, offsets.high_watermark), (50, 50, 50));
     }

@@ -177,7 +177,9 @@ impl Partition {
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();
         future.with_log(|log| log.update_high_watermark(high_watermark))?;
-        let Some(FutureReplica { log: copy, slot }) = guard.take() else { return Ok(PromoteOutcome::Cancelled) };
+        let Some(FutureReplica { log: copy, slot }) = guard.take() else {
+            return Ok(PromoteOutcome::Cancelled);
+        };
         let failed = |error: Error| {
             slot.report(&error);
             CopyError::Write(error)

@@ -106,7 +106,12 @@ impl LeaderState {
     /// Records a fetch. A follower is caught up if it has reached the leader's log end offset,
     /// either now or as of its previous fetch. The second rule is needed because a follower never
     /// has the newest record under load.
-    pub(super) fn record_fetch(&mut self, fetch: FollowerFetch, leader_end: i64, now: MonotonicTime) {
+    pub(super) fn record_fetch(
+        &mut self,
+        fetch: FollowerFetch,
+        leader_end: i64,
+        now: MonotonicTime,
+    ) {
         let known = self.followers.get(&fetch.replica);
         let caught_up_at = match known {
             _ if fetch.log_end >= leader_end => Some(now),
@@ -215,7 +220,11 @@ impl LeaderState {
 
     /// Proposes an unchanged ISR, which like every proposal reports that the leader has recovered.
     /// Returns false if another proposal is pending.
-    pub(super) fn propose_unchanged(&mut self, assignment: &Assignment, own_broker_epoch: BrokerEpoch) -> bool {
+    pub(super) fn propose_unchanged(
+        &mut self,
+        assignment: &Assignment,
+        own_broker_epoch: BrokerEpoch,
+    ) -> bool {
         let is_free = self.proposal.is_none();
         if is_free {
             self.propose(assignment, assignment.isr.clone(), None, own_broker_epoch);
@@ -356,7 +365,10 @@ mod tests {
         for second in 100..140 {
             fetch(&mut leader_state, 2, 9_700, 100 * second, at(second as u64));
         }
-        assert_eq!(leader_state.propose_shrink(&all, 14_000, at(140), LAG_MAX, OWN_EPOCH), [NodeId(2)]);
+        assert_eq!(
+            leader_state.propose_shrink(&all, 14_000, at(140), LAG_MAX, OWN_EPOCH),
+            [NodeId(2)]
+        );
     }
 
     #[test]
@@ -366,6 +378,10 @@ mod tests {
         fetch(&mut leader_state, 2, 100, 100, at(0));
         assert!(leader_state.propose_expand(&alone, NodeId(2), 100, OWN_EPOCH));
         leader_state.on_reassigned(&alone);
-        assert_eq!(leader_state.joining(), Some(NodeId(2)), "the controller may have already accepted the proposal");
+        assert_eq!(
+            leader_state.joining(),
+            Some(NodeId(2)),
+            "the controller may have already accepted the proposal"
+        );
     }
 }

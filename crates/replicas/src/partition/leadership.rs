@@ -201,7 +201,8 @@ impl PartitionState {
     }
 
     pub(super) fn leader_log(&mut self, broker_id: NodeId) -> Result<&mut Log, ErrorCode> {
-        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_serving_blocked();
+        let is_leader =
+            self.leadership.is_leader(broker_id) && !self.leadership.is_serving_blocked();
         let log = self.log_mut()?;
         if is_leader { Ok(log) } else { Err(ErrorCode::NotLeaderOrFollower) }
     }
@@ -214,7 +215,8 @@ impl PartitionState {
         if self.log.as_ref().is_none_or(|log| !log.is_disk_full()) {
             return self.leader_log(broker_id);
         }
-        let is_leader = self.leadership.is_leader(broker_id) && !self.leadership.is_serving_blocked();
+        let is_leader =
+            self.leadership.is_leader(broker_id) && !self.leadership.is_serving_blocked();
         self.log.as_mut().filter(|_| is_leader).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
@@ -273,7 +275,9 @@ impl Partition {
                     stored.leadership_ended(leader, has_served);
                     leadership.role = Role::Follower;
                 }
-                Leadership { role: Role::Leader(leader_state), assignment, .. } if !is_new_epoch => {
+                Leadership { role: Role::Leader(leader_state), assignment, .. }
+                    if !is_new_epoch =>
+                {
                     leader_state.on_reassigned(assignment);
                 }
                 leadership if leadership.is_serving_blocked() && !is_new_epoch => {}
@@ -381,7 +385,12 @@ impl Partition {
                 && self.cluster.is_isr_eligible(replica, broker_epoch)
             {
                 let own_broker_epoch = self.cluster.own_broker_epoch();
-                if leader_state.propose_expand(assignment, replica, offsets.high_watermark, own_broker_epoch) {
+                if leader_state.propose_expand(
+                    assignment,
+                    replica,
+                    offsets.high_watermark,
+                    own_broker_epoch,
+                ) {
                     self.cluster.propose(self.key());
                 }
             }
@@ -415,7 +424,9 @@ impl Partition {
             **replica != *leader && (may_lead || is_alive())
         };
         let log_start = |replica: &NodeId| match leader_state.follower(*replica) {
-            Some(known) if !self.cluster.is_stale_epoch(*replica, known.broker_epoch) => known.log_start,
+            Some(known) if !self.cluster.is_stale_epoch(*replica, known.broker_epoch) => {
+                known.log_start
+            }
             _ => -1,
         };
         replicas.iter().filter(counts).map(log_start).fold(own, i64::min)
@@ -466,7 +477,8 @@ impl Partition {
         let now = self.cluster.now();
         let lag_max = self.cluster.lag_max;
         let own_broker_epoch = self.cluster.own_broker_epoch();
-        let lagging = leader_state.propose_shrink(assignment, leader_end, now, lag_max, own_broker_epoch);
+        let lagging =
+            leader_state.propose_shrink(assignment, leader_end, now, lag_max, own_broker_epoch);
         if !lagging.is_empty() {
             let topic = &self.identity.topic;
             let index = self.identity.index;
@@ -537,7 +549,10 @@ impl Partition {
     }
 
     /// Returns the log if this replica is a follower in `leader_epoch`.
-    pub(super) fn follower_log(state: &mut PartitionState, leader_epoch: LeaderEpoch) -> Option<&mut Log> {
+    pub(super) fn follower_log(
+        state: &mut PartitionState,
+        leader_epoch: LeaderEpoch,
+    ) -> Option<&mut Log> {
         let follows = matches!(state.leadership.role, Role::Follower)
             && state.leadership.leader_epoch() == leader_epoch;
         state.log.as_mut().filter(|log| follows && !log.is_offline())

@@ -87,7 +87,11 @@ impl Partition {
     /// Returns `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`,
     /// `OFFSET_OUT_OF_RANGE` or `KAFKA_STORAGE_ERROR`. An offset that exists only in remote storage
     /// returns `OFFSET_MOVED_TO_TIERED_STORAGE`.
-    pub fn fetch(&self, request: &PartitionRequest, fetch: &Fetch) -> Result<FetchResult, ErrorCode> {
+    pub fn fetch(
+        &self,
+        request: &PartitionRequest,
+        fetch: &Fetch,
+    ) -> Result<FetchResult, ErrorCode> {
         let mut state = self.state.lock();
         state.readable_log(
             request.current_leader_epoch,
@@ -196,9 +200,12 @@ impl PartitionState {
             }
         }
         match log.read(fetch.options(request)) {
-            Ok(LogRead { slice, offsets, aborted_transactions }) => {
-                Ok(FetchResult { slice: Some(slice), offsets, aborted_transactions, diverging: None })
-            }
+            Ok(LogRead { slice, offsets, aborted_transactions }) => Ok(FetchResult {
+                slice: Some(slice),
+                offsets,
+                aborted_transactions,
+                diverging: None,
+            }),
             Err(ReadError::OutOfRange { offset, log_start_offset, log_end_offset })
                 if (log_start_offset..log_end_offset).contains(&offset) =>
             {

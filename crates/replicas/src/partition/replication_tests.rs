@@ -13,9 +13,11 @@ use ottla_wire::messages::{
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::{IsrDecision, IsrProposal, Partition, PartitionRequest};
-use crate::fixture::replication::{FollowerFetch, LeaderResponse, handle_fetch, next_fetch, apply_response};
+use crate::fixture::replication::{
+    FollowerFetch, LeaderResponse, apply_response, handle_fetch, next_fetch,
+};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch};
-use crate::waiters::{WakeCondition, Waiter};
+use crate::waiters::{Waiter, WakeCondition};
 
 const FOLLOWER: i32 = 2;
 
@@ -225,7 +227,9 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     fixture.move_leadership(topic_id, FOLLOWER);
     assert!(partition.may_still_commit(&copied) && partition.may_still_commit(&lost));
     let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
-    partition.truncate_to_leader(LeaderEpoch(1), end, START_MS).expect("the replica should be a follower");
+    partition
+        .truncate_to_leader(LeaderEpoch(1), end, START_MS)
+        .expect("the replica should be a follower");
     assert!(partition.may_still_commit(&copied) && !partition.may_still_commit(&lost));
     let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("the replica should be a follower");
     let response =
@@ -243,7 +247,11 @@ async fn deletions_wait_for_every_live_follower_and_for_no_other() {
     for value in ["x", "y"] {
         put(&partition, value);
     }
-    assert_eq!(partition.low_watermark(), Ok(-1), "the follower's log start offset is not known yet");
+    assert_eq!(
+        partition.low_watermark(),
+        Ok(-1),
+        "the follower's log start offset is not known yet"
+    );
     fetch(&partition, 2, 7);
     let deletion = partition.delete_records(2).expect("the records are committed");
     assert_eq!((deletion.requested, deletion.low_watermark), (2, 0));

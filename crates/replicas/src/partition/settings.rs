@@ -6,9 +6,11 @@
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
-use ottla_log::{BrokerCompression, CleanupPolicy, Durability, LogConfig, TieringConfig, TimestampType};
+use ottla_log::{
+    BrokerCompression, CleanupPolicy, Durability, LogConfig, TieringConfig, TimestampType,
+};
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::tiering::{snapshots_enabled, is_diskless};
+use ottla_metadata::config::tiering::{is_diskless, snapshots_enabled};
 use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::{TopicPartition, Uuid};
@@ -102,7 +104,8 @@ impl SettingsSource {
     ) -> SnapshotSettings {
         let overrides = image.configs.topic(topic).map(Arc::as_ref);
         SnapshotSettings {
-            snapshots_enabled: has_store && snapshots_enabled(topic, overrides, self.values(image).layers()),
+            snapshots_enabled: has_store
+                && snapshots_enabled(topic, overrides, self.values(image).layers()),
             is_diskless: overrides.is_some_and(is_diskless),
         }
     }

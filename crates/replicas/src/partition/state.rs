@@ -10,7 +10,7 @@ use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::cleaning::{CleaningLock, CleaningGuard};
+use super::cleaning::{CleaningGuard, CleaningLock};
 use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
 use super::future::FutureReplica;
@@ -113,7 +113,9 @@ impl Partition {
             policy,
             waiters: Arc::default(),
             counters: Counters::default(),
-            samples: Mutex::new([TrafficSample::new(services.cluster.now(), &Counts::default()); 2]),
+            samples: Mutex::new(
+                [TrafficSample::new(services.cluster.now(), &Counts::default()); 2],
+            ),
             flusher: services.flusher,
             jobs: services.jobs,
             cluster: services.cluster,

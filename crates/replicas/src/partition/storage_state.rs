@@ -89,7 +89,8 @@ impl ObjectStorageState {
         // single-replica election unclean, and ordinary topics must not depend on object storage in
         // that case.
         let has_nothing = election.is_unclean && self.is_new;
-        self.needs_recovery |= !election.is_reelection && (self.settings.is_diskless || has_nothing);
+        self.needs_recovery |=
+            !election.is_reelection && (self.settings.is_diskless || has_nothing);
         if self.needs_recovery || !self.settings.is_diskless {
             self.journaling = None;
         }

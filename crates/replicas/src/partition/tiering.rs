@@ -113,7 +113,8 @@ impl Partition {
         let is_tiered = state.log.as_ref()?.tiering().is_some();
         // A leader that is still recovering would mistake remote segments for a diverged history
         // and delete them.
-        let is_due = (is_tiered || state.deletes_on_disable) && !state.leadership.is_serving_blocked();
+        let is_due =
+            (is_tiered || state.deletes_on_disable) && !state.leadership.is_serving_blocked();
         is_due.then(|| TieringTaskSpec {
             leader_epoch: state.leadership.leader_epoch(),
             is_leader: state.leadership.is_leader(self.identity.broker_id),

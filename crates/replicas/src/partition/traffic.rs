@@ -113,7 +113,10 @@ mod tests {
             TrafficSample::new(MonotonicTime(Duration::from_millis(edge + more_ms)), &counts)
         };
         let (traffic, window) = mark(30_000, 60).since(mark(0, 0));
-        assert_eq!(traffic.rates_over(window), Rates { records_in: 2.0, bytes_in: 20.0, bytes_out: 0.0 });
+        assert_eq!(
+            traffic.rates_over(window),
+            Rates { records_in: 2.0, bytes_in: 20.0, bytes_out: 0.0 }
+        );
         assert_eq!(traffic.rates_over(Duration::ZERO), traffic.rates_over(WINDOW_MIN));
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use ottla_log::{CommitOutcome, Error, Wal, WalStats, Log};
+use ottla_log::{CommitOutcome, Error, Log, Wal, WalStats};
 use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
 use parking_lot::Mutex;
@@ -171,8 +171,7 @@ impl CommitThread {
         self.states.report(self.directory, error);
         let members: Vec<TopicIdPartition> = self.members.0.lock().keys().copied().collect();
         let partitions = members.into_iter().filter_map(|key| self.member(key));
-        let relying =
-            partitions.filter(|each| each.with_log(|log| log.uses_wal()) == Some(true));
+        let relying = partitions.filter(|each| each.with_log(|log| log.uses_wal()) == Some(true));
         let mut count = 0;
         for partition in relying {
             partition.go_offline();

@@ -13,7 +13,7 @@ use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::Partition;
 use crate::fixture::{Fixture, START_MS, append, batch, config};
-use crate::waiters::{WakeCondition, Waiter};
+use crate::waiters::{Waiter, WakeCondition};
 
 const FSYNC: [(&str, &str); 1] = [("ottla.durability", "fsync")];
 const WAL: &str = "/data/ottla-journal-0";

@@ -110,11 +110,13 @@ impl Cache {
         let part = chunk.part(options);
         *used_at = now;
         if !part.records.is_empty() {
-            *priority = if part.is_last { CachePriority::Consumed } else { CachePriority::Prefetched };
+            *priority =
+                if part.is_last { CachePriority::Consumed } else { CachePriority::Prefetched };
         }
         let bytes_max = (*bytes_max * 4).min(READ_AHEAD_BYTES_MAX);
         let next = PendingRead { source, offset: chunk.next_offset(), bytes_max };
-        if next.offset >= limits.local_start || self.entry_containing(source, next.offset).is_some() {
+        if next.offset >= limits.local_start || self.entry_containing(source, next.offset).is_some()
+        {
             return (Some(part), None);
         }
         (Some(part), self.begin(next, CachePriority::Prefetched, limits.reads_ahead_max, now))
@@ -146,23 +148,37 @@ impl Cache {
         entries.find(|entry| entry.chunk.as_ref().is_some_and(|chunk| offset < chunk.next_offset()))
     }
 
-    fn begin(&mut self, read: PendingRead, priority: CachePriority, reads_max: usize, now: Instant) -> Option<PendingRead> {
+    fn begin(
+        &mut self,
+        read: PendingRead,
+        priority: CachePriority,
+        reads_max: usize,
+        now: Instant,
+    ) -> Option<PendingRead> {
         let may_begin = !self.entries.contains_key(&(read.source, read.offset))
             && self.reads < reads_max
             && self.make_room(read.bytes_max, priority, now);
         may_begin.then(|| {
             self.reads += 1;
-            self.insert(read, Entry { chunk: None, bytes_max: read.bytes_max, priority, used_at: now });
+            self.insert(
+                read,
+                Entry { chunk: None, bytes_max: read.bytes_max, priority, used_at: now },
+            );
             read
         })
     }
 
     /// Evicts lower-priority chunks until `bytes` fit. Returns false if that is not possible.
     fn make_room(&mut self, bytes: usize, priority: CachePriority, now: Instant) -> bool {
-        let bytes_max = if priority == CachePriority::Requested { CACHE_BYTES_MAX } else { CACHE_BYTES_MAX / 2 };
+        let bytes_max = if priority == CachePriority::Requested {
+            CACHE_BYTES_MAX
+        } else {
+            CACHE_BYTES_MAX / 2
+        };
         while self.bytes + bytes > bytes_max {
             let evictable = self.entries.iter().filter(|(_, entry)| {
-                entry.chunk.is_some() && (entry.priority < priority || now - entry.used_at > RESERVED)
+                entry.chunk.is_some()
+                    && (entry.priority < priority || now - entry.used_at > RESERVED)
             });
             let first = evictable.min_by_key(|(_, entry)| (entry.priority, entry.used_at));
             let Some((&key, _)) = first else { return false };

@@ -8,15 +8,15 @@ use arc_swap::ArcSwap;
 use ottla_metadata::config::BrokerValues;
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobMonitor};
-use ottla_tiered::{Catalog, MetadataLog, TieredStorageParts, RemoteStorage};
+use ottla_tiered::{Catalog, MetadataLog, RemoteStorage, TieredStorageParts};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use super::counts::RemoteAccounting;
-use super::tasks::PartitionTasks;
 use super::pool::Pool;
 use super::reads::{READ, Reads};
+use super::tasks::PartitionTasks;
 use crate::ReplicaManager;
 
 /// Maximum number of followers to initialize from remote storage concurrently.

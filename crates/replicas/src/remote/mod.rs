@@ -18,20 +18,20 @@
 mod cache;
 mod chunk;
 mod counts;
-mod duties;
 mod manager;
 mod pool;
 mod quota;
 mod reads;
 mod report;
-mod rounds;
+mod tasks;
 #[cfg(test)]
 mod tests;
+mod tiering_task;
 
 pub use counts::RemoteCounts;
 pub use manager::RemoteStorageParts;
 pub use report::{RemotePartitionReport, RemoteReport};
 
-pub(crate) use tasks::TieringTaskSpec;
 pub(crate) use manager::RemoteLogManager;
 pub(crate) use pool::Pool;
+pub(crate) use tasks::TieringTaskSpec;

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::RemoteLogManager;
-use super::cache::{Cache, Limits, PendingRead, ChunkSource};
+use super::cache::{Cache, ChunkSource, Limits, PendingRead};
 use super::chunk::{Chunk, ChunkSlice};
 use crate::partition::{ReplicaLog, timestamp};
 

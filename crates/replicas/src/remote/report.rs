@@ -8,8 +8,8 @@ use ottla_tiered::TieringStatus;
 
 use super::RemoteCounts;
 use super::counts::AllCounts;
-use super::tasks::Task;
 use super::pool::Pool;
+use super::tasks::Task;
 use crate::{Partition, ReplicaManager};
 
 /// The current state of a broker's tiered storage.
@@ -61,7 +61,8 @@ impl ReplicaManager {
             let partition = task.partition.upgrade().filter(|_| task.task_spec.is_leader)?;
             Some((partition, progress.status, progress.progressed_at.elapsed()))
         };
-        let led: Vec<_> = remote.partition_tasks.tasks.lock().values().filter_map(leader_status).collect();
+        let led: Vec<_> =
+            remote.partition_tasks.tasks.lock().values().filter_map(leader_status).collect();
         let mut partitions: Vec<_> = (led.into_iter())
             .filter_map(|(partition, status, since)| partition_report(&partition, status, since))
             .collect();

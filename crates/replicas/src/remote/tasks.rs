@@ -86,8 +86,10 @@ impl RemoteLogManager {
             let is_same = |task: &Task| {
                 task.task_spec == task_spec && task.partition.as_ptr() == Arc::as_ptr(partition)
             };
-            let task =
-                former.remove(&id).filter(is_same).unwrap_or_else(|| self.begin(partition, task_spec));
+            let task = former
+                .remove(&id)
+                .filter(is_same)
+                .unwrap_or_else(|| self.begin(partition, task_spec));
             if let Some(time) = task.progress.lock().stalled(highest_remote_offset, interval) {
                 tracing::warn!(
                     topic = %partition.topic(), partition = id.partition, seconds = time.as_secs(),

@@ -83,7 +83,8 @@ async fn slow_read_survives_its_fetch_and_is_not_repeated() {
     bucket.store.set_faults(Faults { delay_max: Duration::from_secs(20), ..Faults::default() });
     assert_eq!(fetch(&partition, 0, None), Ok((vec![], Tier::Pending)));
     consume(&partition, 0..RECORDS).await;
-    let counts = fixture.partitions().remote_report().expect("tiered storage should be running").total;
+    let counts =
+        fixture.partitions().remote_report().expect("tiered storage should be running").total;
     assert_eq!(counts.fetch_bytes, counts.copy_bytes);
     assert_eq!((counts.fetch_requests, counts.fetch_errors), (counts.copy_requests, 0));
 }

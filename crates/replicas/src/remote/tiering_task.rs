@@ -9,7 +9,7 @@ use ottla_tiered::{Error, Leader, LockedLog, PartitionId, TieringStatus};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{TieringTaskSpec, RemoteLogManager};
+use super::{RemoteLogManager, TieringTaskSpec};
 use crate::partition::{Partition, ReplicaLog};
 
 /// Time without progress, in addition to the task interval, before a warning is logged. The warning
@@ -53,7 +53,8 @@ impl TieringProgress {
         if std::mem::replace(&mut self.highest_remote_offset, highest) < highest {
             self.progressed_at = now;
         }
-        let is_due = now - self.progressed_at.max(self.warned_at) > STALL_THRESHOLD.saturating_add(interval);
+        let is_due =
+            now - self.progressed_at.max(self.warned_at) > STALL_THRESHOLD.saturating_add(interval);
         is_due.then(|| {
             self.warned_at = now;
             now - self.progressed_at
@@ -74,7 +75,11 @@ pub(super) struct TieringTask {
 }
 
 impl TieringTask {
-    pub fn new(remote: Arc<RemoteLogManager>, partition: &Arc<Partition>, task_spec: TieringTaskSpec) -> Self {
+    pub fn new(
+        remote: Arc<RemoteLogManager>,
+        partition: &Arc<Partition>,
+        task_spec: TieringTaskSpec,
+    ) -> Self {
         let now = Instant::now();
         let progress = TieringProgress {
             status: Default::default(),
@@ -199,7 +204,8 @@ mod tests {
         let interval = Duration::from_secs(30);
         let status = Default::default();
         let highest_remote_offset = Some(9);
-        let mut progress = TieringProgress { status, progressed_at: now, warned_at: now, highest_remote_offset };
+        let mut progress =
+            TieringProgress { status, progressed_at: now, warned_at: now, highest_remote_offset };
         let mut warnings = Vec::new();
         for minute in 1..=20 {
             sleep(Duration::from_secs(60)).await;

@@ -140,7 +140,10 @@ impl ReplicaManager {
             self.create_planned();
         }
         let thread = self.creation.state.lock().thread.take();
-        thread.expect("the creation thread should have started").join().expect("the creation thread should not panic");
+        thread
+            .expect("the creation thread should have started")
+            .join()
+            .expect("the creation thread should not panic");
     }
 }
 

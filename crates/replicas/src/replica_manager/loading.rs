@@ -13,7 +13,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_log::{
-    Error, DirectoryListing, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryProgress, UnopenedLog,
+    DirectoryListing, Error, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryProgress,
+    UnopenedLog,
 };
 use ottla_metadata::MetadataImage;
 use ottla_wire::TopicPartition;
@@ -97,7 +98,8 @@ impl LogLoader {
                 opened: AtomicUsize::new(0),
             }
         };
-        let directories: Vec<LoadingDirectory> = listings.into_iter().map(directory_state).collect();
+        let directories: Vec<LoadingDirectory> =
+            listings.into_iter().map(directory_state).collect();
         let unlisted = directories.iter().map(|directory_state| directory_state.total).sum();
         Self {
             directories,
@@ -114,7 +116,9 @@ impl LogLoader {
 
     /// Returns the directory of a log that is not open yet.
     pub(super) fn waiting_in(&self, name: &TopicPartition) -> Option<usize> {
-        self.directories.iter().position(|directory_state| directory_state.unopened.lock().waiting.contains(name))
+        self.directories
+            .iter()
+            .position(|directory_state| directory_state.unopened.lock().waiting.contains(name))
     }
 
     /// Drops the checkpointed offsets for a log that failed to open and is no longer in its
@@ -125,7 +129,9 @@ impl LogLoader {
 
     /// Returns true once every log has been opened or has failed to open.
     pub(super) fn is_done(&self) -> bool {
-        self.directories.iter().all(|directory_state| directory_state.unopened.lock().waiting.is_empty())
+        self.directories
+            .iter()
+            .all(|directory_state| directory_state.unopened.lock().waiting.is_empty())
     }
 
     /// Returns the offsets that the previous process checkpointed for logs that are not open.
@@ -134,7 +140,9 @@ impl LogLoader {
         directory: usize,
         offsets: impl Fn(&'a DirectoryListing) -> &'a OffsetsByPartition,
     ) -> OffsetsByPartition {
-        let Some(directory_state) = self.directories.get(directory) else { return OffsetsByPartition::new() };
+        let Some(directory_state) = self.directories.get(directory) else {
+            return OffsetsByPartition::new();
+        };
         let offsets = offsets(&directory_state.listing);
         let unopened = directory_state.unopened.lock();
         let known = |name: &TopicPartition| Some((name.clone(), *offsets.get(name)?));
@@ -254,12 +262,14 @@ impl ReplicaManager {
 
     /// Returns the loading progress of each directory.
     pub fn loading_progress(&self) -> impl Iterator<Item = LoadingProgress<'_>> {
-        self.loading.directories.iter().enumerate().map(|(directory, directory_state)| LoadingProgress {
-            directory: self.path(directory),
-            remaining_logs: directory_state.unopened.lock().waiting.len(),
-            remaining_segments: (directory_state.watches.iter())
-                .map(RecoveryProgress::remaining_segments)
-                .collect(),
+        self.loading.directories.iter().enumerate().map(|(directory, directory_state)| {
+            LoadingProgress {
+                directory: self.path(directory),
+                remaining_logs: directory_state.unopened.lock().waiting.len(),
+                remaining_segments: (directory_state.watches.iter())
+                    .map(RecoveryProgress::remaining_segments)
+                    .collect(),
+            }
         })
     }
 
@@ -329,7 +339,8 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
     /// Opens a log if it needs little recovery, and defers it otherwise.
     fn open_or_defer(&mut self, directory_state: &LoadingDirectory, name: &TopicPartition) {
         let config = self.config(name);
-        let found = self.log_directory().find_log(name, &directory_state.listing, config, self.now_ms);
+        let found =
+            self.log_directory().find_log(name, &directory_state.listing, config, self.now_ms);
         match found {
             Ok(found) if found.bytes_to_recover() > QUICK_BYTES_MAX => {
                 let sort_key = (found.bytes_to_recover(), name.clone());

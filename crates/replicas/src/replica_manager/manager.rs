@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_ids::NodeId;
-use ottla_log::{WalStats, DirectoryListing, LogConfig, LogDirectory};
+use ottla_log::{DirectoryListing, LogConfig, LogDirectory, WalStats};
 use ottla_metadata::MetadataImage;
 use ottla_supervision::JobMonitor;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
@@ -29,7 +29,7 @@ use super::topics::Topics;
 use crate::cluster::Cluster;
 use crate::fetchers::ReplicaFetchers;
 use crate::jobs::LogJobs;
-use crate::partition::{Counters, Counts, Flusher, Wals, Partition, SettingsSource};
+use crate::partition::{Counters, Counts, Flusher, Partition, SettingsSource, Wals};
 
 /// An open, locked log directory on this broker, with the ID from its `meta.properties`.
 #[derive(Debug)]
@@ -139,8 +139,7 @@ impl ReplicaManager {
         let mut deleted = Vec::new();
         let moves = Moves::default();
         for (directory, open) in parts.directories.iter_mut().enumerate() {
-            let wal =
-                open.log_directory.open_wal(open.id, parts.directory_settings.wal);
+            let wal = open.log_directory.open_wal(open.id, parts.directory_settings.wal);
             let mut listing = match wal.and_then(|_| open.log_directory.list()) {
                 Ok(listing) => listing,
                 Err(error) => {
@@ -163,8 +162,7 @@ impl ReplicaManager {
         let unique = || unique_suffix(environment.random.as_ref());
         moves::settle_duplicate_logs(&parts.directories, &mut listings, known, unique)?;
         let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
-        let wals =
-            Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
+        let wals = Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let values = parts.settings.values(&parts.image);
         let lag_max = values.number("replica.lag.time.max.ms").unwrap_or(0);
         let lag_max = Duration::from_millis(u64::try_from(lag_max).unwrap_or(0));

@@ -21,14 +21,14 @@
 mod creation;
 mod deletion;
 mod directories;
-mod ending;
 mod failed_logs;
-mod in_sync;
+mod isr;
 mod loading;
 mod maintenance;
 mod manager;
 mod moves;
 mod reconcile;
+mod shutdown;
 #[cfg(test)]
 mod tests;
 mod topic;

@@ -18,7 +18,7 @@ use super::creation::{CreationMode, SYNCHRONOUS_CREATIONS_MAX};
 use super::deletion::UnclaimedLog;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
 use crate::partition::{
-    Assignment, PartitionIdentity, Partition, Services, SnapshotSettings, TopicSettings,
+    Assignment, Partition, PartitionIdentity, Services, SnapshotSettings, TopicSettings,
 };
 
 /// The metadata and options for one reconciliation.
@@ -47,11 +47,18 @@ impl ReplicaManager {
         }
         let changed = || changes.topics.iter().filter(|(_, change)| !is_gone(change.kind));
         let count: usize = changed().map(|(_, change)| change.partitions.len()).sum();
-        let creation_mode =
-            if count > SYNCHRONOUS_CREATIONS_MAX { CreationMode::Background } else { CreationMode::Immediate };
+        let creation_mode = if count > SYNCHRONOUS_CREATIONS_MAX {
+            CreationMode::Background
+        } else {
+            CreationMode::Immediate
+        };
         for (id, change) in changed() {
             if let Some(topic) = image.topics.by_id(*id) {
-                self.reconcile_partitions(topic, &change.partitions, Target { image, creation_mode, now_ms });
+                self.reconcile_partitions(
+                    topic,
+                    &change.partitions,
+                    Target { image, creation_mode, now_ms },
+                );
             }
         }
         self.reconfigure(&changes.configs, image);
@@ -82,7 +89,8 @@ impl ReplicaManager {
             {
                 hosted.set(name.partition, ReplicaState::Absent);
                 let indices = BTreeSet::from([name.partition]);
-                let target = Target { image: &image, creation_mode: CreationMode::Immediate, now_ms };
+                let target =
+                    Target { image: &image, creation_mode: CreationMode::Immediate, now_ms };
                 self.reconcile_partitions(topic, &indices, target);
                 match hosted.replica(name.partition) {
                     ReplicaState::Offline => continue,
@@ -200,7 +208,8 @@ impl ReplicaManager {
             if let Some(topic) = image.topics.by_name(&name.topic) {
                 let indices = BTreeSet::from([name.partition]);
                 let now_ms = self.environment.clock.now_ms();
-                let target = Target { image: &image, creation_mode: CreationMode::Immediate, now_ms };
+                let target =
+                    Target { image: &image, creation_mode: CreationMode::Immediate, now_ms };
                 self.reconcile_partitions(topic, &indices, target);
             }
             if self.is_caught_up() && !self.hosts(name) {
@@ -362,7 +371,12 @@ impl ReplicaManager {
         }
     }
 
-    fn assign(&self, replica: &ReplicaState, image: &PartitionImage, snapshot_settings: SnapshotSettings) {
+    fn assign(
+        &self,
+        replica: &ReplicaState,
+        image: &PartitionImage,
+        snapshot_settings: SnapshotSettings,
+    ) {
         let ReplicaState::Online(partition) = replica else { return };
         // A leader epoch must start with the settings from the same metadata image.
         partition.set_snapshot_settings(snapshot_settings);

@@ -48,8 +48,10 @@ impl ReplicaManager {
             })
             .collect();
         on_threads(&tasks, &|directory_state| directory_state.close_all(now_ms));
-        let outcomes: Vec<ShutdownOutcome> =
-            tasks.into_iter().map(|(_, directory_state)| directory_state.outcome.into_inner()).collect();
+        let outcomes: Vec<ShutdownOutcome> = tasks
+            .into_iter()
+            .map(|(_, directory_state)| directory_state.outcome.into_inner())
+            .collect();
         let all =
             |offsets: fn(&ShutdownOutcome) -> &OffsetsByPartition| -> Vec<OffsetsByPartition> {
                 outcomes.iter().map(|outcome| offsets(outcome).clone()).collect()
@@ -73,7 +75,8 @@ impl ReplicaManager {
 
     /// Takes all open logs, grouped by directory. Unopened logs are left untouched.
     fn directories_to_close(&self) -> Vec<ClosingDirectory> {
-        let mut waiting: Vec<Vec<ClosingLog>> = self.directories.iter().map(|_| Vec::new()).collect();
+        let mut waiting: Vec<Vec<ClosingLog>> =
+            self.directories.iter().map(|_| Vec::new()).collect();
         for partition in self.all() {
             if let Some((log, directory)) = partition.take_future(|_| true) {
                 waiting[directory].push(ClosingLog { log, is_future: true });
@@ -119,7 +122,8 @@ impl ReplicaManager {
     /// recovered since.
     fn has_unclean_future_log(&self, directory: usize) -> bool {
         let log_directory = &self.directories[directory].log_directory;
-        log_directory.clean_shutdown_broker_epoch().is_none() && self.moves.has_leftover_in(directory)
+        log_directory.clean_shutdown_broker_epoch().is_none()
+            && self.moves.has_leftover_in(directory)
     }
 
     /// Returns the current value of `num.recovery.threads.per.data.dir`.

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use ottla_sim::{SimRng, SeedGuard, seeds};
+use ottla_sim::{SeedGuard, SimRng, seeds};
 use ottla_wire::Uuid;
 
 use super::filter::FilterCodes;
@@ -229,8 +229,16 @@ fn filters_match_patterns_or_what_applies_to_a_resource() {
         Some(authorizer.acls(&filter).count())
     };
     assert_eq!(count([1, 1, 1, 1], None), Some(5));
-    assert_eq!(count([2, 1, 1, 1], Some("abc")), Some(2), "should match any pattern type with that name");
-    assert_eq!(count([2, 2, 1, 1], Some("abc")), Some(4), "should match all ACLs that apply to that topic");
+    assert_eq!(
+        count([2, 1, 1, 1], Some("abc")),
+        Some(2),
+        "should match any pattern type with that name"
+    );
+    assert_eq!(
+        count([2, 2, 1, 1], Some("abc")),
+        Some(4),
+        "should match all ACLs that apply to that topic"
+    );
     assert_eq!(count([2, 2, 1, 1], Some("x")), Some(1));
     assert_eq!(count([1, 3, 1, 1], Some("abc")), Some(2));
     assert_eq!(count([1, 4, 1, 1], Some("abc")), Some(1));

@@ -190,7 +190,9 @@ impl Verifier {
                 let key = RsaPublicKeyComponents { n: modulus, e: exponent };
                 key.verify(parameters, signed, &jwt.signature)
             }
-            (Self::Curve(requested, algorithm), Material::Curve { name, point }) if name == requested => {
+            (Self::Curve(requested, algorithm), Material::Curve { name, point })
+                if name == requested =>
+            {
                 UnparsedPublicKey::new(*algorithm, point).verify(signed, &jwt.signature)
             }
             (Self::P521, Material::Curve { name, point }) if name == "P-521" => {

@@ -228,8 +228,8 @@ fn assertions_replace_the_client_secret() {
             };
             Some(value.to_owned())
         };
-        let credentials =
-            ClientCredentials::new(&module(r#"clientId="id""#), value_of).expect("the settings are complete");
+        let credentials = ClientCredentials::new(&module(r#"clientId="id""#), value_of)
+            .expect("the settings are complete");
         let Some(AssertionSource::Signed(signer)) = credentials.assertion() else {
             panic!("{credentials:?}")
         };
@@ -256,7 +256,8 @@ fn assertions_replace_the_client_secret() {
             "sasl.oauthbearer.jwt.retriever.class" => Some("a.b.JwtBearerJwtRetriever".to_owned()),
             key => value_of(key),
         };
-        let exchanged = ClientCredentials::new(&module(""), exchanged).expect("the settings are complete");
+        let exchanged =
+            ClientCredentials::new(&module(""), exchanged).expect("the settings are complete");
         assert_eq!(
             exchanged.request(Some("a.b.c")).body,
             "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=a.b.c&scope=a+b"

@@ -280,7 +280,11 @@ mod tests {
         quotas.set_limits(limits(QuotaKey::ProducerByteRate, &[USER], 100.0));
         assert_eq!(quotas.record("u", "a", 1000.0, 0), 0);
         assert_eq!(quotas.record("v", "a", 1000.0, 0), 0);
-        assert_eq!(quotas.record("u", "b", 1000.0, 0), 10_000, "clients should share their user's quota");
+        assert_eq!(
+            quotas.record("u", "b", 1000.0, 0),
+            10_000,
+            "clients should share their user's quota"
+        );
         let mut report = quotas.report(0);
         report.sort_by(|first, second| first.user.cmp(&second.user));
         let found: Vec<_> =
@@ -292,7 +296,11 @@ mod tests {
         assert_eq!(quotas.burst("u", "a"), Some(1000.0));
         quotas.set_limits(limits(QuotaKey::ProducerByteRate, &[CLIENT_ID], 100.0));
         assert_eq!(quotas.record("u", "a", 1000.0, 0), 0);
-        assert_eq!(quotas.record("v", "a", 1000.0, 0), 10_000, "users should share their client ID's quota");
+        assert_eq!(
+            quotas.record("v", "a", 1000.0, 0),
+            10_000,
+            "users should share their client ID's quota"
+        );
     }
 
     #[test]

@@ -266,7 +266,8 @@ impl SaslSession {
                 Ok((bytes, 0))
             }
             Step::Complete(bytes, login) => {
-                self.check_principal(&login).map_err(|error| SessionError::Login(mechanism, error))?;
+                self.check_principal(&login)
+                    .map_err(|error| SessionError::Login(mechanism, error))?;
                 let lifetime_ms = lifetime_ms(settings, mechanism, &login, now_ms);
                 self.expires_at_ms = lifetime_ms.map(|lifetime| now_ms.saturating_add(lifetime));
                 self.login = Some((mechanism, login));

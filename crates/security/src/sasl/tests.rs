@@ -170,9 +170,12 @@ fn failure_responses_match_kafka() {
         let request = SaslAuthenticateRequest { auth_bytes, ..SaslAuthenticateRequest::default() };
         session.authenticate(&settings(0), &Users, &request, NOW)
     };
-    let Answer::Respond(response) = send(client.first()) else { panic!("expected a JSON error challenge") };
+    let Answer::Respond(response) = send(client.first()) else {
+        panic!("expected a JSON error challenge")
+    };
     assert_eq!(response.auth_bytes, r#"{"status":"invalid_token"}"#);
-    let acknowledged = client.evaluate(&response.auth_bytes).expect("a valid message").expect("one byte");
+    let acknowledged =
+        client.evaluate(&response.auth_bytes).expect("a valid message").expect("one byte");
     assert_eq!(error_message(send(&acknowledged)), r#"{"status":"invalid_token"}"#);
 }
 
@@ -217,7 +220,10 @@ fn logins_are_renewed_by_the_same_principal_and_mechanism() {
     assert_eq!(code(early), ErrorCode::IllegalSaslState.code(), "the connection should stay open");
     assert!(session.login().is_some());
     assert_eq!(code(handshake(&mut session, "PLAIN", NOW + 6000)), 0);
-    assert!(session.login().is_none(), "other requests must wait until re-authentication completes");
+    assert!(
+        session.login().is_none(),
+        "other requests must wait until re-authentication completes"
+    );
 
     let changed = error_message(run(&mut begin(), &settings(10_000), &bob, NOW + 5000));
     let expected = "Cannot change principals during re-authentication from User.alice: User.bob";

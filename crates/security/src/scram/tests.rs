@@ -90,7 +90,8 @@ fn unknown_users_and_other_authorization_ids_are_rejected() {
     assert_eq!(unknown, LoginError::invalid("Authentication failed: Invalid user credentials"));
     let credential = ScramCredential::from_password(ScramMechanism::Sha512, "p", b"s", 4096);
     let found = || Some(account(credential.clone()));
-    let other = server().evaluate(b"n,a=v,n=u,r=c", |_| found()).expect_err("a different authorization ID");
+    let other =
+        server().evaluate(b"n,a=v,n=u,r=c", |_| found()).expect_err("a different authorization ID");
     assert_eq!(other, LoginError::OTHER_AUTHORIZATION_ID);
     assert!(server().evaluate(b"n,a=u,n=u,r=c", |_| found()).is_ok());
     let weak = ScramCredential::from_password(ScramMechanism::Sha512, "p", b"s", 4095);

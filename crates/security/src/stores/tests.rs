@@ -183,7 +183,10 @@ fn renewed_stores_keep_their_names() {
     let old = pem(KEY, CHAIN, None).expect("valid");
     let renewed = pem(KEY, include_str!("../../fixtures/renewed.pem"), None).expect("valid");
     assert_eq!(old.check_replacement(&renewed, false, false), Ok(()), "adding names is allowed");
-    assert!(renewed.check_replacement(&old, false, false).is_err(), "removing a name is not allowed");
+    assert!(
+        renewed.check_replacement(&old, false, false).is_err(),
+        "removing a name is not allowed"
+    );
     assert_eq!(renewed.check_replacement(&old, false, true), Ok(()));
     let other = pem(KEY, ROOT, None).expect("valid");
     let error =

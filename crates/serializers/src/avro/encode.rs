@@ -82,7 +82,10 @@ impl<'a> Encoder<'a> {
                 }
                 (None, None) => {
                     let location = self.current_path();
-                    return Err(Error::data(format!("{location}: field {} is missing", field.name)));
+                    return Err(Error::data(format!(
+                        "{location}: field {} is missing",
+                        field.name
+                    )));
                 }
             }
         }

@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn mismatched_values_are_rejected_with_their_path() {
         let record = r#"{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"array","items":"int"}}]}"#;
-        let error = round_trip(record, r#"{"a":[1,"x"]}"#, Form::Tagged).expect_err("a string item should be rejected");
+        let error = round_trip(record, r#"{"a":[1,"x"]}"#, Form::Tagged)
+            .expect_err("a string item should be rejected");
         assert!(error.contains("/a/1") && error.contains("int"), "{error}");
         assert!(round_trip(record, "{}", Form::Tagged).is_err());
         assert!(round_trip("\"int\"", "3000000000", Form::Tagged).is_err());

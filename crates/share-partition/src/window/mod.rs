@@ -5,5 +5,5 @@
 mod run;
 mod runs;
 
-pub(crate) use run::{DeliveryOutcome, Lock, PendingAcknowledgement, Run, RecordState};
+pub(crate) use run::{DeliveryOutcome, Lock, PendingAcknowledgement, RecordState, Run};
 pub(crate) use runs::Window;

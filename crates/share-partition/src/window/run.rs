@@ -79,7 +79,13 @@ impl Run {
 
     /// Creates a run of offsets that contain no records.
     pub fn gap(last: i64) -> Self {
-        Self { last, state: RecordState::Archived, deliveries: 0, range_records: 0, is_unsaved: false }
+        Self {
+            last,
+            state: RecordState::Archived,
+            deliveries: 0,
+            range_records: 0,
+            is_unsaved: false,
+        }
     }
 
     /// Returns true if the run is in a terminal state.
@@ -94,7 +100,8 @@ impl Run {
             _ => None,
         };
         let ending = outcome.map(|outcome| outcome.ending);
-        self.is_done() || matches!(ending, Some(DeliveryOutcome::Acknowledged | DeliveryOutcome::Archived))
+        self.is_done()
+            || matches!(ending, Some(DeliveryOutcome::Acknowledged | DeliveryOutcome::Archived))
     }
 
     /// Returns the state and delivery count to persist, or `None` if no delivery has ended yet.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_time::MonotonicTime;
 
-use super::run::{Run, RecordState};
+use super::run::{RecordState, Run};
 
 /// The in-flight offsets. Each operation takes O(log n) time per changed run, where n is the number
 /// of runs.
@@ -107,7 +107,10 @@ impl Window {
 
     /// Applies `change` to the records in `first..=last`, which must be within the window.
     pub fn update(&mut self, first: i64, last: i64, mut change: impl FnMut(&mut Run)) {
-        assert!(self.start <= first && last < self.end, "{first} to {last} must be within the window");
+        assert!(
+            self.start <= first && last < self.end,
+            "{first} to {last} must be within the window"
+        );
         self.split(first);
         self.split(last + 1);
         let mut next = first;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_share_partition::{NO_START_OFFSET, StateBatch, StoredState, StoredWindow, StateWrite};
+use ottla_share_partition::{NO_START_OFFSET, StateBatch, StateWrite, StoredState, StoredWindow};
 
 #[derive(Debug)]
 pub struct Coordinator {
@@ -16,7 +16,12 @@ pub struct Coordinator {
 
 impl Coordinator {
     pub fn new() -> Self {
-        Self { leader_epoch: 0, start_offset: NO_START_OFFSET, delivered: 0, records: BTreeMap::new() }
+        Self {
+            leader_epoch: 0,
+            start_offset: NO_START_OFFSET,
+            delivered: 0,
+            records: BTreeMap::new(),
+        }
     }
 
     /// Reads the state for a new leader and fences earlier leaders.

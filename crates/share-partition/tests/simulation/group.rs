@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_share_partition::{
-    AcknowledgeType, Acknowledgement, AcquiredRange, AcquireRequest, UndeliverableRange, Limits, NO_START_OFFSET,
-    SharePartition, StoredWindow, StateWrite,
+    AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, Limits, NO_START_OFFSET,
+    SharePartition, StateWrite, StoredWindow, UndeliverableRange,
 };
 use ottla_sim::SimRng;
 use ottla_time::MonotonicTime;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_share_partition::{AcknowledgeType, AcquiredRange, UndeliverableRange, Limits};
+use ottla_share_partition::{AcknowledgeType, AcquiredRange, Limits, UndeliverableRange};
 use ottla_time::MonotonicTime;
 
 use crate::log::Log;
@@ -39,7 +39,10 @@ impl Records {
             assert!(!seen.is_final, "{offset} was redelivered");
             assert!(!seen.has_dead_letter, "{offset} was delivered after being dead-lettered");
             seen.deliveries += 1;
-            assert!(seen.deliveries <= range.delivery_count, "the delivery count for {offset} is too low");
+            assert!(
+                seen.deliveries <= range.delivery_count,
+                "the delivery count for {offset} is too low"
+            );
             seen.count = seen.count.max(range.delivery_count);
         }
     }
@@ -55,7 +58,10 @@ impl Records {
     ) {
         let before = self.seen.entry(offset).or_default().worker.replace(worker);
         let is_free = before.is_none_or(|(_, until)| until <= now);
-        assert!(is_free || !is_exclusive, "{offset} was delivered while {before:?} was still processing it");
+        assert!(
+            is_free || !is_exclusive,
+            "{offset} was delivered while {before:?} was still processing it"
+        );
     }
 
     /// Ends a member's work on a range of offsets.
@@ -67,7 +73,10 @@ impl Records {
 
     /// Sets the group's start offset.
     pub fn begin_at(&mut self, start: i64) {
-        assert!(self.seen.is_empty(), "the group restarted at {start} after records had been delivered");
+        assert!(
+            self.seen.is_empty(),
+            "the group restarted at {start} after records had been delivered"
+        );
         self.start = start;
     }
 
@@ -83,7 +92,10 @@ impl Records {
     pub fn dead_letters(&mut self, undeliverable: &UndeliverableRange, deliveries_max: i16) {
         for offset in undeliverable.first_offset..=undeliverable.last_offset {
             let seen = self.seen.entry(offset).or_default();
-            assert!(seen.is_settled || seen.count == deliveries_max, "the group gave up on {offset} too early");
+            assert!(
+                seen.is_settled || seen.count == deliveries_max,
+                "the group gave up on {offset} too early"
+            );
             seen.has_dead_letter = true;
         }
     }

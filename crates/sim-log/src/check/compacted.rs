@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::batches::{Batch, Record};
-use crate::history::{CleanerRun, History, TransactionRange, SentBatch};
+use crate::history::{CleanerRun, History, SentBatch, TransactionRange};
 
 /// Facts about the compactions of a log.
 pub struct Evidence<'a> {
@@ -26,7 +26,8 @@ impl<'a> Evidence<'a> {
     pub fn new(history: &'a History, delete_retention_ms: i64) -> Evidence<'a> {
         let cleaned_to = history.cleaned_to();
         let aborted = history.aborted();
-        let seen_to = history.cleaner_runs.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
+        let seen_to =
+            history.cleaner_runs.iter().map(|cleaning| cleaning.seen_to).max().unwrap_or(0);
         let mut last_by_key = BTreeMap::new();
         let is_data =
             |batch: &Batch| batch.commits.is_none() && !is_in_transactions(batch, &aborted);

@@ -6,7 +6,7 @@ use ottla_log::{Isolation, Log, ReadOptions};
 
 use super::compacted::is_in_transactions;
 use crate::batches::{Batch, decode_all};
-use crate::history::{ProducerState, History, TransactionRange};
+use crate::history::{History, ProducerState, TransactionRange};
 
 /// Checks the log's producer state and committed reads against the history.
 pub fn check(log: &Log, history: &History, found: &[Batch], now_ms: i64) -> Result<(), String> {

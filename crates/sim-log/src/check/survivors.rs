@@ -46,7 +46,12 @@ pub fn check(
     Ok(lost)
 }
 
-fn check_bounds(history: &History, start: i64, end: i64, guarantees: Guarantees) -> Result<(), String> {
+fn check_bounds(
+    history: &History,
+    start: i64,
+    end: i64,
+    guarantees: Guarantees,
+) -> Result<(), String> {
     if guarantees.is_alive && (start, end) != (history.log_start, history.end) {
         let expected = (history.log_start, history.end);
         return Err(format!("the log goes from {start} to {end} instead of {expected:?}"));

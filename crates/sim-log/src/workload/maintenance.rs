@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_log::{CleanerMemory, CleanupPolicy, Durability, Unthrottled, Log, LogConfig};
+use ottla_log::{CleanerMemory, CleanupPolicy, Durability, Log, LogConfig, Unthrottled};
 
 use crate::batches::read_all;
 use crate::check::last_write_per_key;
@@ -193,7 +193,9 @@ impl Simulation {
         removed.map_err(|error| self.fault("retention", &error))?;
         self.trace(|| format!("  retained, moved: {moved}"));
         if moved && !policy.delete {
-            return Err(Interruption::Violation(format!("retention deletes in spite of {policy:?}")));
+            return Err(Interruption::Violation(format!(
+                "retention deletes in spite of {policy:?}"
+            )));
         }
         Ok(())
     }

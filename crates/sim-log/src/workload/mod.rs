@@ -5,7 +5,7 @@
 //! - `produce`: appends by clients and followers
 //! - `wal`: write-ahead log commits
 //! - `maintenance`: all other steps
+mod maintenance;
 mod produce;
 mod step;
-mod upkeep;
 mod wal;

@@ -1,7 +1,7 @@
 //! Appends by clients and followers.
 use bytes::{Bytes, BytesMut};
 use ottla_log::{
-    AppendError, AppendOrigin, AppendInfo, LeaderAppendOptions, Log, TimestampType, Verification,
+    AppendError, AppendInfo, AppendOrigin, LeaderAppendOptions, Log, TimestampType, Verification,
 };
 use ottla_wire::records::{Compression, CompressionType, EndTransactionMarker};
 
@@ -120,8 +120,7 @@ impl Simulation {
         let known =
             clients.values().filter(|client| !client.has_expired(self.now_ms, expiration_ms));
         let bases = known.filter_map(|client| client.last);
-        let remembered: Vec<i64> =
-            bases.filter(|base| *base >= history.log_start_max).collect();
+        let remembered: Vec<i64> = bases.filter(|base| *base >= history.log_start_max).collect();
         if remembered.is_empty() {
             return None;
         }

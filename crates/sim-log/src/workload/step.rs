@@ -61,8 +61,12 @@ impl Simulation {
         let checked = self.without_faults(|simulation| {
             let Partition { log, history, name, .. } = &mut simulation.partitions[index];
             let log = log.as_ref().ok_or(Interruption::Fault)?;
-            let guarantees =
-                Guarantees { end: history.end, is_alive: true, ordered_directory_ops: true, now_ms };
+            let guarantees = Guarantees {
+                end: history.end,
+                is_alive: true,
+                ordered_directory_ops: true,
+                now_ms,
+            };
             let checked = check::check(log, history, guarantees, &simulation.rng);
             checked.map_err(|violation| Interruption::Violation(format!("{name}: {violation}")))
         });

@@ -17,7 +17,9 @@ impl Simulation {
             // Nothing flushes a log that was dropped.
             return Err(Interruption::Fault);
         }
-        Err(Interruption::Violation("the journal stays full though every log is flushed".to_owned()))
+        Err(Interruption::Violation(
+            "the journal stays full though every log is flushed".to_owned(),
+        ))
     }
 
     /// Commits the pending entries that fit and notifies the logs, as the broker's thread does.

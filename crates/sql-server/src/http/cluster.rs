@@ -10,8 +10,8 @@ use ottla_http_client::authority;
 use ottla_sql::json::Json;
 
 use super::json_response;
-use crate::error::{BAD_REQUEST, ApiError};
-use crate::json::{number, object, text, strings};
+use crate::error::{ApiError, BAD_REQUEST};
+use crate::json::{number, object, strings, text};
 use crate::peers;
 use crate::server::Server;
 
@@ -99,7 +99,11 @@ pub(super) async fn status(server: &Arc<Server>) -> Json {
 }
 
 /// Handles a heartbeat or lag report from another server.
-pub(super) fn handle_report(server: &Arc<Server>, path: &str, body: &Json) -> Result<Response, ApiError> {
+pub(super) fn handle_report(
+    server: &Arc<Server>,
+    path: &str,
+    body: &Json,
+) -> Result<Response, ApiError> {
     if !server.peers.record(path, body, server.admin.cluster().now_ms()) {
         return Err(ApiError::new(BAD_REQUEST, "The message does not identify a server"));
     }

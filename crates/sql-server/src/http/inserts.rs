@@ -23,7 +23,7 @@ use ottla_text_files::JsonPieces;
 use tokio::time::{Instant, timeout_at};
 
 use super::respond;
-use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{number, text};
 use crate::lines::LineBuffer;
 use crate::server::Server;
@@ -112,8 +112,8 @@ pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Respon
     let mut rows = LineReader::new(request.into_body());
     let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
     let first = rows.next(1).await.map_err(bad_request)?.pop().unwrap_or_default();
-    let first =
-        parse_line(&first).map_err(|error| bad_request(format!("Invalid JSON in request: {error}")))?;
+    let first = parse_line(&first)
+        .map_err(|error| bad_request(format!("Invalid JSON in request: {error}")))?;
     let Some(target) = first.get("target").and_then(Json::as_str) else {
         return Err(bad_request("The first line has no 'target' field".to_owned()));
     };
@@ -241,8 +241,8 @@ fn record(
     let mut values = Vec::new();
     for (column, value) in row.members() {
         let column = normalize_identifier(column);
-        let metastore =
-            source.and_then(|source| source.columns.iter().find(|metastore| metastore.name == column));
+        let metastore = source
+            .and_then(|source| source.columns.iter().find(|metastore| metastore.name == column));
         let kind = metastore.map(|metastore| &metastore.kind);
         if let Some(kind) = kind.filter(|kind| !fits(value, kind)) {
             return Err(bad_request(format!(

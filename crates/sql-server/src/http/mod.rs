@@ -10,9 +10,9 @@
 //! - `router`: cross-origin and authentication checks
 
 pub(crate) mod cluster;
-mod front;
 mod inserts;
 mod queries;
+mod router;
 mod routes;
 mod status;
 mod websocket;
@@ -168,7 +168,8 @@ fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
     let configured = config.setting("ksql.advertised.listener").to_owned();
     let bound = listeners.iter().find(|listener| !listener.address().ip().is_unspecified());
     let own = bound.map(|listener| (listener.is_secure(), listener.address().to_string()));
-    let configured = Address::parse(&configured).filter(|configured| !configured.authority.is_empty());
+    let configured =
+        Address::parse(&configured).filter(|configured| !configured.authority.is_empty());
     match configured.map(|configured| (configured.is_secure, configured.authority)).or(own) {
         Some((is_secure, address)) => {
             // Normalize the address, because it is compared with the addresses that other servers

@@ -12,7 +12,7 @@ use futures_util::stream::unfold;
 use super::respond;
 use crate::error::ApiError;
 use crate::select::output::{Encoder, ResponseFormat};
-use crate::select::{self, QueryResult, ResultItem, RowStream, QueryOutput};
+use crate::select::{self, QueryOutput, QueryResult, ResultItem, RowStream};
 use crate::server::Server;
 use crate::statements::Session;
 
@@ -102,7 +102,9 @@ impl ResponseBuffer {
         };
         for item in items.iter().flatten() {
             self.text += &self.encoder.encode_item(item);
-            if let (ResultItem::Error(error), ResponseFormat::Internal) = (item, self.encoder.response_format()) {
+            if let (ResultItem::Error(error), ResponseFormat::Internal) =
+                (item, self.encoder.response_format())
+            {
                 self.failure = Some(error.clone());
             }
             self.has_ended |= matches!(item, ResultItem::Final(_) | ResultItem::Error(_));

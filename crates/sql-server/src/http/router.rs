@@ -11,7 +11,7 @@ use axum::response::Response;
 use ottla_http_server::{AccessError, CrossSite, Gate};
 
 use super::{App, error_response, routes};
-use crate::error::{FORBIDDEN, ApiError, UNAUTHORIZED};
+use crate::error::{ApiError, FORBIDDEN, UNAUTHORIZED};
 
 /// Creates the router for a listener.
 pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
@@ -21,7 +21,8 @@ pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
         async move {
             let is_preflight = gate.is_preflight(&request);
             let handle = |request| respond(app, request, is_preflight);
-            gate.handle(request, |foreign| error_response(&cross_origin_error(foreign)), handle).await
+            gate.handle(request, |foreign| error_response(&cross_origin_error(foreign)), handle)
+                .await
         }
     };
     Router::new().fallback(handler)

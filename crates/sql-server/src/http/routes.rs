@@ -11,7 +11,7 @@ use ottla_sql::json::Json;
 use percent_encoding::percent_decode_str;
 
 use super::{App, cluster, inserts, json_response, queries, respond, status, websocket};
-use crate::error::{BAD_REQUEST, NOT_FOUND, ApiError};
+use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND};
 use crate::select::output::{INTERNAL_CONTENT_TYPE, ResponseFormat};
 use crate::server::Server;
 use crate::statements::{self, Session};
@@ -52,8 +52,8 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "ksql")?;
-            let session =
-                Session::from_request(&body, "streamsProperties", &server.config)?.with_credentials(&headers);
+            let session = Session::from_request(&body, "streamsProperties", &server.config)?
+                .with_credentials(&headers);
             queries::run(server, statement, session, format, sends_warnings).await
         }
         (Method::POST, ["query-stream"]) => {
@@ -62,7 +62,8 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "sql")?;
-            let session = Session::from_request(&body, "properties", &server.config)?.with_credentials(&headers);
+            let session = Session::from_request(&body, "properties", &server.config)?
+                .with_credentials(&headers);
             queries::run(server, statement, session, format, sends_warnings).await
         }
         (Method::POST, ["inserts-stream"]) => inserts::run(app.server().await?, request).await,
@@ -137,7 +138,8 @@ fn negotiate_format(request: &Request) -> ResponseFormat {
 async fn run_statements(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {
     let (headers, body) = headers_and_body(request).await?;
     let statements = statement(&body, "ksql")?;
-    let session = Session::from_request(&body, "streamsProperties", &server.config)?.with_credentials(&headers);
+    let session = Session::from_request(&body, "streamsProperties", &server.config)?
+        .with_credentials(&headers);
     let entities = statements::run(server, statements, session).await?;
     Ok(json_response(200, &Json::Array(entities)))
 }

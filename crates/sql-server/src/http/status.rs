@@ -9,7 +9,7 @@ use regex::Regex;
 
 use super::json_response;
 use crate::config::SqlConfig;
-use crate::error::{BAD_REQUEST, NOT_FOUND, ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND, SERVER_ERROR};
 use crate::json::{object, text};
 use crate::overrides::OverridePolicy;
 use crate::server::Server;
@@ -80,7 +80,8 @@ fn scope(server: &Server) -> Json {
 }
 
 pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Response, ApiError> {
-    if OverridePolicy::from_settings(&config.settings).is_ok_and(|overrides| overrides.allows(key)) {
+    if OverridePolicy::from_settings(&config.settings).is_ok_and(|overrides| overrides.allows(key))
+    {
         Ok(json_response(200, &Json::Boolean(true)))
     } else {
         Err(ApiError::new(

@@ -18,10 +18,10 @@ use ottla_sql::json::Json;
 use sha1::{Digest as _, Sha1};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 
-use crate::error::{BAD_REQUEST, ApiError};
+use crate::error::{ApiError, BAD_REQUEST};
 use crate::json::field;
 use crate::select::output::row;
-use crate::select::{self, ResultItem, QueryOutput};
+use crate::select::{self, QueryOutput, ResultItem};
 use crate::server::Server;
 use crate::statements::Session;
 
@@ -108,8 +108,10 @@ async fn send(
         .or_else(|| body.get("sql"))
         .and_then(Json::as_str)
         .ok_or_else(|| bad_request("the request has no 'ksql' field"))?;
-    let session = Session::from_request(&body, "streamsProperties", &server.config)?.with_credentials(headers);
-    let disconnected = |_: std::io::Error| ApiError::new(BAD_REQUEST, "the client has disconnected");
+    let session = Session::from_request(&body, "streamsProperties", &server.config)?
+        .with_credentials(headers);
+    let disconnected =
+        |_: std::io::Error| ApiError::new(BAD_REQUEST, "the client has disconnected");
     match select::run(server, statement, session).await? {
         QueryOutput::Printed(mut printed) => {
             while let Some(line) = printed.lines.recv().await {
@@ -118,7 +120,10 @@ async fn send(
         }
         QueryOutput::RowStream(result) => {
             let schema = Json::Array(result.columns.iter().map(field).collect());
-            writer.write_all(&frame(TEXT, schema.to_string().as_bytes())).await.map_err(disconnected)?;
+            writer
+                .write_all(&frame(TEXT, schema.to_string().as_bytes()))
+                .await
+                .map_err(disconnected)?;
             let mut rows = result.rows;
             loop {
                 let bytes = tokio::select! {

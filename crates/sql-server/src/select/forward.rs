@@ -12,8 +12,8 @@ use ottla_sql::json::Json;
 use ottla_sql::stored::read_row;
 
 use super::output::INTERNAL_CONTENT_TYPE;
-use super::warnings::{WarningCollector, Warning};
 use super::table::RowBatch;
+use super::warnings::{Warning, WarningCollector};
 use crate::json::{map, object, text};
 use crate::lines::LineBuffer;
 use crate::server::Server;
@@ -87,9 +87,10 @@ impl ForwardedRows {
         let (head, mut body) = response.into_parts();
         if !head.status.is_success() {
             let mut error_body = Vec::new();
-            while let (Ok(Ok(Some(bytes))), true) =
-                (tokio::time::timeout(timeout, body.next()).await, error_body.len() < ERROR_BYTES_MAX)
-            {
+            while let (Ok(Ok(Some(bytes))), true) = (
+                tokio::time::timeout(timeout, body.next()).await,
+                error_body.len() < ERROR_BYTES_MAX,
+            ) {
                 error_body.extend_from_slice(&bytes);
             }
             let error_body = String::from_utf8_lossy(&error_body).into_owned();

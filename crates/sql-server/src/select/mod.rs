@@ -14,10 +14,10 @@ mod backlog;
 mod forward;
 pub(crate) mod output;
 mod print;
-mod problems;
 mod pull;
 mod push;
 mod table;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use ottla_sql::types::Column;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
-use crate::error::{BAD_REQUEST, QUERY_ENDPOINT, ApiError, TOO_MANY_QUERIES};
+use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT, TOO_MANY_QUERIES};
 use crate::keys;
 use crate::server::Server;
 use crate::statements::Session;

@@ -15,7 +15,7 @@ use ottla_sql::types::{Column, SqlType, column_list};
 
 use super::{QueryResult, ResultItem, RowStream};
 use crate::error::{ApiError, SERVER_ERROR};
-use crate::json::{datum, number, object, text, strings};
+use crate::json::{datum, number, object, strings, text};
 
 /// A response format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,9 +63,14 @@ pub(crate) struct Encoder {
 
 impl Encoder {
     /// Returns the encoder and the start of the response.
-    pub fn begin(response_format: ResponseFormat, result: &QueryResult, sends_warnings: bool) -> (Self, String) {
+    pub fn begin(
+        response_format: ResponseFormat,
+        result: &QueryResult,
+        sends_warnings: bool,
+    ) -> (Self, String) {
         let is_live = matches!(result.rows, RowStream::Live(_));
-        let mut encoder = Self { response_format, is_live, sends_warnings, protobuf: None, has_ended: false };
+        let mut encoder =
+            Self { response_format, is_live, sends_warnings, protobuf: None, has_ended: false };
         let id = text(&result.id);
         let head = match response_format {
             ResponseFormat::Objects => {
@@ -89,7 +94,10 @@ impl Encoder {
             ResponseFormat::Lines | ResponseFormat::Array => object([
                 ("queryId", id),
                 ("columnNames", strings(result.columns.iter().map(|column: &Column| &column.name))),
-                ("columnTypes", strings(result.columns.iter().map(|column| column.kind.to_string()))),
+                (
+                    "columnTypes",
+                    strings(result.columns.iter().map(|column| column.kind.to_string())),
+                ),
             ]),
         };
         let begin = match response_format {
@@ -109,8 +117,12 @@ impl Encoder {
         if self.response_format == ResponseFormat::Internal {
             return match item {
                 ResultItem::Row(row) => format!("{}\n", STANDARD.encode(write_row(&row.columns))),
-                ResultItem::Warning(warning) => format!("{}\n", object([("warning", warning.to_json())])),
-                ResultItem::KeyFound(index) => format!("{}\n", object([("keyFound", number(index))])),
+                ResultItem::Warning(warning) => {
+                    format!("{}\n", object([("warning", warning.to_json())]))
+                }
+                ResultItem::KeyFound(index) => {
+                    format!("{}\n", object([("keyFound", number(index))]))
+                }
                 ResultItem::Final(_) | ResultItem::Error(_) => String::new(),
             };
         }
@@ -138,7 +150,9 @@ impl Encoder {
             (ResultItem::Warning(warning), _) if self.sends_warnings => {
                 object([("warning", warning.to_json())])
             }
-            (ResultItem::Final(_) | ResultItem::Warning(_) | ResultItem::KeyFound(_), _) => return String::new(),
+            (ResultItem::Final(_) | ResultItem::Warning(_) | ResultItem::KeyFound(_), _) => {
+                return String::new();
+            }
             (ResultItem::Error(message), response_format) => {
                 let error = ApiError::new(SERVER_ERROR, message).to_json();
                 if matches!(response_format, ResponseFormat::Objects | ResponseFormat::Protobuf) {
@@ -149,7 +163,9 @@ impl Encoder {
         };
         match self.response_format {
             ResponseFormat::Lines => format!("{json}\n"),
-            _ if self.is_live && self.response_format != ResponseFormat::Array => format!("{json},\n"),
+            _ if self.is_live && self.response_format != ResponseFormat::Array => {
+                format!("{json},\n")
+            }
             _ => format!(",\n{json}"),
         }
     }
@@ -206,7 +222,9 @@ mod tests {
             "{live}"
         );
         let failed = [items[0].clone(), ResultItem::Error("gone".to_owned())];
-        for response_format in [ResponseFormat::Objects, ResponseFormat::Protobuf, ResponseFormat::Array] {
+        for response_format in
+            [ResponseFormat::Objects, ResponseFormat::Protobuf, ResponseFormat::Array]
+        {
             let failed = encode(response_format, table(), &failed);
             assert!(Json::parse_exact(&failed).is_ok() && failed.contains("gone"), "{failed}");
         }

@@ -19,8 +19,8 @@ use ottla_sql::schemas::Schemas;
 use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
-use super::{Registration, QUEUE_CAPACITY, partitions_of, push_queries_max};
-use crate::error::{BAD_REQUEST, ApiError};
+use super::{QUEUE_CAPACITY, Registration, partitions_of, push_queries_max};
+use crate::error::{ApiError, BAD_REQUEST};
 use crate::server::Server;
 use format::{Data, Format};
 
@@ -55,7 +55,9 @@ pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTo
     let topics = server.topics().await?;
     if !topics.contains_key(&print.topic) {
         let suggestion = nearest(&print.topic, topics.keys().map(String::as_str));
-        let hint = suggestion.map(|suggestion| format!("\nDid you mean {suggestion}?")).unwrap_or_default();
+        let hint = suggestion
+            .map(|suggestion| format!("\nDid you mean {suggestion}?"))
+            .unwrap_or_default();
         let message = format!(
             "Could not find topic '{}', or the KSQL user does not have permissions to list the topic. Topic names are case-sensitive.{hint}",
             print.topic

@@ -24,10 +24,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::forward::{ForwardedRows, ReadError};
-use super::warnings::{WarningCollector, Warning};
 use super::table::{RowBatch, StoreCursor};
+use super::warnings::{Warning, WarningCollector};
 use super::{QueryResult, ResultItem, RowStream};
-use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::peers::is_alive;
 use crate::persistent::QueryHandle;
 use crate::server::Server;
@@ -158,7 +158,12 @@ impl ReadProgress {
     fn new() -> Self {
         let read = BTreeSet::new();
         let failed_hosts = BTreeSet::new();
-        Self { read, failed_hosts, deadline: Instant::now() + RESTORE_TIMEOUT, is_partially_sent: false }
+        Self {
+            read,
+            failed_hosts,
+            deadline: Instant::now() + RESTORE_TIMEOUT,
+            is_partially_sent: false,
+        }
     }
 
     /// Selects the server for a partition: the active host, or the next standby if the active host
@@ -300,11 +305,13 @@ impl PullExecution {
         }
         locations.retain(|location| !progress.read.contains(&location.partition));
         let allows_standbys = self.allows_standby_reads();
-        let has_standbys = allows_standbys && locations.iter().any(|location| !location.standby_hosts.is_empty());
+        let has_standbys =
+            allows_standbys && locations.iter().any(|location| !location.standby_hosts.is_empty());
         let mut local = Vec::new();
         let mut remote = BTreeMap::<String, BTreeSet<i32>>::new();
         for location in &locations {
-            let host = progress.select_host(location, allows_standbys, |host| is_alive(&self.server, host));
+            let host = progress
+                .select_host(location, allows_standbys, |host| is_alive(&self.server, host));
             if self.is_local(&host) {
                 local.push((host, BTreeSet::from([location.partition])));
             } else {
@@ -472,8 +479,9 @@ impl PullExecution {
             .await
             .map_err(|error| error.message().to_owned())?;
         let owned_session = lags.get(&self.query.materialization.store).into_iter().flatten();
-        let mut requested =
-            owned_session.filter(|(partition, _)| partitions.is_none_or(|requested| requested.contains(partition)));
+        let mut requested = owned_session.filter(|(partition, _)| {
+            partitions.is_none_or(|requested| requested.contains(partition))
+        });
         match requested.find(|(_, lag)| lag.offset_lag > allowed) {
             Some((partition, lag)) => Err(format!(
                 "partition {partition} lags by {} records on this server, but the limit is \

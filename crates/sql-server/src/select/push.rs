@@ -21,8 +21,8 @@ use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
 use super::warnings::WarningCollector;
-use super::{QueryResult, ResultItem, Registration, RowStream, QUEUE_CAPACITY, push_queries_max};
-use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
+use super::{QUEUE_CAPACITY, QueryResult, Registration, ResultItem, RowStream, push_queries_max};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::server::Server;
 use crate::statements::Session;
 use inputs::Inputs;

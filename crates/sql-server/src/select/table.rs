@@ -27,7 +27,8 @@ pub(super) struct StoreCursor {
 }
 
 /// Batches of stored rows, each with its key's index if it comes from a key lookup.
-type Batches = Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<StoreEntry>)>> + Send>;
+type Batches =
+    Box<dyn Iterator<Item = ottla_streams::Result<(Option<usize>, Vec<StoreEntry>)>> + Send>;
 
 /// A batch of result rows.
 #[derive(Default)]

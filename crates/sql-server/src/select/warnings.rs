@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_sql::json::Json;
-use ottla_sql::processing_errors::{ProcessingError, RecordLocation, ErrorReporter, UNKNOWN};
+use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
 use parking_lot::Mutex;
 
 use crate::json::{number, object, text};

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use ottla_client::{Consumer, ConsumerRecord, Error};
 
-use super::{CommandOutcome, Metastore, ServiceState, OUTCOMES_MAX, Server, VOID};
+use super::{CommandOutcome, Metastore, OUTCOMES_MAX, Server, ServiceState, VOID};
 use crate::commands::{ALTER_SYSTEM, Command, CommandLog};
-use crate::legacy::{self, PlanDecision, Evidence, WaitReason};
-use crate::history::{HistoryEntry, History, RecordEffect};
+use crate::history::{History, HistoryEntry, RecordEffect};
+use crate::legacy::{self, Evidence, PlanDecision, WaitReason};
 use crate::persistent::{self, QueryHandle};
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -141,7 +141,8 @@ impl Server {
                 Ok(Err(new)) => {
                     let (entry, plan) = *new;
                     // If another server wrote a plan first, that plan wins.
-                    self.store_plan(history, consumer, entry.plan_command(plan, history.end)).await?;
+                    self.store_plan(history, consumer, entry.plan_command(plan, history.end))
+                        .await?;
                     continue;
                 }
                 Err(error) => tracing::error!(%error, "panic while executing a statement"),
@@ -233,7 +234,13 @@ impl Server {
 
     /// Applies a command and records the outcome. Returns true if the statement is waiting for the
     /// schema registry.
-    fn apply_decision(&self, state: &ServiceState, entry: &HistoryEntry, decision: PlanDecision, starts_queries: bool) -> bool {
+    fn apply_decision(
+        &self,
+        state: &ServiceState,
+        entry: &HistoryEntry,
+        decision: PlanDecision,
+        starts_queries: bool,
+    ) -> bool {
         let HistoryEntry { offset, command, .. } = entry;
         let (plan, waits) = match decision {
             PlanDecision::Existing(plan) | PlanDecision::New(plan) => (plan, None),
@@ -274,7 +281,9 @@ fn decide(
         None => legacy::plan_command(metastore, entry, evidence),
     };
     match (decision, blocked_by) {
-        (PlanDecision::Existing(plan) | PlanDecision::New(plan), Some(cause)) if plan.query.is_some() => {
+        (PlanDecision::Existing(plan) | PlanDecision::New(plan), Some(cause))
+            if plan.query.is_some() =>
+        {
             PlanDecision::Provisional(plan, WaitReason { cause, outage: None })
         }
         (decision, _) => decision,
@@ -284,7 +293,8 @@ fn decide(
 /// Returns why a command's query must not start, if it may depend on a command that this release
 /// cannot read.
 fn blocker(history: &History, entry: &HistoryEntry) -> Option<String> {
-    let (first, _) = history.first_unreadable.as_ref().filter(|(first, _)| *first < entry.offset)?;
+    let (first, _) =
+        history.first_unreadable.as_ref().filter(|(first, _)| *first < entry.offset)?;
     Some(format!("the preceding statement at offset {first} was written by a later release"))
 }
 

@@ -12,7 +12,7 @@ use ottla_sql::engine::TopicFilter;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::Statement;
 
-use crate::error::{FORBIDDEN_TOPIC, ApiError};
+use crate::error::{ApiError, FORBIDDEN_TOPIC};
 use crate::server::Server;
 
 /// Maximum number of partitions per response when describing topics.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_sql::json::Json;
 use ottla_sql::parser::property;
-use ottla_sql::parser::syntax::{AssertionTarget, Assertion, Properties};
+use ottla_sql::parser::syntax::{Assertion, AssertionTarget, Properties};
 use tokio::time::Instant;
 
 use super::Session;
@@ -74,7 +74,8 @@ async fn check_topic(
     for (key, found) in
         [("PARTITIONS", i64::from(size.partitions)), ("REPLICAS", i64::from(size.replicas))]
     {
-        if let Some(expected) = property(expected, key).filter(|expected| expected.as_i64() != Some(found))
+        if let Some(expected) =
+            property(expected, key).filter(|expected| expected.as_i64() != Some(found))
         {
             let error = format!(
                 "Mismatched configuration for topic {name}: For config {}, expected {expected} got {found}",

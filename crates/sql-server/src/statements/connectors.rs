@@ -11,7 +11,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::{ConnectorKind, Request};
 
 use super::{Session, list};
-use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{object, text};
 use crate::server::Server;
 
@@ -58,9 +58,9 @@ impl<'a> ConnectClient<'a> {
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
         let server_error = |error: String| ApiError::new(SERVER_ERROR, error);
-        let request = request
-            .body(body)
-            .map_err(|error| server_error(format!("invalid value for ksql.connect.url: {error}")))?;
+        let request = request.body(body).map_err(|error| {
+            server_error(format!("invalid value for ksql.connect.url: {error}"))
+        })?;
         let client = HttpClient::new(config.connect_tls.clone());
         let response = client.exchange(request, TIMEOUT).await.map_err(|error| {
             server_error(format!(
@@ -76,8 +76,9 @@ impl<'a> ConnectClient<'a> {
             _ if body.is_empty() => Ok(Json::Null),
             _ => Json::parse_exact(body.as_bytes()),
         };
-        let json = json
-            .map_err(|error| server_error(format!("The worker's response is not valid JSON: {error}")))?;
+        let json = json.map_err(|error| {
+            server_error(format!("The worker's response is not valid JSON: {error}"))
+        })?;
         Ok((response.status().as_u16(), json))
     }
 }
@@ -124,7 +125,8 @@ pub(super) async fn run(
         }
         Request::Connectors(kind) => {
             let path = "/connectors?expand=info&expand=status";
-            let all = check_response(worker.request(Method::GET, path, None).await?, "list connectors")?;
+            let all =
+                check_response(worker.request(Method::GET, path, None).await?, "list connectors")?;
             let type_filter = kind.map(|kind| match kind {
                 ConnectorKind::Source => "source",
                 ConnectorKind::Sink => "sink",
@@ -170,7 +172,8 @@ pub(super) async fn run(
             let action = format!("describe connector {name}");
             let info = check_response(worker.request(Method::GET, &path, None).await?, &action)?;
             let status = format!("{path}/status");
-            let status = check_response(worker.request(Method::GET, &status, None).await?, &action)?;
+            let status =
+                check_response(worker.request(Method::GET, &status, None).await?, &action)?;
             let topics = format!("{path}/topics");
             let topics = worker.request(Method::GET, &topics, None).await?.1;
             let topics = topics

@@ -15,8 +15,8 @@ use ottla_sql::{Engine, StatementOutcome};
 
 use super::Session;
 use super::show::query_entry;
-use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
-use crate::json::{field, map, number, object, text, strings};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::json::{field, map, number, object, strings, text};
 use crate::persistent::QueryHandle;
 use crate::server::Server;
 
@@ -57,9 +57,12 @@ pub(super) async fn description(
         Json::Array(matching.map(|query| query_entry(server, query)).collect())
     };
     let engine = &metastore.engine;
-    let reads =
-        queries_matching(&|id| engine.running.get(id).is_some_and(|query| query.reads.contains(&source.name)));
-    let writes = queries_matching(&|id| engine.running.get(id).is_some_and(|query| query.writes == source.name));
+    let reads = queries_matching(&|id| {
+        engine.running.get(id).is_some_and(|query| query.reads.contains(&source.name))
+    });
+    let writes = queries_matching(&|id| {
+        engine.running.get(id).is_some_and(|query| query.writes == source.name)
+    });
     let size = server.topics().await?.get(&source.format.topic).copied();
     let summaries = if is_extended { offsets(server, source).await? } else { Vec::new() };
     let kind = if source.kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
@@ -99,8 +102,9 @@ pub(super) async fn description(
 /// Returns the offsets of the queries that write to a source, grouped by input topic.
 async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, ApiError> {
     let metastore = server.metastore();
-    let writes =
-        |id: &str| metastore.engine.running.get(id).is_some_and(|query| query.writes == source.name);
+    let writes = |id: &str| {
+        metastore.engine.running.get(id).is_some_and(|query| query.writes == source.name)
+    };
     let mut summaries = Vec::new();
     for query in server.queries().iter().filter(|query| writes(&query.query.id)) {
         let group = query.query.config.application_id().to_owned();

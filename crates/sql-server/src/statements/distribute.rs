@@ -20,7 +20,7 @@ use tokio::task::JoinError;
 
 use super::Session;
 use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
-use crate::error::{BAD_STATEMENT, ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::keys;
 use crate::server::{Server, VOID};
@@ -108,7 +108,10 @@ pub(super) async fn build_command(
     })
 }
 
-async fn plan_statement(mut engine: Engine, parsed: &ParsedStatement) -> Result<StatementPlan, ApiError> {
+async fn plan_statement(
+    mut engine: Engine,
+    parsed: &ParsedStatement,
+) -> Result<StatementPlan, ApiError> {
     let statement = parsed.clone();
     // Schema lookups may block.
     let planned = tokio::task::spawn_blocking(move || engine.plan(&statement))
@@ -134,8 +137,10 @@ pub(super) async fn run(
             command.text(),
         ));
     };
-    let timeout =
-        keys::millis(&server.metastore().engine.settings, "ksql.server.command.response.timeout.ms");
+    let timeout = keys::millis(
+        &server.metastore().engine.settings,
+        "ksql.server.command.response.timeout.ms",
+    );
     let (mut before, mut written, mut offset, mut outcome);
     loop {
         if let Some(reason) = server.newer_release_error() {
@@ -256,7 +261,11 @@ async fn ensure_topic(
     Ok([(topic.clone(), size)].into())
 }
 
-async fn create_topic(server: &Server, source: &Source, properties: &Properties) -> Result<(), ApiError> {
+async fn create_topic(
+    server: &Server,
+    source: &Source,
+    properties: &Properties,
+) -> Result<(), ApiError> {
     let policy = match (source.kind, source.format.window) {
         (SourceKind::Stream, _) => "delete",
         (SourceKind::Table, None) => "compact",

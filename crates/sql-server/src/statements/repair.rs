@@ -8,7 +8,7 @@ use ottla_settings::is_secret;
 use ottla_sql::Engine;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{CreateAs, JoinType, Query, SourceKind, Statement};
-use ottla_sql::parser::{quoted, parse_script_verbatim};
+use ottla_sql::parser::{parse_script_verbatim, quoted};
 use ottla_sql::plan::TABLE_FIRST;
 
 use crate::overrides;
@@ -41,7 +41,8 @@ pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
 
 /// Describes how to repair a query: first the effect, then the statements to run.
 fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<String> {
-    let parsed = parse_script_verbatim(&running.statement, &mut engine.catalog.types.clone()).ok()?;
+    let parsed =
+        parse_script_verbatim(&running.statement, &mut engine.catalog.types.clone()).ok()?;
     let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
     let topic = &running.query.sink_topic;
     let mut end = format!("TERMINATE {};", quoted(&running.query.id));

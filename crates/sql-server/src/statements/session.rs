@@ -12,7 +12,7 @@ use ottla_sql::parser::syntax::Statement;
 use ottla_sql::parser::{check_size, parse_script, parse_script_verbatim};
 
 use crate::config::{SqlConfig, strip_streams_prefix};
-use crate::error::{BAD_REQUEST, BAD_STATEMENT, ApiError};
+use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT};
 use crate::overrides;
 use crate::server::Server;
 
@@ -51,7 +51,11 @@ fn text(value: &Json) -> String {
 impl Session {
     /// Reads a session from a request body. `properties` is the field that holds the settings,
     /// which are validated against `config`.
-    pub fn from_request(body: &Json, properties: &str, config: &SqlConfig) -> Result<Self, ApiError> {
+    pub fn from_request(
+        body: &Json,
+        properties: &str,
+        config: &SqlConfig,
+    ) -> Result<Self, ApiError> {
         let mut session = Self::default();
         for (key, value) in body.get(properties).map_or(&[][..], Json::members) {
             if *value != Json::Null {
@@ -64,7 +68,8 @@ impl Session {
         session.variables = variables.map(|(name, value)| (name.clone(), text(value))).collect();
         session.command_offset = body.get("commandSequenceNumber").and_then(Json::as_i64);
         let request_property = |key: &str| body.get("requestProperties")?.get(key).map(text);
-        session.skips_forwarding = request_property(SKIPS_FORWARDING).is_some_and(|value| value == "true");
+        session.skips_forwarding =
+            request_property(SKIPS_FORWARDING).is_some_and(|value| value == "true");
         session.partitions = request_property(PARTITIONS)
             .map(|list| list.split(',').map(|number| number.trim().parse()).collect())
             .transpose()
@@ -108,7 +113,8 @@ impl Session {
     /// enable what the server's configuration disables.
     pub fn is_enabled(&self, server: &Server, key: &str) -> bool {
         let server_settings = [&server.config.settings, &server.metastore().engine.settings];
-        is_enabled(&self.properties, key) && server_settings.iter().all(|settings| is_enabled(settings, key))
+        is_enabled(&self.properties, key)
+            && server_settings.iter().all(|settings| is_enabled(settings, key))
     }
 
     /// Parses statements with the current variables and custom types, and rejects overrides that

@@ -10,8 +10,8 @@ use ottla_sql::parser::request::Request;
 use ottla_sql::parser::syntax::SourceKind;
 
 use super::{Session, describe, list, repair};
-use crate::error::{BAD_REQUEST, ApiError, SERVER_ERROR};
-use crate::json::{number, object, schema, text, strings};
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::json::{number, object, schema, strings, text};
 use crate::overrides::OverridePolicy;
 use crate::persistent::QueryHandle;
 use crate::server::Server;
@@ -24,7 +24,8 @@ pub(super) async fn run(
     let metastore = server.metastore();
     Ok(match request {
         Request::Sources { kind, is_described, is_extended } => {
-            let all = metastore.engine.catalog.sources.values().filter(|source| source.kind == *kind);
+            let all =
+                metastore.engine.catalog.sources.values().filter(|source| source.kind == *kind);
             if *is_described || *is_extended {
                 let mut described = Vec::new();
                 for source in all {
@@ -37,7 +38,11 @@ pub(super) async fn run(
         }
         Request::Queries { is_extended: false } => {
             let queries = server.queries();
-            list("queries", "queries", queries.iter().map(|query| query_entry(server, query)).collect())
+            list(
+                "queries",
+                "queries",
+                queries.iter().map(|query| query_entry(server, query)).collect(),
+            )
         }
         Request::Queries { is_extended: true } => {
             let queries = server.queries();

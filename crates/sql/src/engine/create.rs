@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::properties::WithClause;
-use super::{Engine, StatementOutcome, PlanVersion, TopicSize};
+use super::{Engine, PlanVersion, StatementOutcome, TopicSize};
 use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::Layout;
@@ -89,7 +89,9 @@ impl Engine {
             && let Err(error) = check_replacement(existing, &source)
         {
             // A source whose columns were inferred by the earlier rules keeps those columns.
-            source = self.declared_source_for_version(create, PlanVersion::V1).map_err(|_| error.clone())?;
+            source = self
+                .declared_source_for_version(create, PlanVersion::V1)
+                .map_err(|_| error.clone())?;
             check_replacement(existing, &source).map_err(|_| error)?;
         }
         match self.register_schemas(&source) {
@@ -107,7 +109,11 @@ impl Engine {
         self.declared_source_for_version(create, self.version)
     }
 
-    fn declared_source_for_version(&self, create: &CreateSource, version: PlanVersion) -> Result<Source> {
+    fn declared_source_for_version(
+        &self,
+        create: &CreateSource,
+        version: PlanVersion,
+    ) -> Result<Source> {
         let with_clause = WithClause::new(&create.properties, true)?;
         let Some(topic) = with_clause.string("KAFKA_TOPIC") else {
             refuse!("Missing required property \"KAFKA_TOPIC\" which has no default value.");
@@ -133,8 +139,10 @@ impl Engine {
         let is_value_unwrapped = self.is_value_unwrapped(&value, values, wrap)?;
         let existing = self.topic_size(&topic);
         let size = existing.unwrap_or(DEFAULT_SIZE);
-        let partitions = with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
-        let replicas = with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
+        let partitions =
+            with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
+        let replicas =
+            with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
         if existing.is_none() && partitions.is_none() {
             refuse!(
                 "Topic '{topic}' does not exist. If you want to create a new topic for the {} please re-run the statement \
@@ -172,7 +180,8 @@ impl Engine {
     /// table.
     fn topic_size(&self, topic: &str) -> Option<TopicSize> {
         let created = || {
-            let created = self.catalog.sources.values().find(|source| source.format.topic == topic)?;
+            let created =
+                self.catalog.sources.values().find(|source| source.format.topic == topic)?;
             Some(TopicSize { partitions: created.partitions, replicas: created.replicas })
         };
         self.topics.get(topic).copied().or_else(created)
@@ -187,15 +196,19 @@ impl Engine {
             Some(key) => key,
             None => default("key")?.unwrap_or(FormatKind::Kafka),
         };
-        let Some(value) =
-            with_clause.format("VALUE")?.map_or_else(|| default("value"), |value| Ok(Some(value)))?
+        let Some(value) = with_clause
+            .format("VALUE")?
+            .map_or_else(|| default("value"), |value| Ok(Some(value)))?
         else {
             refuse!(
                 "Statement is missing the 'VALUE_FORMAT' property from the WITH clause. Either provide one or set a \
                  default via the 'ksql.persistence.default.format.value' config."
             );
         };
-        Ok((with_clause.with_properties("KEY", key, None)?, with_clause.with_properties("VALUE", value, None)?))
+        Ok((
+            with_clause.with_properties("KEY", key, None)?,
+            with_clause.with_properties("VALUE", value, None)?,
+        ))
     }
 
     /// Returns the declared columns and the columns inferred from the schema registry.
@@ -278,7 +291,8 @@ impl Engine {
                 subject.rsplit_once('-').map_or(subject, |(topic, _)| topic)
             );
         };
-        let columns = registered::infer(format, &schema, part == "KEY", is_value_unwrapped, version)?;
+        let columns =
+            registered::infer(format, &schema, part == "KEY", is_value_unwrapped, version)?;
         if has_id {
             return Ok(columns);
         }
@@ -326,7 +340,12 @@ impl Engine {
         let format = &source.format;
         let pair = |column: &Column| (column.name.clone(), column.kind.clone());
         let parts = [
-            ("key", &format.key, format.is_key_unwrapped, source.key().map(pair).collect::<Vec<_>>()),
+            (
+                "key",
+                &format.key,
+                format.is_key_unwrapped,
+                source.key().map(pair).collect::<Vec<_>>(),
+            ),
             ("value", &format.value, format.is_value_unwrapped, source.value().map(pair).collect()),
         ];
         for (part, kind, is_unwrapped, columns) in parts {
@@ -334,7 +353,13 @@ impl Engine {
             if kind.kind.uses_registry() && !columns.is_empty() {
                 let layout = Layout { columns: &columns, is_unwrapped, subject: &subject };
                 let record = record_name(&source.name, part == "key");
-                registered::ensure_registered(kind, &layout, &record, &*self.schemas, source.query.is_some())?;
+                registered::ensure_registered(
+                    kind,
+                    &layout,
+                    &record,
+                    &*self.schemas,
+                    source.query.is_some(),
+                )?;
             }
         }
         Ok(())

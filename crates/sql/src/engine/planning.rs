@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
-use super::{Engine, StatementOutcome, PersistentQuery, PlanVersion, RunningQuery};
+use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_enabled;
@@ -61,7 +61,8 @@ impl Engine {
         let recording = Arc::new(RecordingRegistry::new(self.schemas.clone()));
         let inner = std::mem::replace(&mut self.schemas, recording.clone());
         let source_name = parsed.statement.source();
-        let known = |engine: &Self| source_name.and_then(|name| engine.catalog.sources.get(name).cloned());
+        let known =
+            |engine: &Self| source_name.and_then(|name| engine.catalog.sources.get(name).cloned());
         let before = known(self);
         let outcome = self.execute(parsed).and_then(|outcome| match &parsed.statement {
             Statement::Create(create) => self.materialize(&create.name),
@@ -97,7 +98,10 @@ impl Engine {
     ///
     /// # Errors
     /// Fails if the statement is rejected.
-    pub fn plan_legacy(&mut self, parsed: &Parsed) -> std::result::Result<StatementPlan, PlanError> {
+    pub fn plan_legacy(
+        &mut self,
+        parsed: &Parsed,
+    ) -> std::result::Result<StatementPlan, PlanError> {
         self.is_replaying = true;
         self.version = PlanVersion::V1;
         let plan = self.in_zone(UTC, |engine| engine.plan(parsed));
@@ -156,7 +160,8 @@ impl Engine {
         self.schemas = Arc::new(planned);
         let settings = self.settings.clone();
         plan.apply_settings(&mut self.settings);
-        self.node_numbers = plan.query.as_ref().map(|query| query.node_numbers.clone()).unwrap_or_default();
+        self.node_numbers =
+            plan.query.as_ref().map(|query| query.node_numbers.clone()).unwrap_or_default();
         self.is_replaying = true;
         self.version = plan.version;
         let executed = self.execute_planned(parsed, plan);
@@ -201,7 +206,8 @@ impl Engine {
         match layout {
             Ok(layout) => executed(StatementOutcome::Query(Box::new(layout))),
             Err(error) => {
-                let outcome = StatementOutcome::Query(Box::new(self.register_placeholder(query, &error)));
+                let outcome =
+                    StatementOutcome::Query(Box::new(self.register_placeholder(query, &error)));
                 Ok(ExecutedPlan { outcome, error: Some(error) })
             }
         }
@@ -314,7 +320,9 @@ impl Engine {
         let waiting = || {
             let mut running = self.running.iter();
             let previous = running.find(|(id, query)| {
-                query.writes == create.name && id.starts_with(&start) && !self.has_source(&create.name)
+                query.writes == create.name
+                    && id.starts_with(&start)
+                    && !self.has_source(&create.name)
             });
             previous.map(|(id, _)| id.clone())
         };
@@ -332,7 +340,9 @@ pub(super) fn convert_to_sink_types(planned: &mut PlannedQuery, sink: &Source) -
     let fits = planned.columns.len() == sink.columns.len()
         && planned.columns.iter().zip(&sink.columns).all(|(left, right)| {
             let is_value = left.role == ColumnRole::Value;
-            left.name == right.name && left.role == right.role && (is_value || left.kind == right.kind)
+            left.name == right.name
+                && left.role == right.role
+                && (is_value || left.kind == right.kind)
         });
     if !fits {
         refuse!(

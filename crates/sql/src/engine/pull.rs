@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::select::PULL_HINT;
-use super::{Engine, Materialization, StatementOutcome, PersistentQuery, RunningQuery};
+use super::{Engine, Materialization, PersistentQuery, RunningQuery, StatementOutcome};
 use crate::catalog::{Source, WINDOW_COLUMNS};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
@@ -42,8 +42,9 @@ impl PullQuery {
     /// Returns the result row for a table row, or `None` if the row does not match the `WHERE`
     /// clause.
     pub fn result_row(&self, row: &Row) -> Option<Row> {
-        let passes =
-            |condition: &TypedExpr| condition.evaluate(row).is_ok_and(|value| value == Datum::Boolean(true));
+        let passes = |condition: &TypedExpr| {
+            condition.evaluate(row).is_ok_and(|value| value == Datum::Boolean(true))
+        };
         self.filter
             .as_ref()
             .is_none_or(passes)
@@ -68,7 +69,8 @@ impl Engine {
             planner.plan_for_client(query).map_err(|error| with_statement(error, query))?;
         let source = planned.first.clone();
         let running = source.query.as_ref().and_then(|id| self.running.get_key_value(id));
-        let materialized = running.and_then(|(id, running)| Some((id, running.materialization.as_ref()?)));
+        let materialized =
+            running.and_then(|(id, running)| Some((id, running.materialization.as_ref()?)));
         let Some((id, materialization)) = materialized else {
             refuse!(
                 "The `{0}` table isn't queryable. To derive a queryable table, you can do 'CREATE TABLE QUERYABLE_{0} AS \
@@ -88,7 +90,8 @@ impl Engine {
         for (column, index) in columns.iter_mut().zip(&planned.key_indexes) {
             column.role = if index.is_some() { ColumnRole::Key } else { ColumnRole::Value };
         }
-        let with_reports = |typed: &TypedExpr| with_error_reporting(typed, &planned.rows.columns, "", reporter);
+        let with_reports =
+            |typed: &TypedExpr| with_error_reporting(typed, &planned.rows.columns, "", reporter);
         let filter = match &*planned.rows.step {
             Step::Filter(_, condition) => Some(with_reports(condition)),
             _ => None,
@@ -108,7 +111,8 @@ impl Engine {
     /// Creates and registers the query that materializes a source table for pull queries.
     pub fn materialize(&mut self, name: &str) -> Result<StatementOutcome> {
         let source = self.catalog.sources.get(name).cloned();
-        let should_materialize = is_enabled(&self.settings, "ksql.source.table.materialization.enabled");
+        let should_materialize =
+            is_enabled(&self.settings, "ksql.source.table.materialization.enabled");
         let Some(source) = source.filter(|source| {
             should_materialize
                 && source.kind == SourceKind::Table
@@ -130,7 +134,11 @@ impl Engine {
     }
 
     /// Builds the query that materializes a source table.
-    pub(super) fn build_materialization(&mut self, source: &Source, id: String) -> Result<PersistentQuery> {
+    pub(super) fn build_materialization(
+        &mut self,
+        source: &Source,
+        id: String,
+    ) -> Result<PersistentQuery> {
         let name = &source.name;
         let (streams, mut config) = self.new_application(&id)?;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
@@ -232,9 +240,14 @@ impl Engine {
         Ok(match filter {
             Expr::And(left, right) => {
                 match (self.constraints(keys, left)?, self.constraints(keys, right)?) {
-                    (Some(left_items), Some(right_items)) if left_items.len() * right_items.len() <= LOOKUPS_MAX => {
+                    (Some(left_items), Some(right_items))
+                        if left_items.len() * right_items.len() <= LOOKUPS_MAX =>
+                    {
                         let merge = |left: &Constraint| {
-                            right_items.iter().filter_map(|right| merge_constraints(left, right)).collect::<Vec<_>>()
+                            right_items
+                                .iter()
+                                .filter_map(|right| merge_constraints(left, right))
+                                .collect::<Vec<_>>()
                         };
                         Some(left_items.iter().flat_map(merge).collect())
                     }
@@ -335,8 +348,9 @@ impl Engine {
                 seen.push(&key.name);
             }
             if seen.is_empty() {
-                let whole =
-                    conjuncts.into_iter().reduce(|left, right| Expr::And(left.into(), right.into()));
+                let whole = conjuncts
+                    .into_iter()
+                    .reduce(|left, right| Expr::And(left.into(), right.into()));
                 let shown = whole.map(|whole| whole.to_string()).unwrap_or_default();
                 return to_error(format!("WHERE clause missing key column for disjunct: {shown}"));
             }
@@ -372,8 +386,10 @@ impl Engine {
 type Constraint = BTreeMap<usize, Datum>;
 
 fn merge_constraints(left: &Constraint, right: &Constraint) -> Option<Constraint> {
-    let is_compatible = |(index, value): (&usize, &Datum)| left.get(index).is_none_or(|own| own == value);
-    right.iter()
+    let is_compatible =
+        |(index, value): (&usize, &Datum)| left.get(index).is_none_or(|own| own == value);
+    right
+        .iter()
         .all(is_compatible)
         .then(|| left.iter().chain(right).map(|(index, value)| (*index, value.clone())).collect())
 }
@@ -387,7 +403,9 @@ fn unqualified(expression: &Expr) -> Expr {
     let replaced: std::result::Result<_, std::convert::Infallible> =
         expression.replace(&mut |part| {
             Ok(match part {
-                Expr::Column(Some(_), name, location) => Some(Expr::Column(None, name.clone(), *location)),
+                Expr::Column(Some(_), name, location) => {
+                    Some(Expr::Column(None, name.clone(), *location))
+                }
                 _ => None,
             })
         });
@@ -402,7 +420,9 @@ fn check_item(key: &Column, item: &Expr) -> Result<()> {
         Expr::Literal(Datum::Null) => {
             refuse!("Primary key columns can not be NULL: ({} = null)", key.name)
         }
-        Expr::Literal(Datum::String(_)) if key.kind.is_numeric() || key.kind == SqlType::Boolean => {
+        Expr::Literal(Datum::String(_))
+            if key.kind.is_numeric() || key.kind == SqlType::Boolean =>
+        {
             refuse!(
                 "{item} can not be converted to the type of the key column: {} {} KEY",
                 key.name,
@@ -426,7 +446,9 @@ fn disjuncts(expression: &Expr) -> Vec<Vec<Expr>> {
         Expr::And(left, right) => {
             let left_items = disjuncts(left);
             let right_items = disjuncts(right);
-            let pairs = left_items.iter().flat_map(|left| right_items.iter().map(move |right| (left, right)));
+            let pairs = left_items
+                .iter()
+                .flat_map(|left| right_items.iter().map(move |right| (left, right)));
             pairs.take(DISJUNCTS_MAX + 1).map(|(left, right)| [&left[..], right].concat()).collect()
         }
         Expr::In(value, items) => {

@@ -8,7 +8,7 @@ use ottla_streams_core::dsl::StreamsBuilder;
 use super::create::{check_replacement, is_key_unwrapped};
 use super::planning::convert_to_sink_types;
 use super::properties::WithClause;
-use super::{QueryLayout, Engine, StatementOutcome, PersistentQuery, RunningQuery};
+use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome};
 use crate::catalog::{Source, TopicFormat};
 use crate::error::{Error, Result, refuse};
 use crate::formats::registered;
@@ -35,7 +35,10 @@ impl Engine {
             settings: &self.settings,
         };
         let version = self.plan_version(id);
-        planner.plan(query, Target { name: sink, timestamp_column: time, version, is_stored: self.is_replaying })
+        planner.plan(
+            query,
+            Target { name: sink, timestamp_column: time, version, is_stored: self.is_replaying },
+        )
     }
 
     pub(super) fn create_as(&mut self, create: &CreateAs) -> Result<StatementOutcome> {
@@ -107,9 +110,11 @@ impl Engine {
         let value = with_clause.with_properties("VALUE", value, Some(&first.value))?;
         let values =
             planned.columns.iter().filter(|column| column.role == ColumnRole::Value).count();
-        let is_value_unwrapped = self.is_value_unwrapped(&value, values, with_clause.boolean("WRAP_SINGLE_VALUE")?)?;
+        let is_value_unwrapped =
+            self.is_value_unwrapped(&value, values, with_clause.boolean("WRAP_SINGLE_VALUE")?)?;
         let prefix = self.setting("ksql.output.topic.name.prefix").unwrap_or_default();
-        let topic = with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
+        let topic =
+            with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
         let format = TopicFormat {
             topic,
             is_key_unwrapped: is_key_unwrapped(&key),
@@ -128,8 +133,10 @@ impl Engine {
         let written = CreateAs { query: planned.expanded_query.clone(), ..create.clone() };
         self.check_source(&planned.columns, &format, timestamp.as_ref())
             .map_err(|error| Error::new(format!("{error}\nStatement: {written}")))?;
-        let partitions = with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
-        let replicas = with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
+        let partitions =
+            with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
+        let replicas =
+            with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
         Ok(Source {
             name: create.name.clone(),
             kind: create.kind,
@@ -212,7 +219,10 @@ impl Engine {
         self.running.insert(id.clone(), running);
         let shape = QueryShape::new(planned, &self.functions);
         let mispartitioned_topics = planned.rows.mispartitioned_topics();
-        self.layouts.insert(id.clone(), QueryLayout { shape, node_numbers: numbers, version, mispartitioned_topics });
+        self.layouts.insert(
+            id.clone(),
+            QueryLayout { shape, node_numbers: numbers, version, mispartitioned_topics },
+        );
         self.next_query_number += 1;
         Ok(PersistentQuery {
             id,
@@ -231,7 +241,11 @@ impl Engine {
         query: &Query,
     ) -> Result<StatementOutcome> {
         let Some(sink) = self.catalog.sources.get(target).cloned() else {
-            refuse!("Line: {}, Col: {}: Source `{target}` does not exist.", location.line, location.column);
+            refuse!(
+                "Line: {}, Col: {}: Source `{target}` does not exist.",
+                location.line,
+                location.column
+            );
         };
         if sink.kind == SourceKind::Table {
             refuse!("INSERT INTO can only be used to insert into a stream. {target} is a table.");

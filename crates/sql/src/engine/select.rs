@@ -14,7 +14,7 @@ use crate::limits::QueryLimits;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
 use crate::plan::{Planner, Relation, Step, TABLE_FIRST};
 use crate::processing_errors::{HANDLER, ReportingHandler};
-use crate::topology::{TopologyBuilder, NodeNumbers, ResetPolicies, RowReceiver};
+use crate::topology::{NodeNumbers, ResetPolicies, RowReceiver, TopologyBuilder};
 use crate::types::Column;
 
 /// Suffix for pull query error messages.
@@ -136,7 +136,11 @@ impl Engine {
             SelectItem::Star(..) => false,
         });
         let writers = self.running.values().filter(|running| running.writes == source.name).count();
-        is_enabled && is_plain && !selects_location && writers == 1 && !resets.is_earliest(source.kind)
+        is_enabled
+            && is_plain
+            && !selects_location
+            && writers == 1
+            && !resets.is_earliest(source.kind)
     }
 
     /// Rejects clauses that pull queries do not support.
@@ -153,7 +157,9 @@ impl Engine {
         if !clause.is_empty() {
             refuse!("Pull queries don't support {clause} {PULL_HINT}");
         }
-        if query.limit.is_some() && !is_enabled(&self.settings, "ksql.query.pull.limit.clause.enabled") {
+        if query.limit.is_some()
+            && !is_enabled(&self.settings, "ksql.query.pull.limit.clause.enabled")
+        {
             refuse!(
                 "LIMIT clause in pull queries is currently disabled. You can enable them by setting \
                  ksql.query.pull.limit.clause.enabled=true. {PULL_HINT}"
@@ -207,7 +213,8 @@ impl Engine {
             fails_on_invalid_time: throws.is_some_and(|throws| throws.eq_ignore_ascii_case("true")),
             zone: self.functions.zone.clone(),
             resets: ResetPolicies::new(&self.settings)?,
-            checks_timestamps: reporter.is_some() && !self.application_settings().any(has_extractor),
+            checks_timestamps: reporter.is_some()
+                && !self.application_settings().any(has_extractor),
             limits: self.limits.clone().map(QueryLimits::new),
             reporting: reporter.map(|own| (id.to_owned(), own)),
             numbers: RefCell::new(NodeNumbers::new(self.node_numbers.clone())),

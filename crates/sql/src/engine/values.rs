@@ -138,7 +138,13 @@ impl Engine {
         Ok(InsertedRecord {
             topic: format.topic.clone(),
             key: write("key", &format.key, format.is_key_unwrapped, &key_columns, &key)?,
-            value: write("value", &format.value, format.is_value_unwrapped, &value_columns, &value)?,
+            value: write(
+                "value",
+                &format.value,
+                format.is_value_unwrapped,
+                &value_columns,
+                &value,
+            )?,
             timestamp,
         })
     }

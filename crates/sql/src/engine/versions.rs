@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Engine, StatementOutcome, PlanVersion};
+use super::{Engine, PlanVersion, StatementOutcome};
 use crate::parser::syntax::{Parsed, Query};
 use crate::plan::REPARTITION_WINDOWS;
 use crate::schemas::DryRunSchemas;

@@ -175,6 +175,9 @@ mod tests {
         assert_eq!(cast(Datum::Double(-1.9), SqlType::Bigint).as_deref(), Ok("-1"));
         assert_eq!(cast(Datum::string("0.99"), SqlType::Decimal(2, 1)).as_deref(), Ok("1.0"));
         assert!(cast(Datum::Integer(10), SqlType::Decimal(2, 1)).is_err());
-        assert_eq!([parse_boolean("Tr"), parse_boolean("n"), parse_boolean("x")], [Some(true), Some(false), None]);
+        assert_eq!(
+            [parse_boolean("Tr"), parse_boolean("n"), parse_boolean("x")],
+            [Some(true), Some(false), None]
+        );
     }
 }

@@ -17,7 +17,10 @@ use crate::types::SqlType;
 
 impl Compiler<'_> {
     /// Converts the items to their common type. The type is `None` if all items are null.
-    pub(super) fn coerce_to_common_type(&mut self, items: &[&Expr]) -> Result<(Option<SqlType>, Vec<TypedExpr>)> {
+    pub(super) fn coerce_to_common_type(
+        &mut self,
+        items: &[&Expr],
+    ) -> Result<(Option<SqlType>, Vec<TypedExpr>)> {
         let mut common = None;
         // Handle string literals last, because they adapt to every other type.
         let is_text = |item: &Expr| matches!(item, Expr::Literal(Datum::String(_)));
@@ -26,7 +29,8 @@ impl Compiler<'_> {
             common = self.widen(common, item)?;
         }
         let Some(kind) = common else {
-            let typed = items.iter().map(|item| self.compile_expression(item)).collect::<Result<_>>()?;
+            let typed =
+                items.iter().map(|item| self.compile_expression(item)).collect::<Result<_>>()?;
             return Ok((None, typed));
         };
         let typed = items.iter().map(|item| self.coerce(item, &kind)).collect::<Result<_>>()?;
@@ -152,7 +156,8 @@ impl Compiler<'_> {
 
 /// Converts a literal to a type. Numeric strings are converted by value, so `2e1` becomes 20.
 fn coerce_literal(value: &Datum, kind: &SqlType) -> std::result::Result<Datum, String> {
-    let invalid = || format!("invalid input syntax for type {}: \"{value}\".", kind.base_type_name());
+    let invalid =
+        || format!("invalid input syntax for type {}: \"{value}\".", kind.base_type_name());
     match (value, kind) {
         (Datum::String(text), SqlType::Boolean) => {
             parse_boolean(text).map(Datum::Boolean).ok_or_else(invalid)
@@ -164,8 +169,12 @@ fn coerce_literal(value: &Datum, kind: &SqlType) -> std::result::Result<Datum, S
 
 /// Returns the common type of a string literal and items of type `common`.
 fn text_type(text: &str, common: &SqlType) -> Result<SqlType> {
-    let invalid =
-        || Error::new(format!("invalid input syntax for type {}: \"{text}\".", common.base_type_name()));
+    let invalid = || {
+        Error::new(format!(
+            "invalid input syntax for type {}: \"{text}\".",
+            common.base_type_name()
+        ))
+    };
     if !common.is_numeric() {
         coerce_literal(&Datum::string(text), common).map_err(|_| invalid())?;
         return Ok(common.clone());

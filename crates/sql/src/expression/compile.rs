@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::coerce::decimal_type;
 use super::like::Pattern;
-use super::operators::{arithmetic, compare, cast_to, evaluate_comparison};
+use super::operators::{arithmetic, cast_to, compare, evaluate_comparison};
 use super::{Compiler, Scope, TypedExpr, cast, is_enabled};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
@@ -137,7 +137,9 @@ impl Compiler<'_> {
                     Some(text) => Ok(Datum::Boolean(pattern.matches(text))),
                     None => Err(NO_TEXT.to_owned()),
                 };
-                Ok(TypedExpr::new(SqlType::Boolean, move |scope| value.with_value(scope, &matches)?))
+                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                    value.with_value(scope, &matches)?
+                }))
             }
             Expr::Like(value, pattern, escape) => {
                 let value = self.compile_expression(value)?;
@@ -251,7 +253,10 @@ impl Compiler<'_> {
                     let count = i64::try_from(elements.len()).unwrap_or(i64::MAX);
                     let position = if index < 0 { count + index } else { index - 1 };
                     let position = usize::try_from(position).ok();
-                    Ok(position.and_then(|position| elements.get(position)).cloned().unwrap_or_default())
+                    Ok(position
+                        .and_then(|position| elements.get(position))
+                        .cloned()
+                        .unwrap_or_default())
                 }))
             }
             Some(SqlType::Map(key, value)) => {
@@ -291,8 +296,10 @@ impl Compiler<'_> {
     }
 
     fn call(&mut self, name: &str, arguments: &[Expr]) -> Result<TypedExpr> {
-        let typed =
-            arguments.iter().map(|argument| self.compile_expression(argument)).collect::<Result<Vec<_>>>()?;
+        let typed = arguments
+            .iter()
+            .map(|argument| self.compile_expression(argument))
+            .collect::<Result<Vec<_>>>()?;
         let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
         if self.functions.is_aggregate(name) || self.functions.is_table_function(name) {
             refuse!("Function {name} cannot be used here.");
@@ -367,7 +374,8 @@ impl Compiler<'_> {
             }
             branches.push((condition, result));
         }
-        let otherwise = otherwise.map(|otherwise| self.compile_expression(otherwise)).transpose()?;
+        let otherwise =
+            otherwise.map(|otherwise| self.compile_expression(otherwise)).transpose()?;
         if let Some(found) = otherwise.as_ref().and_then(|otherwise| otherwise.kind.as_ref()) {
             match &kind {
                 Some(kind) if kind != found => refuse!(
@@ -411,7 +419,11 @@ impl Compiler<'_> {
     /// Wraps an element of an array, map or struct so that, by default, an error sets only that
     /// element to null.
     fn element(&self, part: TypedExpr) -> TypedExpr {
-        if is_enabled(self.settings, "ksql.nested.error.set.null") { null_on_error(part) } else { part }
+        if is_enabled(self.settings, "ksql.nested.error.set.null") {
+            null_on_error(part)
+        } else {
+            part
+        }
     }
 
     pub(super) fn build_array(&self, kind: SqlType, items: Vec<TypedExpr>) -> TypedExpr {
@@ -429,9 +441,10 @@ impl Compiler<'_> {
                  https://github.com/confluentinc/ksql/issues/4239)."
             );
         }
-        let (key, keys) = self.coerce_to_common_type(&entries.iter().map(|(key, _)| key).collect::<Vec<_>>())?;
-        let (value, values) =
-            self.coerce_to_common_type(&entries.iter().map(|(_, value)| value).collect::<Vec<_>>())?;
+        let (key, keys) =
+            self.coerce_to_common_type(&entries.iter().map(|(key, _)| key).collect::<Vec<_>>())?;
+        let (value, values) = self
+            .coerce_to_common_type(&entries.iter().map(|(_, value)| value).collect::<Vec<_>>())?;
         let (Some(key), Some(value)) = (key, value) else {
             refuse!(
                 "Cannot construct a map with all NULL values (see https://github.com/confluentinc/ksql/issues/4239). As \
@@ -441,9 +454,15 @@ impl Compiler<'_> {
         Ok(self.build_map(SqlType::map(key, value), keys.into_iter().zip(values).collect()))
     }
 
-    pub(super) fn build_map(&self, kind: SqlType, entries: Vec<(TypedExpr, TypedExpr)>) -> TypedExpr {
-        let entries: Vec<_> =
-            entries.into_iter().map(|(key, value)| (self.element(key), self.element(value))).collect();
+    pub(super) fn build_map(
+        &self,
+        kind: SqlType,
+        entries: Vec<(TypedExpr, TypedExpr)>,
+    ) -> TypedExpr {
+        let entries: Vec<_> = entries
+            .into_iter()
+            .map(|(key, value)| (self.element(key), self.element(value)))
+            .collect();
         TypedExpr::new(kind, move |scope: Scope<'_>| {
             let mut values = Vec::with_capacity(entries.len());
             for (key, value) in &entries {
@@ -472,7 +491,11 @@ impl Compiler<'_> {
         Ok(self.build_struct(SqlType::Struct(kinds), parts))
     }
 
-    pub(super) fn build_struct(&self, kind: SqlType, fields: Vec<(String, TypedExpr)>) -> TypedExpr {
+    pub(super) fn build_struct(
+        &self,
+        kind: SqlType,
+        fields: Vec<(String, TypedExpr)>,
+    ) -> TypedExpr {
         let fields: Vec<(Arc<str>, TypedExpr)> =
             fields.into_iter().map(|(name, value)| (name.into(), self.element(value))).collect();
         TypedExpr::new(kind, move |scope| {

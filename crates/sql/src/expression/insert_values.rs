@@ -12,7 +12,12 @@ use crate::types::SqlType;
 
 impl Compiler<'_> {
     /// Evaluates an expression for insertion into a column.
-    pub fn evaluate_for_insert(&mut self, item: &Expr, column: &str, kind: &SqlType) -> Result<Datum> {
+    pub fn evaluate_for_insert(
+        &mut self,
+        item: &Expr,
+        column: &str,
+        kind: &SqlType,
+    ) -> Result<Datum> {
         if let Some(value) = self.evaluate_as(item, kind)? {
             return Ok(value);
         }
@@ -25,7 +30,10 @@ impl Compiler<'_> {
             (Datum::String(_), SqlType::Date) => ". Date format must be yyyy-mm-dd",
             _ => "",
         };
-        refuse!("Expected type {kind} for field `{column}` but got {}({value}){hint}", value.base_type_name())
+        refuse!(
+            "Expected type {kind} for field `{column}` but got {}({value}){hint}",
+            value.base_type_name()
+        )
     }
 
     fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {

@@ -47,7 +47,9 @@ impl Segment {
     fn skip_first_match<'t>(&self, text: &'t str) -> Option<&'t str> {
         match self {
             Self::Literal(segment) => text.find(&segment[..]).map(|at| &text[at + segment.len()..]),
-            Self::Characters(_) => text.char_indices().find_map(|(at, _)| self.strip_prefix(&text[at..])),
+            Self::Characters(_) => {
+                text.char_indices().find_map(|(at, _)| self.strip_prefix(&text[at..]))
+            }
         }
     }
 }

@@ -12,7 +12,7 @@
 pub mod cast;
 mod coerce;
 mod compile;
-mod inserted;
+mod insert_values;
 mod lambda;
 mod like;
 mod operators;

@@ -192,7 +192,9 @@ pub(super) fn compare(
     }
     let (first, second) = coerce_temporal(first, second);
     let eval = move |scope: Scope<'_>| {
-        first.with_value(scope, |a| second.with_value(scope, |b| Datum::Boolean(evaluate_comparison(operator, a, b))))?
+        first.with_value(scope, |a| {
+            second.with_value(scope, |b| Datum::Boolean(evaluate_comparison(operator, a, b)))
+        })?
     };
     Ok(TypedExpr::new(SqlType::Boolean, eval))
 }

@@ -13,7 +13,7 @@ use ottla_registry::schema::avro::AvroSchema;
 
 use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
-use super::registered::{row_to_datum, datum_to_row, writer_schema};
+use super::registered::{datum_to_row, row_to_datum, writer_schema};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
@@ -168,7 +168,12 @@ impl Codec for AvroCodec {
         let (id, schema) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
         self.write_error.clone().map_or(Ok(()), Err)?;
         let mut body = Vec::new();
-        encode(schema, schema.root(), &row_to_datum(row, &self.columns, self.is_unwrapped), &mut body)?;
+        encode(
+            schema,
+            schema.root(),
+            &row_to_datum(row, &self.columns, self.is_unwrapped),
+            &mut body,
+        )?;
         Ok(add_framing(*id, &body))
     }
 

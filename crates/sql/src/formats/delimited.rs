@@ -152,7 +152,8 @@ impl CsvReader<'_> {
             }
         }
         let delimiter = self.delimiter;
-        let is_skipped = |next: &char| *next != delimiter && !is_line_break(*next) && is_blank(*next);
+        let is_skipped =
+            |next: &char| *next != delimiter && !is_line_break(*next) && is_blank(*next);
         while self.characters.next_if(is_skipped).is_some() {}
         match self.characters.peek() {
             Some(next) if *next != delimiter && !is_line_break(*next) => {
@@ -307,7 +308,7 @@ mod tests {
 
     use super::super::codec::Codec;
     use super::super::{Format, FormatKind};
-    use super::{DelimitedCodec, CsvReader};
+    use super::{CsvReader, DelimitedCodec};
     use crate::datum::Datum;
     use crate::types::SqlType;
 
@@ -315,7 +316,8 @@ mod tests {
     fn values_are_quoted_only_where_it_is_needed() {
         let columns = [SqlType::Integer, SqlType::String, SqlType::Integer];
         let columns = columns.into_iter().map(|kind| ("A".to_owned(), kind)).collect();
-        let codec = DelimitedCodec::new(columns, &Format::from(FormatKind::Delimited)).expect("a codec");
+        let codec =
+            DelimitedCodec::new(columns, &Format::from(FormatKind::Delimited)).expect("a codec");
         for (row, line) in [
             (
                 vec![Datum::Integer(-10), Datum::string("a,\"b\""), Datum::Integer(-10)],

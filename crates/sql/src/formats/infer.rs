@@ -77,7 +77,9 @@ impl Mapper<'_> {
             Kind::Float32 | Kind::Float64 | Kind::ExactNumber => SqlType::Double,
             Kind::String | Kind::Enum(_) => SqlType::String,
             Kind::Bytes | Kind::Fixed(_) => SqlType::Bytes,
-            _ if self.ancestors.contains(&model.origin(id)) || self.ancestors.len() >= DEPTH_MAX => {
+            _ if self.ancestors.contains(&model.origin(id))
+                || self.ancestors.len() >= DEPTH_MAX =>
+            {
                 return Ok(self.fallback_type());
             }
             _ => {
@@ -138,7 +140,9 @@ impl Mapper<'_> {
                 pair.map(|(key, value)| SqlType::map(key, value))
             }
             // A struct would drop the members that the schema does not declare.
-            Kind::Record(_) if declared.is_loose && self.ancestors.len() > 1 => self.fallback_type(),
+            Kind::Record(_) if declared.is_loose && self.ancestors.len() > 1 => {
+                self.fallback_type()
+            }
             Kind::Record(record) => match self.collection(declared, record) {
                 Some(content) => self.sql_type(content)?,
                 None => Some(SqlType::Struct(self.fields(record)?)),

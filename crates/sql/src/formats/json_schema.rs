@@ -1,6 +1,6 @@
 //! The `JSON_SR` format: JSON with a JSON Schema in the schema registry.
 
-mod earlier;
+mod legacy;
 mod values;
 
 use std::collections::HashMap;
@@ -116,7 +116,9 @@ impl Codec for JsonSchemaCodec {
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
         let framed = parse_framing(id, bytes)?;
-        let Some(model) = self.reader(framed.id)? else { return self.json.parse_row(framed.data()) };
+        let Some(model) = self.reader(framed.id)? else {
+            return self.json.parse_row(framed.data());
+        };
         let mut budget = Budget::for_json(framed.data())?;
         let document = Json::parse_exact(framed.data())?;
         let mut scales = Scales::new();

@@ -64,7 +64,11 @@ impl JsonCodec {
     }
 
     /// Parses a JSON document into a row and sets unused columns to null.
-    fn parse_used_columns(&self, text: &[u8], is_used: &dyn Fn(usize) -> bool) -> Result<Row, String> {
+    fn parse_used_columns(
+        &self,
+        text: &[u8],
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> Result<Row, String> {
         let reader = Reader { scales: &Scales::new(), budget: Budget::for_json(text)? };
         self.read_columns(&Json::parse_exact(text)?, reader, is_used)
     }

@@ -78,8 +78,12 @@ fn column(kind: &SqlType, bytes: &Bytes) -> Result<Datum, String> {
         SqlType::Integer => {
             Datum::Integer(i32::from_be_bytes(bytes[..].try_into().map_err(invalid)?))
         }
-        SqlType::Bigint => Datum::Bigint(i64::from_be_bytes(bytes[..].try_into().map_err(invalid)?)),
-        SqlType::Double => Datum::Double(f64::from_be_bytes(bytes[..].try_into().map_err(invalid)?)),
+        SqlType::Bigint => {
+            Datum::Bigint(i64::from_be_bytes(bytes[..].try_into().map_err(invalid)?))
+        }
+        SqlType::Double => {
+            Datum::Double(f64::from_be_bytes(bytes[..].try_into().map_err(invalid)?))
+        }
         SqlType::Bytes => Datum::Bytes(bytes.clone()),
         _ => match std::str::from_utf8(bytes) {
             Ok(text) => Datum::string(text),

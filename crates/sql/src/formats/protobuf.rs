@@ -1,8 +1,8 @@
 //! The `PROTOBUF` and `PROTOBUF_NOSR` formats. Generated messages match those of Kafka Connect.
 
+mod client_schema;
 mod describe;
 mod oneof;
-mod shown;
 mod values;
 
 use std::collections::HashMap;
@@ -18,16 +18,16 @@ use protox::prost_reflect::prost::Message as _;
 
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::infer::root_type;
-use super::registered::{row_to_datum, datum_to_row, writer_schema};
+use super::registered::{datum_to_row, row_to_datum, writer_schema};
 use super::{FULL_SCHEMA_NAME, Format, FormatKind};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
 use crate::plan::{Columns, PlanVersion};
 use crate::schemas::{self, NO_SCHEMA, RegisteredSchema, Schemas};
 use crate::types::SqlType;
+pub use client_schema::client_schema;
 pub use describe::generate_schema;
 use oneof::StructNames;
-pub use client_schema::client_schema;
 use values::{decode, encode};
 
 type CodecResult<T> = std::result::Result<T, String>;

@@ -88,7 +88,10 @@ pub fn uppercase_fields(kind: SqlType) -> SqlType {
         SqlType::Array(element) => SqlType::array(uppercase_fields(*element)),
         SqlType::Map(key, value) => SqlType::map(*key, uppercase_fields(*value)),
         SqlType::Struct(fields) => SqlType::Struct(
-            fields.into_iter().map(|(name, kind)| (name.to_uppercase(), uppercase_fields(kind))).collect(),
+            fields
+                .into_iter()
+                .map(|(name, kind)| (name.to_uppercase(), uppercase_fields(kind)))
+                .collect(),
         ),
         simple => simple,
     }
@@ -155,7 +158,8 @@ fn unsupported_rule_error(subject: &str, schema: &RegisteredSchema) -> Error {
 
 /// Rejects an output schema whose rules must be executed on write.
 pub fn check_writer(format: &Format, subject: &str, schemas: &dyn Schemas) -> Result<()> {
-    let schema = if format.kind.uses_registry() { writer_schema(format, subject, schemas)? } else { None };
+    let schema =
+        if format.kind.uses_registry() { writer_schema(format, subject, schemas)? } else { None };
     match schema.filter(|schema| schema.restrictions.writes.is_some()) {
         Some(schema) => Err(unsupported_rule_error(subject, &schema)),
         None => Ok(()),
@@ -170,7 +174,8 @@ fn check(layout: &Layout<'_>, known: &[(String, SqlType)], is_key: bool) -> Resu
                 && (known_name == name || layout.is_unwrapped || known_name.to_uppercase() == *name)
         })
     };
-    let invalid: Vec<_> = layout.columns.iter().enumerate().filter(|column| !fits(*column)).collect();
+    let invalid: Vec<_> =
+        layout.columns.iter().enumerate().filter(|column| !fits(*column)).collect();
     if invalid.is_empty() {
         return Ok(());
     }
@@ -274,7 +279,11 @@ pub(super) fn datum_to_row(
 }
 
 /// Converts a row to a single unwrapped value or to a struct of all columns.
-pub(super) fn row_to_datum(row: &[Datum], columns: &[(String, SqlType)], is_unwrapped: bool) -> Datum {
+pub(super) fn row_to_datum(
+    row: &[Datum],
+    columns: &[(String, SqlType)],
+    is_unwrapped: bool,
+) -> Datum {
     if is_unwrapped && row.len() == 1 {
         return row[0].clone();
     }

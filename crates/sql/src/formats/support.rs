@@ -33,7 +33,10 @@ fn check_columns(format: &Format, columns: &[&Column]) -> Result<()> {
                 )
             };
             if let Some(column) = columns.iter().find(|column| !is_supported(&column.kind)) {
-                refuse!("The 'KAFKA' format does not support type '{}'", column.kind.base_type_name());
+                refuse!(
+                    "The 'KAFKA' format does not support type '{}'",
+                    column.kind.base_type_name()
+                );
             }
         }
         FormatKind::Delimited => {

@@ -58,8 +58,9 @@ pub struct AggregateInputs<'a> {
 }
 
 /// Instantiates an aggregate function for specific types.
-pub type AggregateFactory =
-    Arc<dyn Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String> + Send + Sync>;
+pub type AggregateFactory = Arc<
+    dyn Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String> + Send + Sync,
+>;
 
 /// An aggregate function overload.
 #[derive(Clone)]
@@ -76,7 +77,10 @@ impl AggregateFunction {
     pub fn new(
         params: &str,
         supports_tables: bool,
-        factory: impl Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String> + Send + Sync + 'static,
+        factory: impl Fn(&AggregateInputs<'_>) -> std::result::Result<AggregateInstance, String>
+        + Send
+        + Sync
+        + 'static,
     ) -> Self {
         Self { signature: Signature::new(params), supports_tables, factory: Arc::new(factory) }
     }
@@ -144,7 +148,10 @@ impl FunctionRegistry {
                 let target_type = overload.signature.params[*param].resolve(&bindings);
                 let kind = target_type.clone().or_else(|| arguments[index].clone());
                 kinds.push(kind.unwrap_or(SqlType::String));
-                conversions.push(target_type.filter(|target_type| Some(target_type) != arguments[index].as_ref()));
+                conversions.push(
+                    target_type
+                        .filter(|target_type| Some(target_type) != arguments[index].as_ref()),
+                );
                 continue;
             }
             let Some(value) = &constants[index] else {

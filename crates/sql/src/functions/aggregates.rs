@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::aggregate::{AggregateFunction, AggregateInputs, Fold, AggregateInstance};
+use super::aggregate::{AggregateFunction, AggregateInputs, AggregateInstance, Fold};
 use super::distinct::CountDistinct;
-use super::moments::{Correlation, Statistic, Moments};
+use super::moments::{Correlation, Moments, Statistic};
 use super::{CallResult, FunctionRegistry, array_arg};
 use crate::datum::Datum;
 use crate::types::SqlType;
@@ -16,12 +16,14 @@ use crate::types::SqlType;
 const NUMBERS: [&str; 4] = ["INTEGER", "BIGINT", "DOUBLE", "DECIMAL"];
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
-    let mut add =
-        |name: &str, params: &str, supports_tables: bool, instantiate: fn(&AggregateInputs<'_>) -> AggregateInstance| {
-            let overload =
-                AggregateFunction::new(params, supports_tables, move |inputs| Ok(instantiate(inputs)));
-            functions.add_aggregate(name, overload);
-        };
+    let mut add = |name: &str,
+                   params: &str,
+                   supports_tables: bool,
+                   instantiate: fn(&AggregateInputs<'_>) -> AggregateInstance| {
+        let overload =
+            AggregateFunction::new(params, supports_tables, move |inputs| Ok(instantiate(inputs)));
+        functions.add_aggregate(name, overload);
+    };
     for params in ["", "ANY"] {
         add("COUNT", params, true, |_| simple(SqlType::Bigint, Count));
     }
@@ -41,7 +43,9 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
     for kind in ["INTEGER", "BIGINT", "DOUBLE"] {
         add("AVG", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Mean)));
         add("STDDEV_SAMP", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Variance)));
-        add("STDDEV_SAMPLE", kind, true, |_| nested(SqlType::Double, Moments(Statistic::Deviation)));
+        add("STDDEV_SAMPLE", kind, true, |_| {
+            nested(SqlType::Double, Moments(Statistic::Deviation))
+        });
         add("CORRELATION", &format!("{kind}, {kind}"), true, |_| {
             nested(SqlType::Double, Correlation)
         });

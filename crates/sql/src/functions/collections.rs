@@ -46,7 +46,8 @@ fn register_sets(functions: &mut FunctionRegistry) {
         }
         Ok(Datum::array(array_arg(a, 0).iter().chain(array_arg(a, 1)).cloned()))
     });
-    functions.add_strict("ARRAY_DISTINCT", "ARRAY<T>", "ARRAY<T>", |a| Ok(distinct(array_arg(a, 0))));
+    functions
+        .add_strict("ARRAY_DISTINCT", "ARRAY<T>", "ARRAY<T>", |a| Ok(distinct(array_arg(a, 0))));
     functions.add_strict("ARRAY_EXCEPT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
         let others = array_arg(a, 1);
         Ok(distinct(array_arg(a, 0).iter().filter(|value| !others.contains(value))))
@@ -104,7 +105,8 @@ fn register_arrays(functions: &mut FunctionRegistry) {
         let mut elements: Vec<_> = array_arg(a, 0).to_vec();
         match a.get(1).and_then(Datum::as_str).unwrap_or("ASC").to_uppercase().as_str() {
             "ASC" | "ASCENDING" => {
-                elements.sort_by(|left, right| (left.is_null(), left).cmp(&(right.is_null(), right)));
+                elements
+                    .sort_by(|left, right| (left.is_null(), left).cmp(&(right.is_null(), right)));
             }
             "DESC" | "DESCENDING" => {
                 elements.sort_by_key(|value| (value.is_null(), Reverse(value.clone())))
@@ -214,9 +216,7 @@ fn register_maps(functions: &mut FunctionRegistry) {
         Ok(Datum::array(in_hash_order(&map_arg(a, 0)).into_iter().map(|(key, _)| key.clone())))
     });
     functions.add_strict("MAP_VALUES", "MAP<K, V>", "ARRAY<V>", |a| {
-        Ok(Datum::array(
-            in_hash_order(&map_arg(a, 0)).into_iter().map(|(_, value)| value.clone()),
-        ))
+        Ok(Datum::array(in_hash_order(&map_arg(a, 0)).into_iter().map(|(_, value)| value.clone())))
     });
     functions.add_lenient("MAP_UNION", "MAP<K, V>, MAP<K, V>", "MAP<K, V>", |a| {
         if a[0].is_null() && a[1].is_null() {
@@ -253,7 +253,7 @@ fn register_table_functions(functions: &mut FunctionRegistry) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{FunctionRegistry, FunctionContext};
+    use super::super::{FunctionContext, FunctionRegistry};
     use crate::datum::Datum;
     use crate::types::SqlType;
 

@@ -239,7 +239,7 @@ pub fn description(name: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::{FunctionRegistry, FunctionContext};
+    use crate::functions::{FunctionContext, FunctionRegistry};
 
     #[test]
     fn each_function_is_described() {

@@ -101,7 +101,8 @@ impl Fold for CountDistinct {
             });
             return Ok(Datum::Bytes(merged.into()));
         }
-        let both = registers(left).into_iter().zip(registers(right)).map(|(left, right)| left.max(right));
+        let both =
+            registers(left).into_iter().zip(registers(right)).map(|(left, right)| left.max(right));
         Ok(Datum::Bytes(both.collect()))
     }
 

@@ -2,7 +2,7 @@
 
 use ottla_java::decimal::{Decimal, Rounding};
 
-use super::{CallResult, FunctionRegistry, FunctionContext, double_arg, integer_arg};
+use super::{CallResult, FunctionContext, FunctionRegistry, double_arg, integer_arg};
 use crate::datum::Datum;
 use crate::types::SqlType;
 

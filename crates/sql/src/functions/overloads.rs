@@ -1,6 +1,6 @@
 //! Overload resolution.
 
-use super::signature::{Bindings, ArgumentMatch, Signature};
+use super::signature::{ArgumentMatch, Bindings, Signature};
 use super::{Overload, ResolvedFunction, ResultType};
 use crate::error::{Error, Result};
 use crate::types::SqlType;
@@ -20,8 +20,10 @@ pub(super) fn resolve(
         .zip(arguments)
         .map(|(param, argument)| {
             let target_type = overload.signature.params[param].resolve(&bindings)?;
-            let are_decimals =
-                matches!((&target_type, argument), (SqlType::Decimal(..), Some(SqlType::Decimal(..))));
+            let are_decimals = matches!(
+                (&target_type, argument),
+                (SqlType::Decimal(..), Some(SqlType::Decimal(..)))
+            );
             (Some(&target_type) != argument.as_ref() && !are_decimals).then_some(target_type)
         })
         .collect();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::aggregate::{AggregateFunction, AggregateInputs, Fold, AggregateInstance};
+use super::aggregate::{AggregateFunction, AggregateInputs, AggregateInstance, Fold};
 use super::aggregates::nested;
 use super::{CallResult, FunctionRegistry, array_arg};
 use crate::datum::Datum;

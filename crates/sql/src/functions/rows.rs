@@ -29,9 +29,13 @@ impl FunctionRegistry {
                     ("used in lambdas", arguments.iter().filter(is_lambda).any(is_table_function))
                 }
                 Expr::Call(name, arguments) => {
-                    let first = CONDITIONAL_FUNCTIONS.iter().find(|(conditional, _)| conditional == name);
+                    let first =
+                        CONDITIONAL_FUNCTIONS.iter().find(|(conditional, _)| conditional == name);
                     let first = first.map_or(usize::MAX, |(_, first)| *first);
-                    ("used in conditional arguments", arguments.iter().skip(first).any(is_table_function))
+                    (
+                        "used in conditional arguments",
+                        arguments.iter().skip(first).any(is_table_function),
+                    )
                 }
                 _ => return,
             };

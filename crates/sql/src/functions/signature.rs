@@ -177,14 +177,22 @@ impl ParamType {
 
     /// Returns how well an argument matches, or `None` if it does not. Null matches every
     /// parameter.
-    pub fn match_argument(&self, argument: Option<&SqlType>, bindings: &mut Bindings) -> Option<ArgumentMatch> {
+    pub fn match_argument(
+        &self,
+        argument: Option<&SqlType>,
+        bindings: &mut Bindings,
+    ) -> Option<ArgumentMatch> {
         let Some(argument) = argument else { return Some(ArgumentMatch::Exact) };
         match (self, argument) {
             (Self::Exact(expected), found) if expected == found => Some(ArgumentMatch::Exact),
-            (Self::Exact(expected), found) if widens(found, expected) => Some(ArgumentMatch::Widened),
+            (Self::Exact(expected), found) if widens(found, expected) => {
+                Some(ArgumentMatch::Widened)
+            }
             (Self::AnyDecimal, SqlType::Decimal(..)) => {
-                let found = match (bindings.get(&'#').and_then(SqlType::precision_and_scale), argument.precision_and_scale())
-                {
+                let found = match (
+                    bindings.get(&'#').and_then(SqlType::precision_and_scale),
+                    argument.precision_and_scale(),
+                ) {
                     (Some(left), Some(right)) => SqlType::widest_decimal(left, right),
                     _ => argument.clone(),
                 };
@@ -193,8 +201,10 @@ impl ParamType {
             }
             (Self::AnyDecimal, SqlType::Integer | SqlType::Bigint) => {
                 let (precision, scale) = argument.precision_and_scale()?;
-                let left =
-                    bindings.get(&'#').and_then(SqlType::precision_and_scale).unwrap_or((precision, scale));
+                let left = bindings
+                    .get(&'#')
+                    .and_then(SqlType::precision_and_scale)
+                    .unwrap_or((precision, scale));
                 bindings.insert('#', SqlType::widest_decimal(left, (precision, scale)));
                 Some(ArgumentMatch::Widened)
             }
@@ -211,7 +221,9 @@ impl ParamType {
                     Some(ArgumentMatch::Exact)
                 }
             },
-            (Self::Array(expected), SqlType::Array(found)) => expected.match_argument(Some(found), bindings),
+            (Self::Array(expected), SqlType::Array(found)) => {
+                expected.match_argument(Some(found), bindings)
+            }
             (Self::Map(key, value), SqlType::Map(found_key, found_value)) => {
                 let key = key.match_argument(Some(found_key), bindings)?;
                 let value = value.match_argument(Some(found_value), bindings)?;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use fancy_regex::Regex;
 use md5::{Digest, Md5};
 
-use super::{CallResult, FunctionRegistry, FunctionContext, integer_arg, string_arg};
+use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;
 
 pub(super) fn register(functions: &mut FunctionRegistry, function_context: &FunctionContext) {
@@ -152,13 +152,18 @@ fn register_concatenation(functions: &mut FunctionRegistry) {
 }
 
 fn register_substrings(functions: &mut FunctionRegistry) {
-    functions
-        .add_strict("LEN", "STRING", "INTEGER", |a| Ok(integer(string_arg(a, 0).encode_utf16().count())));
+    functions.add_strict("LEN", "STRING", "INTEGER", |a| {
+        Ok(integer(string_arg(a, 0).encode_utf16().count()))
+    });
     functions.add_strict("LEN", "BYTES", "INTEGER", |a| Ok(integer(bytes_arg(a, 0).len())));
     for (name, is_left) in [("LPAD", true), ("RPAD", false)] {
         functions.add_strict(name, "STRING, INTEGER, STRING", "STRING", move |a| {
-            let padded =
-                pad(&utf16_units(string_arg(a, 0)), integer_arg(a, 1), &utf16_units(string_arg(a, 2)), is_left);
+            let padded = pad(
+                &utf16_units(string_arg(a, 0)),
+                integer_arg(a, 1),
+                &utf16_units(string_arg(a, 2)),
+                is_left,
+            );
             Ok(padded.map_or(Datum::Null, |units| from_utf16(&units)))
         });
         functions.add_strict(name, "BYTES, INTEGER, BYTES", "BYTES", move |a| {
@@ -170,7 +175,11 @@ fn register_substrings(functions: &mut FunctionRegistry) {
         Ok(from_utf16(substring(&utf16_units(string_arg(a, 0)), integer_arg(a, 1), i64::MAX)))
     });
     functions.add_strict("SUBSTRING", "STRING, INTEGER, INTEGER", "STRING", |a| {
-        Ok(from_utf16(substring(&utf16_units(string_arg(a, 0)), integer_arg(a, 1), integer_arg(a, 2))))
+        Ok(from_utf16(substring(
+            &utf16_units(string_arg(a, 0)),
+            integer_arg(a, 1),
+            integer_arg(a, 2),
+        )))
     });
     let bytes = |a: &[Datum], length| {
         Datum::Bytes(Bytes::copy_from_slice(substring(bytes_arg(a, 0), integer_arg(a, 1), length)))
@@ -444,7 +453,7 @@ fn register_from_bytes<const N: usize>(
 
 #[cfg(test)]
 mod tests {
-    use super::super::{FunctionRegistry, FunctionContext};
+    use super::super::{FunctionContext, FunctionRegistry};
     use crate::datum::Datum;
 
     fn call(name: &str, arguments: &[Datum]) -> Datum {

@@ -2,7 +2,7 @@
 
 use jiff::tz::TimeZone;
 
-use super::{CallResult, FunctionRegistry, FunctionContext, integer_arg, string_arg};
+use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;
 use crate::parser::query::unit_milliseconds;
 use crate::time::{self, DAY, Pattern, offset, parse_zone};
@@ -13,15 +13,20 @@ pub(super) fn register(functions: &mut FunctionRegistry, function_context: &Func
     register_parsing(functions);
     let now = function_context.now.clone();
     functions.add_lenient("UNIX_TIMESTAMP", "", "BIGINT", move |_| Ok(Datum::Bigint(now())));
-    functions
-        .add_strict("UNIX_TIMESTAMP", "TIMESTAMP", "BIGINT", |a| Ok(Datum::Bigint(integer_arg(a, 0))));
+    functions.add_strict("UNIX_TIMESTAMP", "TIMESTAMP", "BIGINT", |a| {
+        Ok(Datum::Bigint(integer_arg(a, 0)))
+    });
     let now = function_context.now.clone();
-    functions.add_lenient("UNIX_DATE", "", "INTEGER", move |_| Ok(Datum::Integer(epoch_day(now()))));
     functions
-        .add_strict("UNIX_DATE", "DATE", "INTEGER", |a| Ok(Datum::Integer(to_i32(integer_arg(a, 0)))));
+        .add_lenient("UNIX_DATE", "", "INTEGER", move |_| Ok(Datum::Integer(epoch_day(now()))));
+    functions.add_strict("UNIX_DATE", "DATE", "INTEGER", |a| {
+        Ok(Datum::Integer(to_i32(integer_arg(a, 0))))
+    });
+    functions.add_strict("FROM_UNIXTIME", "BIGINT", "TIMESTAMP", |a| {
+        Ok(Datum::Timestamp(integer_arg(a, 0)))
+    });
     functions
-        .add_strict("FROM_UNIXTIME", "BIGINT", "TIMESTAMP", |a| Ok(Datum::Timestamp(integer_arg(a, 0))));
-    functions.add_strict("FROM_DAYS", "INTEGER", "DATE", |a| Ok(Datum::Date(to_i32(integer_arg(a, 0)))));
+        .add_strict("FROM_DAYS", "INTEGER", "DATE", |a| Ok(Datum::Date(to_i32(integer_arg(a, 0)))));
     functions.add_strict("CONVERT_TZ", "TIMESTAMP, STRING, STRING", "TIMESTAMP", |a| {
         let time = integer_arg(a, 0);
         let from = parse_zone(string_arg(a, 1))?;
@@ -67,7 +72,12 @@ fn zone_arg(arguments: &[Datum], default_zone: &TimeZone) -> Result<TimeZone, St
     arguments.get(2).and_then(Datum::as_str).map_or_else(|| Ok(default_zone.clone()), parse_zone)
 }
 
-fn format_time(kind: &str, arguments: &[Datum], milliseconds: i64, default_zone: &TimeZone) -> CallResult {
+fn format_time(
+    kind: &str,
+    arguments: &[Datum],
+    milliseconds: i64,
+    default_zone: &TimeZone,
+) -> CallResult {
     let pattern = string_arg(arguments, 1);
     let zone = zone_arg(arguments, default_zone)?;
     // Queries from earlier releases may use patterns that Java rejects.
@@ -112,7 +122,12 @@ pub(super) fn register_zoned(functions: &mut FunctionRegistry, default_zone: &Ti
     }
 }
 
-fn parse_time(kind: &str, arguments: &[Datum], is_simple: bool, default_zone: &TimeZone) -> Result<i64, String> {
+fn parse_time(
+    kind: &str,
+    arguments: &[Datum],
+    is_simple: bool,
+    default_zone: &TimeZone,
+) -> Result<i64, String> {
     let text = string_arg(arguments, 0);
     let pattern = string_arg(arguments, 1);
     let zone = zone_arg(arguments, default_zone)?;

@@ -74,7 +74,8 @@ fn decode_param(text: &str) -> CallResult {
 }
 
 pub(super) fn register(functions: &mut FunctionRegistry) {
-    functions.add_strict("URL_DECODE_PARAM", "STRING", "STRING", |a| decode_param(string_arg(a, 0)));
+    functions
+        .add_strict("URL_DECODE_PARAM", "STRING", "STRING", |a| decode_param(string_arg(a, 0)));
     functions.add_strict("URL_ENCODE_PARAM", "STRING", "STRING", |a| {
         let encoded = utf8_percent_encode(string_arg(a, 0), FORM).to_string();
         Ok(Datum::string(encoded.replace(' ', "+")))
@@ -87,7 +88,8 @@ pub(super) fn register(functions: &mut FunctionRegistry) {
         ("URL_EXTRACT_QUERY", |url| decoded(url.query)),
     ];
     for (name, part) in parts {
-        functions.add_strict(name, "STRING", "STRING", move |a| Ok(part(&parse(string_arg(a, 0))?)));
+        functions
+            .add_strict(name, "STRING", "STRING", move |a| Ok(part(&parse(string_arg(a, 0))?)));
     }
     functions.add_strict("URL_EXTRACT_PORT", "STRING", "INTEGER", |a| {
         Ok(parse(string_arg(a, 0))?.port.map_or(Datum::Null, Datum::Integer))

@@ -30,7 +30,16 @@ impl<'t> Parser<'t> {
     pub(super) fn new(text: &'t str, types: &'t mut CustomTypes) -> Result<Self> {
         let tokens = tokenize(text)?;
         let lambda_variables = Vec::new();
-        Ok(Self { text, tokens, position: 0, types, depth: 0, copied_type_bytes: 0, height: 0, lambda_variables })
+        Ok(Self {
+            text,
+            tokens,
+            position: 0,
+            types,
+            depth: 0,
+            copied_type_bytes: 0,
+            height: 0,
+            lambda_variables,
+        })
     }
 }
 
@@ -66,7 +75,8 @@ impl Parser<'_> {
 
     /// Consumes a sequence of keywords if the whole sequence comes next.
     pub(super) fn eat_keywords(&mut self, words: &[&str]) -> bool {
-        let are_next = words.iter().enumerate().all(|(lookahead, word)| self.is_keyword(lookahead, word));
+        let are_next =
+            words.iter().enumerate().all(|(lookahead, word)| self.is_keyword(lookahead, word));
         self.position += if are_next { words.len() } else { 0 };
         are_next
     }
@@ -82,7 +92,11 @@ impl Parser<'_> {
     }
 
     pub(super) fn expect_symbol(&mut self, symbol: &str) -> Result<()> {
-        if self.eat_symbol(symbol) { Ok(()) } else { Err(self.expected_error(&format!("'{symbol}'"))) }
+        if self.eat_symbol(symbol) {
+            Ok(())
+        } else {
+            Err(self.expected_error(&format!("'{symbol}'")))
+        }
     }
 
     /// Returns an error at a location, including the statement's text.

@@ -131,10 +131,8 @@ impl Parser<'_> {
         let mut characters = text.chars();
         match (characters.next(), characters.next()) {
             (Some(escape), None) => Ok(escape),
-            _ => {
-                Err(self
-                    .error_at(location, &format!("ESCAPE must be a single character, but was {text}")))
-            }
+            _ => Err(self
+                .error_at(location, &format!("ESCAPE must be a single character, but was {text}"))),
         }
     }
 
@@ -169,8 +167,7 @@ impl Parser<'_> {
                 _ => return Ok(left),
             };
             self.next();
-            left =
-                Expr::Arithmetic(operator, Box::new(left), Box::new(self.operand(Self::unary)?));
+            left = Expr::Arithmetic(operator, Box::new(left), Box::new(self.operand(Self::unary)?));
         }
     }
 
@@ -222,7 +219,9 @@ impl Parser<'_> {
                 Ok(number) => Datum::Integer(number),
                 Err(_) => Datum::Bigint(text.parse::<i64>().map_err(|_| too_large(()))?),
             },
-            TokenKind::Decimal => Datum::Decimal(Decimal::parse(&text).ok_or_else(|| too_large(()))?),
+            TokenKind::Decimal => {
+                Datum::Decimal(Decimal::parse(&text).ok_or_else(|| too_large(()))?)
+            }
             _ => {
                 let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
                 Datum::Double(number.ok_or_else(|| {
@@ -251,7 +250,9 @@ impl Parser<'_> {
                 self.next();
                 let inner = self.expression()?;
                 if self.is_symbol(0, ",") {
-                    return Err(self.error_at(self.peek().location, "Syntax Error\nmissing ')' at ','"));
+                    return Err(
+                        self.error_at(self.peek().location, "Syntax Error\nmissing ')' at ','")
+                    );
                 }
                 self.expect_symbol(")")?;
                 Ok(inner)
@@ -282,7 +283,9 @@ impl Parser<'_> {
                 self.expect_symbol(")")?;
                 Ok(Expr::Cast(inner, kind))
             }
-            "DATE" | "TIME" | "TIMESTAMP" if matches!(self.peek_nth(1).kind, TokenKind::Text(_)) => {
+            "DATE" | "TIME" | "TIMESTAMP"
+                if matches!(self.peek_nth(1).kind, TokenKind::Text(_)) =>
+            {
                 self.next();
                 let location = self.peek().location;
                 let text = self.string_literal()?;
@@ -292,7 +295,10 @@ impl Parser<'_> {
                     _ => time::parse_timestamp(&text).map(Datum::Timestamp),
                 };
                 value.map(Expr::Literal).ok_or_else(|| {
-                    self.error_at(location, &format!("invalid input syntax for type {word}: \"{text}\""))
+                    self.error_at(
+                        location,
+                        &format!("invalid input syntax for type {word}: \"{text}\""),
+                    )
                 })
             }
             "ARRAY" if self.is_symbol(1, "[") => {
@@ -338,7 +344,8 @@ impl Parser<'_> {
             self.expect_keyword("THEN")?;
             whens.push((when, self.expression()?));
         }
-        let otherwise = if self.eat_keyword("ELSE") { Some(Box::new(self.expression()?)) } else { None };
+        let otherwise =
+            if self.eat_keyword("ELSE") { Some(Box::new(self.expression()?)) } else { None };
         self.expect_keyword("END")?;
         if whens.is_empty() {
             return Err(self.unexpected());

@@ -235,7 +235,8 @@ mod tests {
     #[test]
     fn locations_count_characters_from_one() {
         let tokens = tokenize("ä b\n /* x\n */ c").expect("valid tokens");
-        let locations: Vec<_> = tokens.iter().map(|token| (token.location.line, token.location.column)).collect();
+        let locations: Vec<_> =
+            tokens.iter().map(|token| (token.location.line, token.location.column)).collect();
         assert_eq!(locations, [(1, 1), (1, 3), (3, 5), (3, 6)]);
     }
 }

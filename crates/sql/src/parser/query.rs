@@ -75,7 +75,8 @@ impl Parser<'_> {
             self.position += 2;
             return Ok(SelectItem::Fields(expression));
         }
-        let alias = if self.eat_keyword("AS") || self.is_alias() { Some(self.identifier()?) } else { None };
+        let alias =
+            if self.eat_keyword("AS") || self.is_alias() { Some(self.identifier()?) } else { None };
         Ok(SelectItem::Expression(expression, alias))
     }
 
@@ -91,7 +92,11 @@ impl Parser<'_> {
         if self.is_symbol(0, "(") {
             return Err(self.unexpected());
         }
-        let alias = if self.eat_keyword("AS") || self.is_alias() { self.identifier()? } else { name.clone() };
+        let alias = if self.eat_keyword("AS") || self.is_alias() {
+            self.identifier()?
+        } else {
+            name.clone()
+        };
         Ok(FromSource { name, alias, location })
     }
 
@@ -172,9 +177,10 @@ impl Parser<'_> {
                 WindowKind::Hopping(size, self.duration()?)
             }
             _ => {
-                return Err(
-                    self.error_at(location, "Syntax Error\nExpecting {'TUMBLING', 'HOPPING', 'SESSION'}")
-                );
+                return Err(self.error_at(
+                    location,
+                    "Syntax Error\nExpecting {'TUMBLING', 'HOPPING', 'SESSION'}",
+                ));
             }
         };
         let mut window = WindowClause { kind, retention: None, grace: None };

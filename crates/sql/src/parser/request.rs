@@ -170,8 +170,8 @@ impl Parser<'_> {
 
     fn request(&mut self) -> Result<Option<Request>> {
         let TokenKind::Word(word) = self.peek().kind.clone() else { return Ok(None) };
-        let is_connector =
-            self.is_keyword(2, "CONNECTOR") && (self.is_keyword(1, "SOURCE") || self.is_keyword(1, "SINK"));
+        let is_connector = self.is_keyword(2, "CONNECTOR")
+            && (self.is_keyword(1, "SOURCE") || self.is_keyword(1, "SINK"));
         Ok(Some(match &word[..] {
             "SHOW" | "LIST" => self.show()?,
             "DESCRIBE" => self.describe()?,
@@ -239,7 +239,9 @@ impl Parser<'_> {
         Ok(match () {
             () if self.eat_keyword("STREAMS") => sources(self, SourceKind::Stream),
             () if self.eat_keyword("TABLES") => sources(self, SourceKind::Table),
-            () if self.eat_keyword("QUERIES") => Request::Queries { is_extended: is_extended(self) },
+            () if self.eat_keyword("QUERIES") => {
+                Request::Queries { is_extended: is_extended(self) }
+            }
             () if self.eat_keywords(&["ALL", "TOPICS"]) => {
                 Request::Topics { shows_internal: true, is_extended: is_extended(self) }
             }
@@ -294,8 +296,11 @@ impl Parser<'_> {
         let count = |parser: &mut Self| {
             parser.integer_literal().map(|number| usize::try_from(number).unwrap_or(usize::MAX))
         };
-        let interval =
-            if self.eat_keyword("INTERVAL") || self.eat_keyword("SAMPLE") { count(self)?.max(1) } else { 1 };
+        let interval = if self.eat_keyword("INTERVAL") || self.eat_keyword("SAMPLE") {
+            count(self)?.max(1)
+        } else {
+            1
+        };
         let limit = if self.eat_keyword("LIMIT") { Some(count(self)?) } else { None };
         Ok(Request::Print(Print { topic, is_from_beginning, interval, limit }))
     }
@@ -347,7 +352,8 @@ mod tests {
     fn connector_statement_text_masks_passwords() {
         let text = "create source connector if not exists Jdbc with (\"connector.class\" = 'PostgresSource',
                     'connection.password'='a, (b) = c', 'tasks.max' = 1); SHOW CONNECTORS;";
-        let parsed = parse_script(text, &Default::default(), &mut Default::default()).expect("valid");
+        let parsed =
+            parse_script(text, &Default::default(), &mut Default::default()).expect("valid");
         let texts: Vec<_> = parsed.iter().map(|command| command.text()).collect();
         let masked = "CREATE SOURCE CONNECTOR IF NOT EXISTS Jdbc WITH (\"connector.class\"='PostgresSource', \
                       'connection.password'='[string]', 'tasks.max'='[string]')";

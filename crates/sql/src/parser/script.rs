@@ -121,8 +121,10 @@ mod tests {
     #[test]
     fn statements_end_at_semicolons_outside_of_quotes_and_comments() {
         let text = "SELECT ';' FROM a; -- no; end\n/* ; */ SHOW `a;b`; rest";
-        let parts: Vec<_> =
-            statement_ranges(text).into_iter().map(|(start, end)| text[start..end].trim()).collect();
+        let parts: Vec<_> = statement_ranges(text)
+            .into_iter()
+            .map(|(start, end)| text[start..end].trim())
+            .collect();
         assert_eq!(parts, ["SELECT ';' FROM a;", "-- no; end\n/* ; */ SHOW `a;b`;", "rest"]);
     }
 
@@ -162,7 +164,8 @@ mod tests {
             limit: Some(3),
         };
         assert_eq!(*print, expected);
-        let error = parse_script("DEFINE a = 'b';\n  SHOW ${a};", &HashMap::new(), &mut HashMap::new());
+        let error =
+            parse_script("DEFINE a = 'b';\n  SHOW ${a};", &HashMap::new(), &mut HashMap::new());
         let message = error.expect_err("a syntax error").message;
         assert!(message.starts_with("line 2:8: Syntax Error\nExpecting"), "{message}");
     }

@@ -3,8 +3,8 @@
 use ottla_java::similar::nearest;
 
 use super::syntax::{
-    AssertionTarget, Assertion, ColumnDefinition, Constraint, CreateAs, CreateSource, Expr, Location,
-    Parsed, Properties, SourceKind, Statement,
+    Assertion, AssertionTarget, ColumnDefinition, Constraint, CreateAs, CreateSource, Expr,
+    Location, Parsed, Properties, SourceKind, Statement,
 };
 
 use super::{Parser, TokenKind};
@@ -98,7 +98,8 @@ impl Parser<'_> {
             }
             _ => {
                 let known = STATEMENTS.iter().copied();
-                let hint = nearest(&word, known).map(|suggestion| format!("\nDid you mean '{suggestion}'?"));
+                let hint = nearest(&word, known)
+                    .map(|suggestion| format!("\nDid you mean '{suggestion}'?"));
                 let error = format!(
                     "Syntax Error\nUnknown statement '{}'{}",
                     self.peek().text,
@@ -222,7 +223,7 @@ impl Parser<'_> {
         let properties = self.properties()?;
         if self.is_keyword(0, "SELECT") {
             let query = Box::new(self.query()?);
-            return Ok(Statement::InsertSelect { target, at: location, properties, query });
+            return Ok(Statement::InsertSelect { target, location, properties, query });
         }
         let columns = if self.eat_symbol("(") {
             let columns = self.list(Self::identifier)?;

@@ -2,9 +2,9 @@
 
 use ottla_java::similar::nearest;
 
+use super::cursor::Parser;
 use super::lexer::TokenKind;
 use super::syntax::Location;
-use super::cursor::Parser;
 use crate::error::{Error, Result};
 use crate::types::SqlType;
 
@@ -17,9 +17,10 @@ fn memory_size(kind: &SqlType) -> usize {
     let parts = match kind {
         SqlType::Array(element) => memory_size(element),
         SqlType::Map(key, value) => memory_size(key) + memory_size(value),
-        SqlType::Struct(fields) => {
-            fields.iter().map(|(name, field)| size_of_val(name) + name.len() + memory_size(field)).sum()
-        }
+        SqlType::Struct(fields) => fields
+            .iter()
+            .map(|(name, field)| size_of_val(name) + name.len() + memory_size(field))
+            .sum(),
         _ => 0,
     };
     size_of::<SqlType>() + parts
@@ -134,7 +135,8 @@ impl Parser<'_> {
                 "TIMESTAMP",
             ];
             let known = known.into_iter().chain(self.types.keys().map(String::as_str));
-            let hint = nearest(name, known).map(|suggestion| format!("\nDid you mean {suggestion}?"));
+            let hint =
+                nearest(name, known).map(|suggestion| format!("\nDid you mean {suggestion}?"));
             Error::parse(format!(
                 "Line: {line}, Col: {column}: Cannot resolve unknown type: {name}{}",
                 hint.unwrap_or_default()

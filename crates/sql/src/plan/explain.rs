@@ -46,7 +46,9 @@ impl Step {
             Self::Repartition { name, .. } => format!("repartition through {name}"),
             Self::TableFunctions(..) => "table functions".to_owned(),
             Self::Join { kind, .. } => kind.keywords().to_lowercase(),
-            Self::ForeignKeyJoin { is_left: true, .. } => "left outer join by foreign key".to_owned(),
+            Self::ForeignKeyJoin { is_left: true, .. } => {
+                "left outer join by foreign key".to_owned()
+            }
             Self::ForeignKeyJoin { .. } => "inner join by foreign key".to_owned(),
             Self::Aggregate(step) => {
                 let windows = match step.window.map(|window| window.kind) {

@@ -166,7 +166,14 @@ impl Planner<'_> {
         let calls =
             calls.iter().enumerate().map(|(index, call)| (aggregate_name(index), text(call)));
         let display_names = groups.chain(calls).collect();
-        Ok(PlannedAggregation { relation, keys, items: rewritten, having, has_nested_state, display_names })
+        Ok(PlannedAggregation {
+            relation,
+            keys,
+            items: rewritten,
+            having,
+            has_nested_state,
+            display_names,
+        })
     }
 
     fn aggregate_relation(
@@ -178,7 +185,8 @@ impl Planner<'_> {
         groups: &[Expr],
         calls: &[Expr],
     ) -> Result<(Relation, Keys, bool)> {
-        let compiled = |expression: &Expr| self.compile(&input.columns, &names.to_internal(expression));
+        let compiled =
+            |expression: &Expr| self.compile(&input.columns, &names.to_internal(expression));
         let typed = groups.iter().map(compiled).collect::<Result<Vec<_>>>()?;
         let mut columns = Vec::new();
         let mut derived_keys = Vec::new();
@@ -265,7 +273,8 @@ impl Planner<'_> {
             refuse!("{call} is not an aggregate function")
         };
         let is_count_star = is_count_star(names, call);
-        let internal: Vec<_> = arguments.iter().map(|argument| names.to_internal(argument)).collect();
+        let internal: Vec<_> =
+            arguments.iter().map(|argument| names.to_internal(argument)).collect();
         let typed = internal
             .iter()
             .map(|argument| self.compile(&input.columns, argument))
@@ -295,7 +304,12 @@ impl Planner<'_> {
             is_count_star || name == "COUNT" && internal == [Expr::column(ROW_COLUMNS[0].0)];
         let arguments = if counts_rows { Vec::new() } else { arguments };
         let aggregate = AggregateCall { fold: chosen.instance.fold, arguments };
-        Ok((aggregate, chosen.instance.result, chosen.instance.has_nested_state, chosen.supports_tables))
+        Ok((
+            aggregate,
+            chosen.instance.result,
+            chosen.instance.has_nested_state,
+            chosen.supports_tables,
+        ))
     }
 }
 

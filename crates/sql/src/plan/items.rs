@@ -110,9 +110,16 @@ fn is_column(expression: &Expr, name: &str) -> bool {
     matches!(expression, Expr::Column(_, column, _) if column == name)
 }
 
-fn implicit_name(names: &NameResolver, expression: &Expr, items: &[ResultColumn], generator: &mut NameGenerator) -> String {
+fn implicit_name(
+    names: &NameResolver,
+    expression: &Expr,
+    items: &[ResultColumn],
+    generator: &mut NameGenerator,
+) -> String {
     match expression {
-        Expr::Column(Some(alias), name, _) if names.source_count(name) > 1 => format!("{alias}_{name}"),
+        Expr::Column(Some(alias), name, _) if names.source_count(name) > 1 => {
+            format!("{alias}_{name}")
+        }
         Expr::Column(_, name, _) => name.clone(),
         Expr::Field(_, field) => field_name(field, items, generator),
         _ => generator.next_name(),
@@ -120,7 +127,12 @@ fn implicit_name(names: &NameResolver, expression: &Expr, items: &[ResultColumn]
 }
 
 /// Expands `*` or `source.*`.
-fn expand_star(names: &NameResolver, source: Option<&str>, keys: &[Expr], generator: &mut NameGenerator) -> Vec<ResultColumn> {
+fn expand_star(
+    names: &NameResolver,
+    source: Option<&str>,
+    keys: &[Expr],
+    generator: &mut NameGenerator,
+) -> Vec<ResultColumn> {
     let mut items = Vec::new();
     // Include the key expressions that are not source columns.
     for key in keys {
@@ -164,7 +176,10 @@ fn expand_star(names: &NameResolver, source: Option<&str>, keys: &[Expr], genera
             values().chain(own_keys()).collect()
         };
         for name in ordered {
-            items.push(ResultColumn { expression: own(name), name: names.internal_name(&aliased.alias, name) });
+            items.push(ResultColumn {
+                expression: own(name),
+                name: names.internal_name(&aliased.alias, name),
+            });
         }
     }
     items

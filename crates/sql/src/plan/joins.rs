@@ -358,7 +358,12 @@ impl Relation {
     }
 }
 
-fn check_windows(names: &NameResolver, join_number: usize, left: &Relation, right: &Relation) -> Result<()> {
+fn check_windows(
+    names: &NameResolver,
+    join_number: usize,
+    left: &Relation,
+    right: &Relation,
+) -> Result<()> {
     let left_name = &names.sources[join_number - 1].source.name;
     let right_name = &names.sources[join_number].source.name;
     let (first, second) = match (left.window, right.window) {

@@ -41,7 +41,8 @@ impl NameResolver {
     }
 
     fn unresolved_error(&self, display_text: &str, location: Location, clause: &str) -> Error {
-        let names = self.sources.iter().flat_map(|aliased| &aliased.columns).map(|(name, _)| &name[..]);
+        let names =
+            self.sources.iter().flat_map(|aliased| &aliased.columns).map(|(name, _)| &name[..]);
         let column = display_text.rsplit('.').next().unwrap_or(display_text);
         let hint = nearest(column, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
         Error::new(format!(
@@ -52,10 +53,18 @@ impl NameResolver {
         ))
     }
 
-    fn resolve_column(&self, source: Option<&str>, name: &str, location: Location, clause: &str) -> Result<Expr> {
-        let qualified = |alias: &str| Expr::Column(Some(alias.to_owned()), name.to_owned(), location);
+    fn resolve_column(
+        &self,
+        source: Option<&str>,
+        name: &str,
+        location: Location,
+        clause: &str,
+    ) -> Result<Expr> {
+        let qualified =
+            |alias: &str| Expr::Column(Some(alias.to_owned()), name.to_owned(), location);
         if self.has_windows && WINDOW_COLUMNS.contains(&name) {
-            let is_known = |source: &str| self.sources.iter().any(|aliased| aliased.alias == source);
+            let is_known =
+                |source: &str| self.sources.iter().any(|aliased| aliased.alias == source);
             if source.is_none_or(is_known) {
                 return Ok(Expr::Column(None, name.to_owned(), location));
             }
@@ -70,7 +79,8 @@ impl NameResolver {
                 Err(self.unresolved_error(&format!("{alias}.{name}"), location, clause))
             };
         }
-        let has_column = |aliased: &&AliasedSource| aliased.columns.iter().any(|(column, _)| column == name);
+        let has_column =
+            |aliased: &&AliasedSource| aliased.columns.iter().any(|(column, _)| column == name);
         let found: Vec<_> = self.sources.iter().filter(has_column).collect();
         match found[..] {
             [one] => Ok(qualified(&one.alias)),
@@ -137,7 +147,8 @@ impl NameResolver {
 
     /// Returns the number of sources that have this column.
     pub fn source_count(&self, column: &str) -> usize {
-        let has_column = |aliased: &&AliasedSource| aliased.columns.iter().any(|(name, _)| name == column);
+        let has_column =
+            |aliased: &&AliasedSource| aliased.columns.iter().any(|(name, _)| name == column);
         self.sources.iter().filter(has_column).count()
     }
 

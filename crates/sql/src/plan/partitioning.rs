@@ -233,7 +233,9 @@ impl Relation {
             Step::Join { left, right, by, .. } => {
                 [left.partitioning_in_join(by), right.partitioning_in_join(by)]
             }
-            Step::ForeignKeyJoin { right, subscriptions, .. } => [subscriptions, &right.partitioning],
+            Step::ForeignKeyJoin { right, subscriptions, .. } => {
+                [subscriptions, &right.partitioning]
+            }
             _ => return topics,
         };
         if !one.matches(other) {

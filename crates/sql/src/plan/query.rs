@@ -7,7 +7,7 @@ use super::items::{ResultColumn, expand};
 use super::joins::{check_formats, check_shared_topics};
 use super::names::{AliasedSource, NameResolver};
 use super::result::{Keys, check_names};
-use super::{Columns, PlanVersion, PlannedQuery, Relation, TableFunctionCall, Step};
+use super::{Columns, PlanVersion, PlannedQuery, Relation, Step, TableFunctionCall};
 use crate::catalog::{Catalog, is_reserved};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
@@ -54,8 +54,9 @@ fn expand_query(query: &Query, groups: &[Expr], items: &[ResultColumn]) -> Query
             Ok(expression) => expression,
         }
     };
-    let item =
-        |item: &ResultColumn| SelectItem::Expression(written(&item.expression), Some(item.name.clone()));
+    let item = |item: &ResultColumn| {
+        SelectItem::Expression(written(&item.expression), Some(item.name.clone()))
+    };
     Query {
         items: items.iter().map(item).collect(),
         group_by: query.group_by.as_ref().map(|_| groups.to_vec()),
@@ -98,7 +99,8 @@ impl Planner<'_> {
     fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
         let Some(source) = self.catalog.sources.get(&from.name) else {
             let names = self.catalog.sources.keys().map(String::as_str);
-            let hint = nearest(&from.name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
+            let hint = nearest(&from.name, names)
+                .map(|suggestion| format!("\nDid you mean {suggestion}?"));
             refuse!("{} does not exist.{}", from.name, hint.unwrap_or_default());
         };
         let columns = source.row_columns();
@@ -109,7 +111,8 @@ impl Planner<'_> {
         let mut sources = vec![self.resolve_source(&query.from)?];
         for join in &query.joins {
             let aliased = self.resolve_source(&join.source)?;
-            if let Some(same) = sources.iter().find(|other| other.source.name == aliased.source.name)
+            if let Some(same) =
+                sources.iter().find(|other| other.source.name == aliased.source.name)
             {
                 let name = &same.source.name;
                 refuse!("Can not join '{name}' to '{name}': self joins are not yet supported.");
@@ -263,7 +266,8 @@ impl Planner<'_> {
             let grouped = self.plan_aggregation(&names, relation, keys, query, groups, items)?;
             let mut relation = grouped.relation;
             if let Some(having) = &grouped.having {
-                let condition = self.condition(&relation, having, "HAVING", &grouped.display_names)?;
+                let condition =
+                    self.condition(&relation, having, "HAVING", &grouped.display_names)?;
                 relation = relation.clone().with_step(Step::Filter(relation, condition));
             }
             let PlannedAggregation { keys, items, has_nested_state, .. } = grouped;
@@ -284,7 +288,9 @@ impl Planner<'_> {
         let (relation, keys, items) =
             match (&query.partition_by, self.selected_keys(&names, &relation, &items)) {
                 (Some(_), _) => self.plan_partition_by(&names, relation, groups, items)?,
-                (None, Some(selected)) => self.plan_partition_by(&names, relation, selected, items)?,
+                (None, Some(selected)) => {
+                    self.plan_partition_by(&names, relation, selected, items)?
+                }
                 (None, None) => (relation, keys, items),
             };
         let mut planned = self.finish(&names, relation, keys, items, query, sink)?;
@@ -340,7 +346,12 @@ impl Planner<'_> {
         (!is_same).then_some(selected)
     }
 
-    fn check_ungrouped(&self, names: &NameResolver, query: &Query, items: &[ResultColumn]) -> Result<()> {
+    fn check_ungrouped(
+        &self,
+        names: &NameResolver,
+        query: &Query,
+        items: &[ResultColumn],
+    ) -> Result<()> {
         let (aggregates, others): (Vec<_>, Vec<_>) = items
             .iter()
             .map(|item| &item.expression)
@@ -451,7 +462,8 @@ impl Planner<'_> {
                     _ => argument,
                 })
                 .collect();
-            columns.push((table_function_column(index), function.result.unwrap_or(SqlType::String)));
+            columns
+                .push((table_function_column(index), function.result.unwrap_or(SqlType::String)));
             compiled.push(TableFunctionCall { arguments, body: function.body });
         }
         let rows = Relation { columns, ..relation.clone() };
@@ -488,7 +500,8 @@ impl Planner<'_> {
             ));
             typed.push(compiled);
         }
-        let rewrite = |item: ResultColumn| match keys.iter().position(|key| *key == item.expression) {
+        let rewrite = |item: ResultColumn| match keys.iter().position(|key| *key == item.expression)
+        {
             Some(index) => ResultColumn { expression: Expr::column(key_name(index)), ..item },
             None => item,
         };
@@ -578,6 +591,14 @@ impl Planner<'_> {
         }
         let first = names.sources[0].source.clone();
         let display_text = query.clone();
-        Ok(PlannedQuery { rows, columns, values, has_nested_state: false, expanded_query: display_text, first, key_indexes })
+        Ok(PlannedQuery {
+            rows,
+            columns,
+            values,
+            has_nested_state: false,
+            expanded_query: display_text,
+            first,
+            key_indexes,
+        })
     }
 }

@@ -72,7 +72,8 @@ impl Keys {
     /// Creates the key for `GROUP BY` or `PARTITION BY` from each column's internal name, SQL text
     /// and type.
     pub fn derived(columns: Vec<(String, String, SqlType)>, is_group: bool) -> Self {
-        let column = |(name, display_text, kind)| KeyColumn { aliases: vec![(name, display_text)], kind };
+        let column =
+            |(name, display_text, kind)| KeyColumn { aliases: vec![(name, display_text)], kind };
         let origin = if is_group { KeyOrigin::Group } else { KeyOrigin::Partition };
         Self::new(columns.into_iter().map(column).collect(), origin)
     }
@@ -98,7 +99,8 @@ impl Keys {
             Expr::Column(None, name, _) => column.aliases.iter().any(|(alias, _)| alias == name),
             _ => false,
         };
-        self.columns.len() == expressions.len() && self.columns.iter().zip(expressions).all(is_alias)
+        self.columns.len() == expressions.len()
+            && self.columns.iter().zip(expressions).all(is_alias)
     }
 
     /// Returns a join's key, given each side's join column.
@@ -223,7 +225,8 @@ impl Keys {
         let all: Vec<_> = self.columns.iter().map(|column| first(&column)).collect();
         let (names, example, is_many) = match (&self.origin, missing) {
             (KeyOrigin::Join, [column]) => {
-                let names: Vec<_> = column.aliases.iter().map(|(_, display_text)| display_text.clone()).collect();
+                let names: Vec<_> =
+                    column.aliases.iter().map(|(_, display_text)| display_text.clone()).collect();
                 (join_names(&names, "or"), names[0].clone(), names.len() > 1)
             }
             (KeyOrigin::Group | KeyOrigin::Partition, _) => {

@@ -38,7 +38,11 @@ impl StepShape {
 impl QueryShape {
     pub fn new(planned: &PlannedQuery, functions: &FunctionRegistry) -> Self {
         let mut steps = Vec::new();
-        add_steps(&planned.rows, &QueryFormatter { query: &planned.expanded_query, functions }, &mut steps);
+        add_steps(
+            &planned.rows,
+            &QueryFormatter { query: &planned.expanded_query, functions },
+            &mut steps,
+        );
         Self(steps)
     }
 
@@ -95,7 +99,9 @@ fn add_steps(relation: &Relation, formatter: &QueryFormatter<'_>, steps: &mut Ve
                 _ => "TableTableJoin",
             }));
         }
-        Step::ForeignKeyJoin { .. } => steps.push(StepShape::irreplaceable("ForeignKeyTableTableJoin")),
+        Step::ForeignKeyJoin { .. } => {
+            steps.push(StepShape::irreplaceable("ForeignKeyTableTableJoin"))
+        }
         Step::Aggregate(step) => {
             steps.extend(aggregate_shape(step, formatter));
             add_steps(&step.input, formatter, steps);
@@ -204,7 +210,9 @@ fn unqualified_text(expression: &Expr) -> String {
                 Expr::Column(None, name, location) if name == "*" => {
                     Some(Expr::Column(None, ROW_COLUMNS[0].0.to_owned(), *location))
                 }
-                Expr::Column(Some(_), name, location) => Some(Expr::Column(None, name.clone(), *location)),
+                Expr::Column(Some(_), name, location) => {
+                    Some(Expr::Column(None, name.clone(), *location))
+                }
                 _ => None,
             })
         });

@@ -15,14 +15,14 @@ use ottla_streams_core::windows::{EmitStrategy, SessionWindows, TimeWindows, Win
 
 use super::state::StateSerde;
 use super::used_columns::UsedColumns;
-use super::{TopologyBuilder, StreamOrTable, split_key, row_mapper};
+use super::{StreamOrTable, TopologyBuilder, row_mapper, split_key};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::{Datum, Row};
 use crate::expression::TypedExpr;
 use crate::limits::TopicLimits;
 use crate::parser::syntax::{WindowClause, WindowKind};
 use crate::plan::{AggregateCall, AggregateStep, Relation, Step, evaluate_or_null};
-use crate::processing_errors::{LocationColumns, ProcessingError, ErrorReporter};
+use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde, value_len};
 
@@ -67,7 +67,12 @@ impl Aggregation {
     }
 
     /// Returns the output row: the grouping values, the aggregate results and the window bounds.
-    pub fn output_row(&self, group: &[Datum], window: Option<Window>, states: &[Datum]) -> RowValue {
+    pub fn output_row(
+        &self,
+        group: &[Datum],
+        window: Option<Window>,
+        states: &[Datum],
+    ) -> RowValue {
         let bounds = if window.is_some() { WINDOW_COLUMNS.len() } else { 0 };
         let indexes = 0..group.len() + self.calls.len() + bounds;
         indexes.map(|index| self.output_column(group, window, states, index)).collect()
@@ -115,7 +120,8 @@ impl Aggregation {
 
     /// Returns a row's grouping key, or `None` if any part of the key is null.
     fn key(&self, row: &[Datum]) -> Option<Value> {
-        let columns: RowValue = self.groups.iter().map(|group| evaluate_or_null(group, row)).collect();
+        let columns: RowValue =
+            self.groups.iter().map(|group| evaluate_or_null(group, row)).collect();
         (!columns.iter().any(Datum::is_null)).then(|| Value::new(columns))
     }
 
@@ -163,11 +169,18 @@ impl Aggregation {
     }
 
     fn report(&self, row: Option<&[Datum]>, message: String) -> Result<()> {
-        let Some(ErrorContext { reporting: (query, reporter), location_columns, .. }) = &self.error_context else {
+        let Some(ErrorContext { reporting: (query, reporter), location_columns, .. }) =
+            &self.error_context
+        else {
             return Err(Error::new(ErrorKind::Streams, message));
         };
         let index = row.and_then(|row| location_columns.read(row));
-        reporter(ProcessingError { query: query.clone(), message, location: index, raw_value: None });
+        reporter(ProcessingError {
+            query: query.clone(),
+            message,
+            location: index,
+            raw_value: None,
+        });
         Ok(())
     }
 
@@ -201,7 +214,12 @@ impl Aggregation {
     }
 
     /// Merges the states of two sessions.
-    fn merge(&self, group: Nullable<'_>, left_items: &[Datum], right_items: &[Datum]) -> Result<RowValue> {
+    fn merge(
+        &self,
+        group: Nullable<'_>,
+        left_items: &[Datum],
+        right_items: &[Datum],
+    ) -> Result<RowValue> {
         let mut merged: RowValue = self
             .calls
             .iter()
@@ -211,7 +229,8 @@ impl Aggregation {
             })
             .collect();
         let longer = |number: usize| {
-            let both = [left_items, right_items].into_iter().filter_map(|states| states.get(number));
+            let both =
+                [left_items, right_items].into_iter().filter_map(|states| states.get(number));
             both.max_by_key(|state| value_len(state)).cloned().unwrap_or_default()
         };
         self.enforce_size_limit(group, None, &mut merged, longer)?;
@@ -289,7 +308,8 @@ impl TopologyBuilder<'_> {
     fn error_context(&self, step: &AggregateStep) -> Option<ErrorContext> {
         let (query, reporter) = self.reporting.clone()?;
         let changelog = format!("{}-{STORE}-changelog", self.application_id);
-        let limits = self.limits.as_ref().map(|limits| limits.for_topic(&changelog)).unwrap_or_default();
+        let limits =
+            self.limits.as_ref().map(|limits| limits.for_topic(&changelog)).unwrap_or_default();
         let indexes = LocationColumns::new(&step.input.columns);
         Some(ErrorContext { reporting: (query, reporter), location_columns: indexes, limits })
     }

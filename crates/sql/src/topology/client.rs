@@ -6,7 +6,7 @@ use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::Nullable;
 
 use super::flow::Projection;
-use super::{TopologyBuilder, StreamOrTable, split_key};
+use super::{StreamOrTable, TopologyBuilder, split_key};
 use crate::datum::{Datum, Row};
 use crate::plan::{PlannedQuery, evaluate_or_null};
 use crate::row::RowValue;

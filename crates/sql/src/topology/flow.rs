@@ -12,8 +12,8 @@ use ottla_streams_core::task::{FixedKeyProcessor, FixedKeyRecord, Processor, Pro
 use ottla_streams_core::value::Value;
 
 use super::aggregate::Aggregation;
-use super::source::{TimestampReader, RowConverter};
-use super::{split_key, key_value};
+use super::source::{RowConverter, TimestampReader};
+use super::{key_value, split_key};
 use crate::datum::{Datum, Row};
 use crate::expression::{RecordLocator, TypedExpr};
 use crate::plan::evaluate_or_null;
@@ -169,7 +169,9 @@ impl Steps {
         };
         let found = || context.record_metadata().map(|found| RecordLocation::without_topic(&found));
         let location: RecordLocator<'_> = if self.to_row.is_some() { Some(&found) } else { None };
-        let passes = |condition: &TypedExpr| matches!(condition.evaluate_in(row, location), Ok(Datum::Boolean(true)));
+        let passes = |condition: &TypedExpr| {
+            matches!(condition.evaluate_in(row, location), Ok(Datum::Boolean(true)))
+        };
         if !self.conditions.iter().all(passes) {
             return Ok(None);
         }
@@ -188,7 +190,8 @@ impl Steps {
             match clock.read(value.cast::<RowValue>()?, split_key(key).0) {
                 Ok(time) => outcome.timestamp = time,
                 Err(error) => {
-                    let location = context.record_metadata().as_ref().map(RecordLocation::from_metadata);
+                    let location =
+                        context.record_metadata().as_ref().map(RecordLocation::from_metadata);
                     return clock.drop_row(&error, location).map(|()| None);
                 }
             }

@@ -9,7 +9,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::TopologyBuilder;
 use crate::limits::TopicLimits;
-use crate::processing_errors::{ProcessingError, RecordLocation, ErrorReporter};
+use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
 
 struct TopicGate {
     topic: String,

@@ -13,7 +13,7 @@ use ottla_streams_core::windows::JoinWindows;
 use super::flow::{Flow, Projection};
 use super::serdes::windowed;
 use super::used_columns::UsedColumns;
-use super::{TopologyBuilder, StreamOrTable, TableUse, split_key, key_value};
+use super::{StreamOrTable, TableUse, TopologyBuilder, key_value, split_key};
 use crate::catalog::KeyWindow;
 use crate::datum::Datum;
 use crate::expression::TypedExpr;
@@ -171,20 +171,28 @@ impl TopologyBuilder<'_> {
     ) -> Result<Flow> {
         let width = left.columns.len();
         let (left_used, right_used) = used.split(width);
-        let StreamOrTable::Stream(mut flow) = self.build_relation(left, &left_used)? else { return Err(mismatch()) };
+        let StreamOrTable::Stream(mut flow) = self.build_relation(left, &left_used)? else {
+            return Err(mismatch());
+        };
         flow.steps.trim_unused_columns();
         let stream = flow.stream()?;
         let table = self.table(right, &right_used, TableUse::Rows)?;
         self.number_step("join");
         let joiner: Combiner = Arc::new(move |_, first, second| {
-            let [first, second] = [first, second].map(|side| RowValue::columns(side).unwrap_or_default());
+            let [first, second] =
+                [first, second].map(|side| RowValue::columns(side).unwrap_or_default());
             Ok(projection.project_row(RowRef::joined(first, width, second), None))
         });
         join_stream_table(&stream, &table, kind, joiner, self.partitioning_serde(by, left.window)?)
     }
 
     /// Builds one side of a join, including all pending steps.
-    fn side(&self, relation: &Relation, used: &UsedColumns, table_use: TableUse<'_>) -> Result<Side> {
+    fn side(
+        &self,
+        relation: &Relation,
+        used: &UsedColumns,
+        table_use: TableUse<'_>,
+    ) -> Result<Side> {
         match relation.kind {
             SourceKind::Stream => self.stream(relation, used).map(Side::Stream),
             SourceKind::Table => self.table(relation, used, table_use).map(Side::Table),
@@ -240,7 +248,8 @@ impl TopologyBuilder<'_> {
         let key_reads: Vec<_> = UsedColumns::from_expressions([key]).indexes().collect();
         let key = self.with_error_reporting(key, &left.columns);
         let foreign = Arc::new(move |_: Nullable<'_>, value: Nullable<'_>| {
-            let key = RowValue::columns(value).map(|row| RowValue::single(evaluate_or_null(&key, row)));
+            let key =
+                RowValue::columns(value).map(|row| RowValue::single(evaluate_or_null(&key, row)));
             Ok(key.and_then(key_value))
         });
         let (left_used, right_used) = used.split(left.columns.len());

@@ -9,7 +9,7 @@ use ottla_streams_core::windows::Window;
 use super::aggregate::Aggregation;
 use super::source::store_name;
 use super::used_columns::UsedColumns;
-use super::{TopologyBuilder, TableUse};
+use super::{TableUse, TopologyBuilder};
 use crate::catalog::{KeyWindow, Source};
 use crate::datum::{Datum, Row};
 use crate::expression::TypedExpr;
@@ -86,7 +86,8 @@ impl Materialization {
         let projection = planned.values.clone();
         let values = move |group: &Row, window: Option<Window>, states: &Row| {
             let row = groups.output_row(group, window, states);
-            let passes = |condition: &TypedExpr| evaluate_or_null(condition, &row) == Datum::Boolean(true);
+            let passes =
+                |condition: &TypedExpr| evaluate_or_null(condition, &row) == Datum::Boolean(true);
             let is_match = conditions.iter().all(passes);
             is_match.then(|| {
                 round_trip(projection.iter().map(|value| evaluate_or_null(value, &row)).collect())
@@ -128,8 +129,11 @@ fn round_trip_converter(
         let columns: Vec<(String, SqlType)> =
             sink.value().map(|column| (column.name.clone(), column.kind.clone())).collect();
         let subject = format!("{}-value", sink.format.topic);
-        let layout =
-            Layout { columns: &columns, is_unwrapped: sink.format.is_value_unwrapped, subject: &subject };
+        let layout = Layout {
+            columns: &columns,
+            is_unwrapped: sink.format.is_value_unwrapped,
+            subject: &subject,
+        };
         sink_codec = Some(codec(format, &layout, schemas)?);
     }
     Ok(move |row: Row| match &sink_codec {

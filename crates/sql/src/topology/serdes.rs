@@ -56,7 +56,9 @@ impl CodecSerde {
 
 impl Serde for CodecSerde {
     fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
-        self.codec.write(value.cast::<RowValue>()?).map_err(|error| serialization_error(topic, &error))
+        self.codec
+            .write(value.cast::<RowValue>()?)
+            .map_err(|error| serialization_error(topic, &error))
     }
 
     fn serialize_into(&self, topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {

@@ -13,7 +13,7 @@ use super::materialized::{RESULT_STORE, aggregate_below};
 use super::serdes::{CodecSerde, windowed};
 use super::source::topology_error;
 use super::used_columns::UsedColumns;
-use super::{TopologyBuilder, StreamOrTable};
+use super::{StreamOrTable, TopologyBuilder};
 use crate::catalog::Source;
 use crate::formats::FormatKind;
 use crate::formats::codec::{Layout, codec};
@@ -35,8 +35,10 @@ impl TopologyBuilder<'_> {
         let columns: Vec<_> =
             source.key().map(|column| (column.name.clone(), column.kind.clone())).collect();
         let subject = format!("{}-key", format.topic);
-        let layout = Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: &subject };
-        let codec = codec(&format.key, &layout, &self.schemas).map_err(|error| topology_error(&error))?;
+        let layout =
+            Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: &subject };
+        let codec =
+            codec(&format.key, &layout, &self.schemas).map_err(|error| topology_error(&error))?;
         Ok(windowed(CodecSerde::for_keys(codec), format.window))
     }
 
@@ -47,8 +49,12 @@ impl TopologyBuilder<'_> {
             sink.source.value().map(|column| (column.name.clone(), column.kind.clone())).collect();
         let value = self.value_codec(sink.source)?;
         let rows = &sink.planned.rows.columns;
-        let values: Vec<_> =
-            sink.planned.values.iter().map(|value| self.with_error_reporting(value, rows)).collect();
+        let values: Vec<_> = sink
+            .planned
+            .values
+            .iter()
+            .map(|value| self.with_error_reporting(value, rows))
+            .collect();
         let can_be_null = columns.len() == 1
             && (format.is_value_unwrapped && format.value.kind.can_unwrap()
                 || format.value.kind == FormatKind::Kafka);
@@ -84,7 +90,8 @@ impl TopologyBuilder<'_> {
                 return Ok(flow);
             }
             Step::Rekey(input, keys) => {
-                let mut flow = self.flow(input, &used.union(UsedColumns::from_expressions(keys).indexes()))?;
+                let mut flow =
+                    self.flow(input, &used.union(UsedColumns::from_expressions(keys).indexes()))?;
                 flow.steps.keys = Some(self.all_with_error_reporting(keys, &input.columns));
                 flow
             }
@@ -96,7 +103,9 @@ impl TopologyBuilder<'_> {
             }
             _ => match self.build_relation(rows, &used)? {
                 StreamOrTable::Stream(flow) => flow,
-                StreamOrTable::Table(table) => return self.projected_table(rows, &table, projection),
+                StreamOrTable::Table(table) => {
+                    return self.projected_table(rows, &table, projection);
+                }
             },
         };
         flow.steps.trim_unused_columns();

@@ -17,12 +17,12 @@ use super::flow::Flow;
 use super::serdes::CodecSerde;
 use super::shared_topic::{ConcatenatingSerde, select_columns};
 use super::used_columns::UsedColumns;
-use super::{TopologyBuilder, TableUse, split_key};
+use super::{TableUse, TopologyBuilder, split_key};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::{CodecRef, Layout, codec};
 use crate::limits::QueryLimits;
-use crate::processing_errors::{ProcessingError, RecordLocation, ErrorReporter, UNKNOWN};
+use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
 use crate::row::RowValue;
 use crate::stored::SourceRowSerde;
 use crate::time::{self, Pattern};
@@ -45,7 +45,12 @@ pub(super) fn store_name(source: &Source) -> String {
 impl TopologyBuilder<'_> {
     /// Creates a timestamp extractor for the column at index `index`, or for the record's timestamp
     /// if `None`. The key columns follow the `values` value columns.
-    pub(super) fn timestamp_reader(&self, index: Option<usize>, values: usize, format: Option<&str>) -> TimestampReader {
+    pub(super) fn timestamp_reader(
+        &self,
+        index: Option<usize>,
+        values: usize,
+        format: Option<&str>,
+    ) -> TimestampReader {
         TimestampReader {
             index,
             values,
@@ -127,9 +132,14 @@ impl TopologyBuilder<'_> {
         let column = source.timestamp.as_ref().and_then(|timestamp| {
             let mut columns = value_columns().chain(source.key());
             let index = columns.position(|column| column.name == timestamp.name)?;
-            Some(self.timestamp_reader(Some(index), value_columns().count(), timestamp.format.as_deref()))
+            Some(self.timestamp_reader(
+                Some(index),
+                value_columns().count(),
+                timestamp.format.as_deref(),
+            ))
         });
-        let clock = column.or_else(|| self.checks_timestamps.then(|| self.timestamp_reader(None, 0, None)));
+        let clock =
+            column.or_else(|| self.checks_timestamps.then(|| self.timestamp_reader(None, 0, None)));
         Ok(Consumed {
             key_serde: Some(key_serde),
             value_serde: Some(values),
@@ -211,7 +221,8 @@ impl RowConverter {
     /// Returns the index of the first key column if only key and value columns are used, in which
     /// case the full row need not be built.
     pub fn key_only_index(&self) -> Option<usize> {
-        let is_key = |added: &ExtraColumn| matches!(added, ExtraColumn::Unused | ExtraColumn::Key(_));
+        let is_key =
+            |added: &ExtraColumn| matches!(added, ExtraColumn::Unused | ExtraColumn::Key(_));
         self.added.iter().all(is_key).then_some(self.first_key_index)
     }
 
@@ -371,8 +382,11 @@ impl TimestampExtractor for TimestampReader {
     fn extract(&self, record: &ConsumedRecord, _partition_time: i64) -> Result<i64> {
         // Drop a future-dated record here, because it would advance stream time for all windows.
         let limits = self.limits.as_ref();
-        let rejection = |time| limits.and_then(|query_limits| query_limits.timestamp_error(time, record.wall_clock));
-        let time = self.record_timestamp(record).and_then(|time| rejection(time).map_or(Ok(time), Err));
+        let rejection = |time| {
+            limits.and_then(|query_limits| query_limits.timestamp_error(time, record.wall_clock))
+        };
+        let time =
+            self.record_timestamp(record).and_then(|time| rejection(time).map_or(Ok(time), Err));
         time.or_else(|error| {
             let topic = Some(record.topic.to_string());
             let index = RecordLocation { topic, partition: UNKNOWN, offset: record.offset };

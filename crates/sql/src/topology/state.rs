@@ -164,7 +164,10 @@ mod tests {
         for invalid in
             [&[][..], &[2], &[FORMAT, VARINT_TAG], &[FORMAT, VARINT_TAG, 0x80], &[FORMAT, 7, 0]]
         {
-            assert!(SERDE.deserialize("", &Bytes::copy_from_slice(invalid)).is_err(), "{invalid:?}");
+            assert!(
+                SERDE.deserialize("", &Bytes::copy_from_slice(invalid)).is_err(),
+                "{invalid:?}"
+            );
         }
     }
 

@@ -113,8 +113,12 @@ fn expand(file: &str, case: &Json, cases: &mut Vec<Case>) {
             let substitute = |statement: &Json| {
                 text(statement).replace("{FORMAT}", format.as_deref().unwrap_or_default())
             };
-            let statements: Vec<_> =
-                case.get("statements").map_or(&[][..], Json::elements).iter().map(substitute).collect();
+            let statements: Vec<_> = case
+                .get("statements")
+                .map_or(&[][..], Json::elements)
+                .iter()
+                .map(substitute)
+                .collect();
             let step = steps::step(file, case, &statements, &properties);
             cases.push(Case { id, step, json: case.clone(), statements, properties });
         }

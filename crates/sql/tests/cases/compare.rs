@@ -34,14 +34,16 @@ fn read(engine: &Engine, part: &Part<'_>, bytes: Option<&Bytes>) -> Result<Actua
         FormatKind::Avro => {
             ActualValue::Typed(avro::decode_with(&*engine.schemas, parse_framing(None, bytes)?)?)
         }
-        FormatKind::Protobuf => {
-            ActualValue::Typed(protobuf::decode_with(&*engine.schemas, parse_framing(None, bytes)?)?)
-        }
+        FormatKind::Protobuf => ActualValue::Typed(protobuf::decode_with(
+            &*engine.schemas,
+            parse_framing(None, bytes)?,
+        )?),
         _ => {
             let codec = codec(part.format, &part.layout(), &engine.schemas)
                 .map_err(|error| error.message)?;
             let row = codec.read(bytes)?;
-            let is_unwrapped = part.format.kind == FormatKind::Kafka || part.is_unwrapped && row.len() == 1;
+            let is_unwrapped =
+                part.format.kind == FormatKind::Kafka || part.is_unwrapped && row.len() == 1;
             if is_unwrapped {
                 ActualValue::Typed(row.into_iter().next().unwrap_or_default())
             } else {
@@ -107,7 +109,8 @@ fn same_typed(actual: &Datum, expected: &Json) -> bool {
                 || matches!(actual, Datum::Bytes(bytes) if bytes[..] == *right.as_bytes())
         }
         (Datum::Array(left), Json::Array(right)) => {
-            left.len() == right.len() && left.iter().zip(right).all(|(left, right)| same_typed(left, right))
+            left.len() == right.len()
+                && left.iter().zip(right).all(|(left, right)| same_typed(left, right))
         }
         (Datum::Map(left), Json::Object(right)) => {
             left.len() == right.len()
@@ -191,8 +194,7 @@ pub fn check_record(
     }
     let part = Part::key(source);
     let target = expected.get("key").unwrap_or(&null);
-    check(engine, &part, key.as_ref(), target, is_exact)
-        .map_err(|error| format!("key {error}"))?;
+    check(engine, &part, key.as_ref(), target, is_exact).map_err(|error| format!("key {error}"))?;
     if let Some(time) = expected.get("timestamp").and_then(Json::as_i64)
         && time != actual.timestamp
         && (has_inputs || time != 0)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_sql::datum::Datum;
-use ottla_sql::functions::aggregate::{AggregateFunction, Fold, AggregateInstance};
+use ottla_sql::functions::aggregate::{AggregateFunction, AggregateInstance, Fold};
 use ottla_sql::functions::{CallResult, FunctionRegistry};
 use ottla_sql::types::SqlType;
 

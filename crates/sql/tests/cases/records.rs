@@ -9,7 +9,7 @@ use ottla_java::decimal::Decimal;
 use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
 use ottla_sql::datum::Datum;
-use ottla_sql::formats::codec::{Layout, codec, add_framing};
+use ottla_sql::formats::codec::{Layout, add_framing, codec};
 use ottla_sql::formats::json_text::JsonCodec;
 use ottla_sql::formats::{FULL_SCHEMA_NAME, Format, FormatKind, avro, protobuf};
 use ottla_sql::json::Json;

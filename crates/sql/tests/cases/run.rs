@@ -85,7 +85,9 @@ fn engine(case: &Case) -> Result<Engine, String> {
         let number = |name: &str| topic.get(name).and_then(Json::as_i64).unwrap_or(1);
         let partitions = i32::try_from(number("partitions")).unwrap_or(1);
         let replicas = i16::try_from(number("replicas")).unwrap_or(1);
-        engine.topics.insert(string_member(topic, "name").to_owned(), TopicSize { partitions, replicas });
+        engine
+            .topics
+            .insert(string_member(topic, "name").to_owned(), TopicSize { partitions, replicas });
     }
     let size = TopicSize { partitions: 4, replicas: 1 };
     let named = list(&case.json, "inputs").iter().chain(list(&case.json, "outputs"));
@@ -103,7 +105,8 @@ fn engine(case: &Case) -> Result<Engine, String> {
         // Schemas for declared columns are registered before the schemas of the other topics.
         let has_schema = |part: &str| {
             known.iter().any(|known| {
-                string_member(known, "name") == topic && known.get(&format!("{part}Schema")).is_some()
+                string_member(known, "name") == topic
+                    && known.get(&format!("{part}Schema")).is_some()
             })
         };
         if !create.elements.is_empty()
@@ -171,12 +174,14 @@ fn execute(
                 engine.check_partitions(&query).map_err(|error| (error, is_last))?;
                 queries.push(*query);
             }
-            StatementOutcome::Insert(inserted) => topics.entry(inserted.topic).or_default().push(Record {
-                key: inserted.key,
-                value: inserted.value,
-                timestamp: inserted.timestamp,
-                headers: Vec::new(),
-            }),
+            StatementOutcome::Insert(inserted) => {
+                topics.entry(inserted.topic).or_default().push(Record {
+                    key: inserted.key,
+                    value: inserted.value,
+                    timestamp: inserted.timestamp,
+                    headers: Vec::new(),
+                })
+            }
             StatementOutcome::Terminate(ids) => {
                 queries.retain(|query: &PersistentQuery| !ids.contains(&query.id))
             }
@@ -191,7 +196,8 @@ fn check_error(error: &Error, is_last: bool, expected: &Json) -> Result<(), Stri
     if !is_last {
         return Err(format!("refused too early: {error}"));
     }
-    if string_member(expected, "type").ends_with("ParseFailedException") != (error.kind == ErrorKind::Parse)
+    if string_member(expected, "type").ends_with("ParseFailedException")
+        != (error.kind == ErrorKind::Parse)
     {
         return Err(format!("refused at another stage: {error}"));
     }
@@ -210,8 +216,7 @@ fn process(
 ) -> Result<Vec<String>, String> {
     let mut inputs = Vec::new();
     for input in list(&case.json, "inputs") {
-        let record =
-            record(engine, input).map_err(|error| format!("input {input}: {error}"))?;
+        let record = record(engine, input).map_err(|error| format!("input {input}: {error}"))?;
         topics.entry(string_member(input, "topic").to_owned()).or_default().push(record.clone());
         inputs.push((string_member(input, "topic").to_owned(), record));
     }
@@ -221,7 +226,8 @@ fn process(
         let mut driver =
             TopologyTestDriver::new(&query.topology, &query.config, 0).map_err(failed)?;
         let is_read = |topic: &str| query.source_topics.iter().any(|source| source == topic);
-        let query_inputs: Vec<_> = inputs.iter().filter(|(topic, _)| is_read(topic)).cloned().collect();
+        let query_inputs: Vec<_> =
+            inputs.iter().filter(|(topic, _)| is_read(topic)).cloned().collect();
         let records: Vec<_> = if query_inputs.is_empty() {
             let left = query.source_topics.iter().filter_map(|topic| topics.get_key_value(topic));
             left.flat_map(|(topic, records)| {

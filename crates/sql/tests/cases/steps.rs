@@ -51,7 +51,8 @@ pub fn step(
 ) -> usize {
     let sql = statements.join("\n").to_uppercase();
     let plain = replaced("'[^']*'", &sql, "''");
-    let mut formats: HashSet<String> = captures_of(r"FORMAT\s*=\s*'(\w+)'", &sql).into_iter().collect();
+    let mut formats: HashSet<String> =
+        captures_of(r"FORMAT\s*=\s*'(\w+)'", &sql).into_iter().collect();
     formats.extend(
         properties
             .iter()
@@ -68,8 +69,11 @@ pub fn step(
         captures_of("(?<![\\w`\".])([A-Z_]\\w*)\\s*\\(", &body).into_iter().collect();
     called.retain(|name| !NOT_FUNCTIONS.split_whitespace().any(|other| other == name));
     let calls = |names: &str| names.split_whitespace().any(|name| called.contains(name));
-    let joins =
-        plain.split(';').map(|statement| captures_of(r"\b(JOIN)\b", statement).len()).max().unwrap_or(0);
+    let joins = plain
+        .split(';')
+        .map(|statement| captures_of(r"\b(JOIN)\b", statement).len())
+        .max()
+        .unwrap_or(0);
     let topics = case.get("topics").map_or(&[][..], Json::elements).iter().flat_map(Json::members);
     let has_ids = topics
         .into_iter()

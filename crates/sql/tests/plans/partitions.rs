@@ -80,7 +80,8 @@ impl Setup {
                 for id in 0..KEYS {
                     let insert =
                         format!("INSERT INTO {name} VALUES ({id}, {});", (id + round) % KEYS);
-                    let Ok(StatementOutcome::Insert(record)) = engine.execute(&parse(&engine, &insert))
+                    let Ok(StatementOutcome::Insert(record)) =
+                        engine.execute(&parse(&engine, &insert))
                     else {
                         panic!("{insert}");
                     };

@@ -19,7 +19,8 @@ const SOURCES: [(&str, &str, &str, i32); 6] = [
 fn wait_for_rows(sql: &TestServer<'_>, source: &str, expected: usize) {
     let start = Instant::now();
     loop {
-        let response = sql.request("/query", &body(&format!("SELECT * FROM {source};"))).1.to_string();
+        let response =
+            sql.request("/query", &body(&format!("SELECT * FROM {source};"))).1.to_string();
         if response.matches(r#""columns""#).count() == expected {
             return;
         }

@@ -103,7 +103,8 @@ fn recreated_topics_and_new_partitions_are_read_in_full() {
 #[test]
 fn paused_queries_stay_paused_and_queryable_after_a_restart() {
     let cluster = Cluster::start();
-    let mut sql = TestServer::new(&cluster, cluster.config("paused_", "http://127.0.0.1:9", "paused"));
+    let mut sql =
+        TestServer::new(&cluster, cluster.config("paused_", "http://127.0.0.1:9", "paused"));
     sql.run(
         "CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='paused', VALUE_FORMAT='JSON', PARTITIONS=1);
          CREATE TABLE c AS SELECT x, COUNT(*) AS n FROM a GROUP BY x;
@@ -177,7 +178,8 @@ fn existing_command_topic_gets_unlimited_retention() {
             "{start} STREAM a (x INT, {value}) WITH (KAFKA_TOPIC='kept', VALUE_FORMAT='JSON', PARTITIONS=1);"
         );
         let text = ottla_sql::json::text(statement);
-        let (status, response) = sql.request("/ksql", &format!(r#"{{"ksql":{text},{properties}}}"#));
+        let (status, response) =
+            sql.request("/ksql", &format!(r#"{{"ksql":{text},{properties}}}"#));
         assert_eq!(status, 200, "{response}");
     };
     create("CREATE", "`${v}` INT");

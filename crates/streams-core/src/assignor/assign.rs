@@ -123,7 +123,11 @@ pub fn assign_with(
     let context = AssignmentContext {
         tasks,
         stateful: &stateful,
-        owned: states.iter().flat_map(|state| owned_partitions(state)).map(|(key, _)| key).collect(),
+        owned: states
+            .iter()
+            .flat_map(|state| owned_partitions(state))
+            .map(|(key, _)| key)
+            .collect(),
         common: AssignmentInfo {
             partitions_by_host: partitions_by_host(&states, &assigned, ReplicaRole::Active, tasks),
             standby_partitions_by_host: partitions_by_host(

@@ -89,7 +89,9 @@ pub(super) fn assign(
         if let Some(task) =
             chosen.standby_tasks.iter().find(|task| !tasks.tasks[task].is_stateful())
         {
-            return Err(assignment_error(format!("task {task} is stateless and cannot have a standby")));
+            return Err(assignment_error(format!(
+                "task {task} is stateless and cannot have a standby"
+            )));
         }
         clients[index].active.extend(chosen.active_tasks);
         clients[index].standby.extend(chosen.standby_tasks);

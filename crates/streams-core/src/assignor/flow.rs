@@ -122,7 +122,8 @@ mod tests {
     fn brute_force_cost(error: &AssignmentProblem<'_>, chosen: &mut Vec<usize>) -> Option<i64> {
         let tasks = error.groups.len();
         if chosen.len() == tasks {
-            let task_count = |client: usize| chosen.iter().filter(|own| **own == client).count() as i64;
+            let task_count =
+                |client: usize| chosen.iter().filter(|own| **own == client).count() as i64;
             let fits = (0..error.capacities.len()).all(|client| {
                 let groups = error.groups.iter().max().map_or(0, |last| last + 1);
                 task_count(client) <= error.capacities[client]
@@ -133,8 +134,7 @@ mod tests {
                         taken.count() as i64 <= (error.group_capacity)(client, size)
                     })
             });
-            let cost =
-                chosen.iter().enumerate().map(|(task, client)| (error.cost)(task, *client));
+            let cost = chosen.iter().enumerate().map(|(task, client)| (error.cost)(task, *client));
             return fits.then(|| cost.sum());
         }
         let mut best = None;

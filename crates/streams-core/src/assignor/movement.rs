@@ -127,7 +127,8 @@ impl Movements<'_> {
         fits: impl Fn(usize) -> bool,
     ) -> Option<usize> {
         let rank = |candidate: usize| (self.clients[candidate].lag(task), candidate);
-        let better = (0..self.clients.len()).filter(|candidate| rank(*candidate) < rank(client) && fits(*candidate));
+        let better = (0..self.clients.len())
+            .filter(|candidate| rank(*candidate) < rank(client) && fits(*candidate));
         better.min_by_key(|candidate| rank(*candidate))
     }
 

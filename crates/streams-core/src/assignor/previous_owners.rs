@@ -15,7 +15,9 @@ pub(super) fn assign(
     num_standby_replicas: usize,
 ) {
     for task in stateful.iter().chain(stateless) {
-        assign_task(clients, ReplicaRole::Active, *task, |client| client.previous_active.contains(task));
+        assign_task(clients, ReplicaRole::Active, *task, |client| {
+            client.previous_active.contains(task)
+        });
     }
     for task in stateful {
         for _ in 0..num_standby_replicas {
@@ -27,10 +29,17 @@ pub(super) fn assign(
 }
 
 /// Assigns a task to its least loaded previous owner, or else to the least loaded client.
-fn assign_task(clients: &mut [Client], role: ReplicaRole, task: TaskId, was_owner: impl Fn(&Client) -> bool) {
+fn assign_task(
+    clients: &mut [Client],
+    role: ReplicaRole,
+    task: TaskId,
+    was_owner: impl Fn(&Client) -> bool,
+) {
     let mut candidates = Candidates::new(clients, Client::load);
     let chosen = candidates
-        .take(clients, |candidate| !clients[candidate].has_task(task) && was_owner(&clients[candidate]))
+        .take(clients, |candidate| {
+            !clients[candidate].has_task(task) && was_owner(&clients[candidate])
+        })
         .or_else(|| candidates.take(clients, |candidate| !clients[candidate].has_task(task)));
     if let Some(client) = chosen {
         clients[client].tasks_mut(role).insert(task);

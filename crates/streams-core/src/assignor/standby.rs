@@ -21,7 +21,9 @@ pub(super) fn assign(clients: &mut [Client], tasks: &BTreeSet<TaskId>, config: &
     let mut candidates = Candidates::new(clients, Client::load);
     for (task, missing) in missing {
         for _ in 0..missing {
-            let Some(client) = candidates.take(clients, |candidate| !clients[candidate].has_task(task)) else {
+            let Some(client) =
+                candidates.take(clients, |candidate| !clients[candidate].has_task(task))
+            else {
                 break;
             };
             clients[client].standby.insert(task);
@@ -76,7 +78,9 @@ impl<'a> Tags<'a> {
                     client.tags.get(*key).is_some_and(|value| values.contains(value))
                 })
             };
-            let fits = |candidate: usize| !clients[candidate].has_task(task) && !shares_tag(&clients[candidate]);
+            let fits = |candidate: usize| {
+                !clients[candidate].has_task(task) && !shares_tag(&clients[candidate])
+            };
             let Some(client) = candidates.take(clients, fits) else { return };
             clients[client].standby.insert(task);
             used_clients += 1;

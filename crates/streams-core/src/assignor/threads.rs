@@ -70,7 +70,8 @@ impl Threads {
     ) {
         let mut unassigned: BTreeSet<TaskId> = tasks.collect();
         let threads = 0..self.tasks.len();
-        let total = unassigned.len() + threads.clone().map(|thread| self.load(thread)).sum::<usize>();
+        let total =
+            unassigned.len() + threads.clone().map(|thread| self.load(thread)).sum::<usize>();
         let quota = total / self.tasks.len();
         // Tasks stay with their thread until it has its share.
         let mut skipped: BTreeMap<TaskId, usize> = BTreeMap::new();

@@ -122,7 +122,8 @@ impl StreamsConfig {
     pub fn task_assignor(&self) -> Result<Option<TaskAssignorRef>> {
         let key = "task.assignor.class";
         let Some(class) = self.get(key).filter(|_| !self.is_sticky()) else { return Ok(None) };
-        let found = self.assignors.get(class).cloned().ok_or_else(|| class_not_found(key, class))?;
+        let found =
+            self.assignors.get(class).cloned().ok_or_else(|| class_not_found(key, class))?;
         Ok(Some(found))
     }
 

@@ -9,7 +9,7 @@ use super::table::{GlobalTable, Table, TableParts};
 use super::{Consumed, Materialized, PlanRef, TopicSelection};
 use crate::config::StreamsConfig;
 use crate::error::{Error, Result};
-use crate::operators::{ValueGetter, TableSource, TableStore, supply};
+use crate::operators::{TableSource, TableStore, ValueGetter, supply};
 use crate::plan::{GraphNode, Plan, ROOT, SourceTable, Step, TableOrigin};
 use crate::serde::SerdeChoice;
 use crate::store::StoreBuilder;

@@ -12,7 +12,7 @@ use super::{Materialized, PlanRef};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
 use crate::operators::{Aggregate, Fold, PassThrough, TableStore, supply};
-use crate::plan::{AggregateStore, GraphNode, NodeId, Step, SharedFlag, TableOrigin};
+use crate::plan::{AggregateStore, GraphNode, NodeId, SharedFlag, Step, TableOrigin};
 use crate::serde::SerdeRef;
 use crate::topology::OperatorSupplier;
 use crate::windows::EmitStrategy;
@@ -118,15 +118,18 @@ impl CogroupedStream {
                 0 => (Vec::new(), Some(cogroup.spec.clone())),
                 _ => (vec![store_options.name.clone()], None),
             };
-            let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own: own_store });
+            let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own_store });
             node.is_versioned = Some(store_options.is_versioned());
             node.grace = cogroup.grace;
             nodes.push(plan.add(&[parent], node));
             flags.push(sends_old);
         }
         let name = plan.suffixed_or(cogroup.name, "-cogroup-merge", "COGROUPKSTREAM-MERGE-")?;
-        let step =
-            Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
+        let step = Step::Processor {
+            supplier: supply(|| PassThrough),
+            stores: Vec::new(),
+            own_store: None,
+        };
         let node = plan.add(&nodes, GraphNode::new(&name, step));
         drop(plan);
         let store = store_options.name.clone();
@@ -173,7 +176,8 @@ impl WindowedCogroupedStream {
     ) -> Result<Table> {
         let merger = merger_of(&self.windows, merger)?;
         let options = materialized.unwrap_or_default();
-        let store_options = self.streams.plan.get().materialize(options, "COGROUPKSTREAM-AGGREGATE-")?;
+        let store_options =
+            self.streams.plan.get().materialize(options, "COGROUPKSTREAM-AGGREGATE-")?;
         let emit = EmitStrategy::OnWindowUpdate;
         let supplier = |adder: Combiner, sends_old: &SharedFlag| {
             let fold = Fold::Aggregate { initializer: initializer.clone(), adder };

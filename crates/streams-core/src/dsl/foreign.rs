@@ -10,8 +10,11 @@ use super::table::{Table, TableParts};
 use super::{Materialized, TopicChoice, TopicSelection};
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper};
-use crate::operators::{SubscriptionJoin, SubscriptionStore, SubscriberNotifier, SubscriptionReceiver, ResponseResolver, SubscriptionSender, supply};
-use crate::plan::{GraphNode, NodeId, Plan, ROOT, SourceTable, Step, SharedFlag, TableOrigin};
+use crate::operators::{
+    ResponseResolver, SubscriberNotifier, SubscriptionJoin, SubscriptionReceiver,
+    SubscriptionSender, SubscriptionStore, supply,
+};
+use crate::plan::{GraphNode, NodeId, Plan, ROOT, SharedFlag, SourceTable, Step, TableOrigin};
 use crate::serde::{Basic, LazySerde, SerdeChoice, response_serde, subscription_serde};
 use crate::store::{StoreSpec, Stores};
 use crate::task::{StoreRef, StreamPartitioner};
@@ -124,7 +127,10 @@ impl Join<'_> {
         supplier: OperatorSupplier,
         stores: Vec<String>,
     ) -> NodeId {
-        plan.add(&[parent], GraphNode::new(name, Step::Processor { supplier, stores, own: None }))
+        plan.add(
+            &[parent],
+            GraphNode::new(name, Step::Processor { supplier, stores, own_store: None }),
+        )
     }
 
     /// Adds the node that sends subscriptions for the left table's rows.
@@ -169,7 +175,12 @@ impl Join<'_> {
     }
 
     /// Adds the nodes that send responses, both to new subscriptions and when a right row changes.
-    fn add_responders(&self, plan: &mut Plan, received: NodeId, value: SerdeChoice) -> Result<[NodeId; 2]> {
+    fn add_responders(
+        &self,
+        plan: &mut Plan,
+        received: NodeId,
+        value: SerdeChoice,
+    ) -> Result<[NodeId; 2]> {
         let store = self.node_name(plan, "-subscription-store", STORE)?;
         let supplier = Stores::persistent_timestamped_key_value_store(&store);
         let mut spec = StoreSpec::new(supplier, Some(Bytes::serde()), None);
@@ -193,7 +204,8 @@ impl Join<'_> {
         let name = self.node_name(plan, "-foreign-join-subscription", PROCESSOR)?;
         let has_history = SharedFlag::default();
         let history = has_history.clone();
-        let supplier = supply(move || SubscriberNotifier { rows: rows.clone(), has_history: history.clone() });
+        let supplier =
+            supply(move || SubscriberNotifier { rows: rows.clone(), has_history: history.clone() });
         let notify = Self::add_step(plan, self.right.node, &name, supplier, vec![store]);
         plan.node_mut(notify).versioned_flags.push((None, has_history));
         Ok([joined, notify])

@@ -4,15 +4,15 @@ use std::cell::Cell;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-use super::repartition::repartition;
 use super::named_store::NamedStore;
+use super::repartition::repartition;
 use super::stream::Stream;
 use super::table::{Table, TableParts};
 use super::{Grouped, Materialized};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
 use crate::operators::{Aggregate, Fold, TableStore, supply};
-use crate::plan::{AggregateStore, GraphNode, NodeId, Plan, Step, SharedFlag, TableOrigin};
+use crate::plan::{AggregateStore, GraphNode, NodeId, Plan, SharedFlag, Step, TableOrigin};
 use crate::serde::{Basic, SerdeRef};
 use crate::store::StoreSpec;
 use crate::topology::OperatorSupplier;
@@ -126,8 +126,11 @@ impl GroupedStream {
     pub(super) fn build(&self, store_options: &NamedStore, parts: AggregateParts) -> Result<Table> {
         let mut plan = self.stream.plan.get();
         let (parent, source) = self.repartition(&mut plan, &store_options.name);
-        let step =
-            Step::Processor { supplier: parts.supplier, stores: Vec::new(), own: Some(parts.spec) };
+        let step = Step::Processor {
+            supplier: parts.supplier,
+            stores: Vec::new(),
+            own_store: Some(parts.spec),
+        };
         let mut node = GraphNode::new(&parts.name, step);
         node.is_versioned = Some(store_options.is_versioned());
         node.grace = parts.grace;

@@ -9,7 +9,7 @@ use super::{Grouped, Materialized, PlanRef};
 use crate::error::Result;
 use crate::functions::{Combiner, Initializer};
 use crate::operators::{TableAggregate, TableFold, TableStore, supply};
-use crate::plan::{AggregateStore, GraphNode, NodeId, Repartition, Step, SharedFlag, TableOrigin};
+use crate::plan::{AggregateStore, GraphNode, NodeId, Repartition, SharedFlag, Step, TableOrigin};
 use crate::serde::{Basic, SerdeChoice, change_serde};
 
 /// A table whose rows are grouped by a new key.
@@ -61,7 +61,8 @@ impl GroupedTable {
         prefix: &str,
     ) -> Result<Table> {
         let mut plan = self.plan.get();
-        let mut store_options = plan.materialize(materialized.unwrap_or_default(), "KTABLE-AGGREGATE-")?;
+        let mut store_options =
+            plan.materialize(materialized.unwrap_or_default(), "KTABLE-AGGREGATE-")?;
         let value = match &refold {
             TableFold::Count => Some(i64::serde()),
             TableFold::Reduce { .. } => self.options.value_serde.clone(),
@@ -87,7 +88,8 @@ impl GroupedTable {
             fold: refold.clone(),
         });
         let own_store = Some(store_options.row_store());
-        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own: own_store });
+        let mut node =
+            GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own_store });
         node.is_versioned = Some(store_options.is_versioned());
         let node = plan.add(&[parent], node);
         drop(plan);

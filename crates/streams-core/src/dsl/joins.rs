@@ -77,7 +77,7 @@ impl Stream {
         });
         let step = match options.grace_period {
             Some(grace) => Step::BufferedJoin { supplier, stores, buffer, grace },
-            None => Step::Processor { supplier, stores, own: None },
+            None => Step::Processor { supplier, stores, own_store: None },
         };
         let mut node = GraphNode::new(&name, step);
         node.accepts_null_keys = is_left;
@@ -127,7 +127,7 @@ impl Stream {
             selector: Some(selector.clone()),
             buffer: None,
         });
-        let step = Step::Processor { supplier, stores: Vec::new(), own: None };
+        let step = Step::Processor { supplier, stores: Vec::new(), own_store: None };
         let mut node = GraphNode::new(&name, step);
         node.accepts_null_keys = is_left;
         let node = plan.add(&[self.node], node);

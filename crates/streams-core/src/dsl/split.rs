@@ -30,7 +30,7 @@ impl Stream {
             let (branches, default) = known.lock().unwrap_or_else(PoisonError::into_inner).clone();
             Branch { branches, default }
         });
-        let step = Step::Processor { supplier, stores: Vec::new(), own: None };
+        let step = Step::Processor { supplier, stores: Vec::new(), own_store: None };
         let node = plan.add(&[self.node], GraphNode::new(&name, step));
         Ok(BranchedStream { source: self.clone(), name, node, branches })
     }
@@ -62,8 +62,11 @@ impl BranchedStream {
             None => format!("{}{index}", self.name),
         };
         plan.new_name(&name);
-        let step =
-            Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
+        let step = Step::Processor {
+            supplier: supply(|| PassThrough),
+            stores: Vec::new(),
+            own_store: None,
+        };
         let node = plan.add(&[self.node], GraphNode::new(&name, step));
         Ok(self.source.child(name, node))
     }

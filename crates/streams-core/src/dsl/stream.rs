@@ -92,7 +92,7 @@ impl Stream {
     ) -> Result<Self> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, prefix)?;
-        let step = Step::Processor { supplier, stores: Vec::new(), own: None };
+        let step = Step::Processor { supplier, stores: Vec::new(), own_store: None };
         let mut node = GraphNode::new(&name, step);
         change(&mut node);
         let node = plan.add(&[self.node], node);
@@ -194,8 +194,11 @@ impl Stream {
     pub fn merge(&self, other: &Self, name: Option<&str>) -> Result<Self> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, "KSTREAM-MERGE-")?;
-        let step =
-            Step::Processor { supplier: supply(|| PassThrough), stores: Vec::new(), own: None };
+        let step = Step::Processor {
+            supplier: supply(|| PassThrough),
+            stores: Vec::new(),
+            own_store: None,
+        };
         let mut node = GraphNode::new(&name, step);
         node.is_merge = true;
         let node = plan.add(&[self.node, other.node], node);
@@ -305,7 +308,8 @@ impl Stream {
         stores: &[&str],
         name: Option<&str>,
     ) -> Result<Self> {
-        let stream = self.processor(name, "KSTREAM-PROCESSOR-", operator_supplier(supplier), stores)?;
+        let stream =
+            self.processor(name, "KSTREAM-PROCESSOR-", operator_supplier(supplier), stores)?;
         Ok(stream.rekeyed().without_value_serde())
     }
 
@@ -344,7 +348,7 @@ impl Stream {
             None => plan.new_name(prefix),
         };
         let stores = stores.iter().map(|store| (*store).to_owned()).collect();
-        let node = GraphNode::new(&name, Step::Processor { supplier, stores, own: None });
+        let node = GraphNode::new(&name, Step::Processor { supplier, stores, own_store: None });
         let node = plan.add(&[self.node], node);
         Ok(self.child(name, node))
     }

@@ -7,12 +7,14 @@ use super::stream::Stream;
 use crate::error::{Error, Result};
 use crate::functions::Combiner;
 use crate::operators::{
-    JoinKind, JoinSide, JoinWindow, OuterStore, PassThrough, SelfJoin, TimeTracker, StreamJoin,
+    JoinKind, JoinSide, JoinWindow, OuterStore, PassThrough, SelfJoin, StreamJoin, TimeTracker,
     supply,
 };
 use crate::plan::{GraphNode, JoinedStreams, Plan, Step};
 use crate::serde::{LazySerde, SerdeChoice, SerdeRef};
-use crate::store::{KeyLayout, StoreShape, Side, StoreSpec, StoreSupplier, Stores, segment_interval};
+use crate::store::{
+    KeyLayout, Side, StoreShape, StoreSpec, StoreSupplier, Stores, segment_interval,
+};
 use crate::task::StoreRef;
 use crate::topology::OperatorSupplier;
 use crate::windows::JoinWindows;
@@ -87,7 +89,7 @@ impl Stream {
         };
         for (index, stream) in [&this, &other].into_iter().enumerate() {
             let supplier = window_supplier(&stores[index]);
-            let step = Step::Processor { supplier, stores: Vec::new(), own: None };
+            let step = Step::Processor { supplier, stores: Vec::new(), own_store: None };
             plan.add(&[stream.node], GraphNode::new(&names.windows[index], step));
         }
         let (left, right) = join.sides(&stores, outer.as_ref());

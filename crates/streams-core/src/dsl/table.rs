@@ -10,9 +10,9 @@ use super::{Grouped, Materialized, PlanRef, Suppressed};
 use crate::error::{Error, Result};
 use crate::functions::{Mapper, PairMapper, Predicate, RowMapper};
 use crate::operators::{
-    ValueGetter, Regroup, RowStep, Suppress, TableRows, TableStore, ToStream, supply,
+    Regroup, RowStep, Suppress, TableRows, TableStore, ToStream, ValueGetter, supply,
 };
-use crate::plan::{GraphNode, NodeId, Step, SharedFlag, TableOrigin};
+use crate::plan::{GraphNode, NodeId, SharedFlag, Step, TableOrigin};
 use crate::serde::SerdeRef;
 use crate::store::{StoreShape, StoreSpec, StoreSupplier};
 use crate::task::StreamPartitioner;
@@ -140,8 +140,12 @@ impl Table {
     ) -> Result<Self> {
         let mut plan = self.plan.get();
         let is_filter = matches!(step, RowStep::Filter(..));
-        let store_options = materialized.map(|options| plan.materialize(options, prefix)).transpose()?;
-        let options = store_options.as_ref().map(|store_options| store_options.options.clone()).unwrap_or_default();
+        let store_options =
+            materialized.map(|options| plan.materialize(options, prefix)).transpose()?;
+        let options = store_options
+            .as_ref()
+            .map(|store_options| store_options.options.clone())
+            .unwrap_or_default();
         let is_versioned = store_options.as_ref().map(NamedStore::is_versioned);
         let store_options = store_options.filter(|store_options| store_options.is_queryable);
         let name = plan.name_or(name, prefix)?;
@@ -167,7 +171,7 @@ impl Table {
             RowStep::Transform { stores, .. } => stores.clone(),
             _ => Vec::new(),
         };
-        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own: own_store });
+        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores, own_store });
         node.is_versioned = is_versioned;
         if is_filter {
             node.versioned_flags.push((None, has_history));
@@ -191,7 +195,8 @@ impl Table {
     pub fn to_stream(&self, name: Option<&str>) -> Result<Stream> {
         let mut plan = self.plan.get();
         let name = plan.name_or(name, "KTABLE-TOSTREAM-")?;
-        let step = Step::Processor { supplier: supply(|| ToStream), stores: Vec::new(), own: None };
+        let step =
+            Step::Processor { supplier: supply(|| ToStream), stores: Vec::new(), own_store: None };
         let node = plan.add(&[self.node], GraphNode::new(&name, step));
         drop(plan);
         Ok(Stream::new(
@@ -218,7 +223,7 @@ impl Table {
         let flag = has_history.clone();
         let supplier =
             supply(move || Regroup { selector: selector.clone(), has_history: flag.clone() });
-        let step = Step::Processor { supplier, stores: Vec::new(), own: None };
+        let step = Step::Processor { supplier, stores: Vec::new(), own_store: None };
         let mut node = GraphNode::new(&name, step);
         node.versioned_flags.push((None, has_history));
         let node = plan.add(&[self.node], node);
@@ -250,7 +255,8 @@ impl Table {
         let supplier = supply(move || Suppress::new(&buffer, wait, is_final, limits));
         let shape = StoreSupplier::new(&store, StoreShape::Suppress);
         let own_store = Some(StoreSpec::new(shape, self.key.clone(), self.value.clone()));
-        let mut node = GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own: own_store });
+        let mut node =
+            GraphNode::new(&name, Step::Processor { supplier, stores: Vec::new(), own_store });
         node.is_versioned = Some(false);
         node.is_suppress = true;
         let node = plan.add(&[self.node], node);

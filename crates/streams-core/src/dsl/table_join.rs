@@ -7,7 +7,7 @@ use super::table::{Table, TableParts};
 use crate::error::Result;
 use crate::functions::Combiner;
 use crate::operators::{JoinKind, MergeJoin, TableJoin, TableStore, supply};
-use crate::plan::{GraphNode, JoinedTables, Step, SharedFlag, TableOrigin};
+use crate::plan::{GraphNode, JoinedTables, SharedFlag, Step, TableOrigin};
 use crate::topology::OperatorSupplier;
 
 impl Table {
@@ -92,7 +92,8 @@ impl Table {
             own_store: store_options.as_ref().map(|store_options| store_options.row_store()),
         };
         let mut node = GraphNode::new(&merge_name, Step::TableJoin(Box::new(join)));
-        node.is_versioned = Some(store_options.as_ref().is_some_and(|store_options| store_options.is_versioned()));
+        node.is_versioned =
+            Some(store_options.as_ref().is_some_and(|store_options| store_options.is_versioned()));
         let parents = [self, other].map(|table| Some(plan.node(table.node).name.clone()));
         node.versioned_flags.extend(parents.into_iter().zip(histories));
         let node = plan.add(&[self.node, other.node], node);

@@ -90,7 +90,9 @@ impl WindowedStream {
             plan.skip_store_name(materialized.as_ref(), "KSTREAM-AGGREGATE-");
         }
         let merger: Combiner = Arc::new(|_, left, right| match (left, right) {
-            (Some(left), Some(right)) => Ok(Some(Value::new(left.cast::<i64>()? + right.cast::<i64>()?))),
+            (Some(left), Some(right)) => {
+                Ok(Some(Value::new(left.cast::<i64>()? + right.cast::<i64>()?)))
+            }
             _ => Err(Error::new(ErrorKind::NullPointer, "there is no count to add to")),
         });
         self.aggregate_by(Fold::Count, merger, materialized, name, "KSTREAM-AGGREGATE-")
@@ -139,7 +141,13 @@ impl WindowedStream {
         let sends_old = SharedFlag::default();
         let parts = AggregateParts {
             name,
-            supplier: self.windows.supplier(fold, merger, &store_options.name, self.emit, &sends_old),
+            supplier: self.windows.supplier(
+                fold,
+                merger,
+                &store_options.name,
+                self.emit,
+                &sends_old,
+            ),
             kind: self.windows.store_kind(),
             sends_old,
             spec: self.windows.store(&store_options, self.emit)?,
@@ -194,7 +202,11 @@ impl AnyWindows {
         }
     }
 
-    pub(super) fn store(&self, store_options: &NamedStore, emit: EmitStrategy) -> Result<StoreSpec> {
+    pub(super) fn store(
+        &self,
+        store_options: &NamedStore,
+        emit: EmitStrategy,
+    ) -> Result<StoreSpec> {
         match self {
             Self::Fixed(windows) => store_options.window_store(windows, emit),
             Self::Sliding(windows) => store_options.sliding_store(windows, emit),

@@ -18,15 +18,18 @@ mod windowed;
 
 pub(crate) use aggregate::{Aggregate, Fold};
 pub(crate) use branch::Branch;
-pub(crate) use foreign::{SubscriptionJoin, SubscriptionStore, SubscriberNotifier, SubscriptionReceiver, ResponseResolver, SubscriptionSender};
-pub(crate) use getter::{ValueGetter, JoinKind, RowStep};
-pub(crate) use reaggregate::{TableAggregate, TableFold, Regroup};
+pub(crate) use foreign::{
+    ResponseResolver, SubscriberNotifier, SubscriptionJoin, SubscriptionReceiver,
+    SubscriptionSender, SubscriptionStore,
+};
+pub(crate) use getter::{JoinKind, RowStep, ValueGetter};
+pub(crate) use reaggregate::{Regroup, TableAggregate, TableFold};
 pub(crate) use session::SessionAggregate;
 pub(crate) use sliding::SlidingAggregate;
 pub(crate) use stateless::{
     Filter, FlatMap, FlatMapValues, ForEach, Map, MapValues, PassThrough, ToStream,
 };
-pub(crate) use stream_join::{JoinSide, JoinWindow, OuterStore, SelfJoin, TimeTracker, StreamJoin};
+pub(crate) use stream_join::{JoinSide, JoinWindow, OuterStore, SelfJoin, StreamJoin, TimeTracker};
 pub(crate) use suppress::Suppress;
 pub(crate) use table_join::{MergeJoin, StreamTableJoin, TableJoin};
 pub(crate) use table_rows::TableRows;

@@ -288,10 +288,14 @@ impl Operator for SelfJoin {
         } else {
             None
         };
-        for (timestamp, other) in self.matching_records(context, key, time - before, time + after)? {
+        for (timestamp, other) in
+            self.matching_records(context, key, time - before, time + after)?
+        {
             context.forward(joined(value, &other, timestamp.max(time))?)?;
         }
-        for (timestamp, other) in self.matching_records(context, key, time - after, time + before)? {
+        for (timestamp, other) in
+            self.matching_records(context, key, time - after, time + before)?
+        {
             if timestamp > time
                 && let Some(own) = own.take()
             {

@@ -22,7 +22,13 @@ pub(crate) struct Suppress {
 
 impl Suppress {
     pub fn new(store: &str, wait: i64, is_final: bool, limits: crate::dsl::BufferConfig) -> Self {
-        Self { buffer: StoreRef::new(store), wait, is_final, limits, observed_time: TimeCell::new(-1) }
+        Self {
+            buffer: StoreRef::new(store),
+            wait,
+            is_final,
+            limits,
+            observed_time: TimeCell::new(-1),
+        }
     }
 
     fn emit(&self, context: &mut ProcessorContext<'_>, buffered: Buffered) -> Result<()> {

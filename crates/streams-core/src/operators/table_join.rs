@@ -1,7 +1,7 @@
 //! The operators for stream-table and table-table joins.
 
 use super::drop_record;
-use super::getter::{ValueGetter, JoinKind};
+use super::getter::{JoinKind, ValueGetter};
 use super::table_store::TableStore;
 use crate::error::{Error, Result};
 use crate::functions::{Combiner, Mapper};

@@ -121,7 +121,11 @@ impl Emitter {
     }
 
     /// If a check for closed windows is due, returns the close time of the last emit.
-    pub fn last_close_if_due(&self, context: &ProcessorContext<'_>, close_time: i64) -> Option<i64> {
+    pub fn last_close_if_due(
+        &self,
+        context: &ProcessorContext<'_>,
+        close_time: i64,
+    ) -> Option<i64> {
         let now = context.current_system_time_ms();
         if self.strategy == EmitStrategy::OnWindowUpdate || now < self.next.get() {
             return None;

@@ -2,12 +2,12 @@
 
 mod graph;
 mod merge;
-mod optimise;
+mod optimize;
 mod table;
 mod write;
 
 pub(crate) use graph::{GraphNode, NodeId, ROOT};
-pub(crate) use table::{AggregateStore, SourceTable, SharedFlag, TableOrigin};
+pub(crate) use table::{AggregateStore, SharedFlag, SourceTable, TableOrigin};
 pub(crate) use write::{JoinedStreams, JoinedTables, Repartition, Step};
 
 use std::collections::HashSet;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::functions::Combiner;
-use crate::operators::{ValueGetter, JoinKind, RowStep};
+use crate::operators::{JoinKind, RowStep, ValueGetter};
 use crate::task::StoreRef;
 
 /// A shared flag that a later step can set on an earlier step before the topology is built.

@@ -61,8 +61,10 @@ impl Serde for ChangeSerde {
             NEW_ONLY => (read(rest)?, None),
             BOTH => {
                 let (length, index) = get_varint(&rest).ok_or_else(invalid)?;
-                let end =
-                    index.checked_add(length).filter(|end| *end <= rest.len()).ok_or_else(invalid)?;
+                let end = index
+                    .checked_add(length)
+                    .filter(|end| *end <= rest.len())
+                    .ok_or_else(invalid)?;
                 (read(rest.slice(index..end))?, read(rest.slice(end..))?)
             }
             _ => return Err(invalid()),

@@ -6,10 +6,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::builder::StoreShape;
 use super::cache::{DirtyRow, PendingWrite};
+use super::instance::{FlushListener, StoreInstance};
 use super::layout::{EntryKey, EntryRef, KeyLayout};
 use super::row_value::{RowValue, Stamped};
 use super::rows::{Bounds, is_empty, overlay};
-use super::instance::{FlushListener, StoreInstance};
 use crate::error::Result;
 use crate::gate::{LeavingRecord, dropped_record_error};
 use crate::record::{Headers, Record, RecordContext, check_timestamp};
@@ -139,7 +139,8 @@ impl ProcessorContext<'_> {
                 let key = is_needed.then(|| key.clone());
                 // An extended session is deleted and then put under a new key. Skip eviction so
                 // that both are flushed together.
-                let is_growing = value.is_none() && matches!(slot.shape, StoreShape::Session { .. });
+                let is_growing =
+                    value.is_none() && matches!(slot.shape, StoreShape::Session { .. });
                 cache.put(store_key, value, Some(PendingWrite { context, key }));
                 if is_growing { Ok(()) } else { self.evict_to_limit(store) }
             }

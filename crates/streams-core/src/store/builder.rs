@@ -43,7 +43,9 @@ impl StoreShape {
     pub fn is_on_disk(self) -> bool {
         match self {
             Self::KeyValue { in_memory, .. } => !in_memory,
-            Self::Window { layout, .. } | Self::Session { layout, .. } => layout != KeyLayout::Memory,
+            Self::Window { layout, .. } | Self::Session { layout, .. } => {
+                layout != KeyLayout::Memory
+            }
             Self::Versioned { .. } | Self::Outer => true,
             Self::Suppress | Self::JoinBuffer { .. } => false,
         }

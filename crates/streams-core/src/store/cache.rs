@@ -198,7 +198,8 @@ impl Cache {
     /// Caches a row. The entry is dirty if `write` is set, and clean otherwise.
     pub fn put(&mut self, key: &[u8], value: Option<RowValue>, write: Option<PendingWrite>) {
         let context_size = write.as_ref().map_or(20, |write| write.context.size());
-        let size = key.len() + LINK_BYTES + 1 + value.as_ref().map_or(0, RowValue::len) + context_size;
+        let size =
+            key.len() + LINK_BYTES + 1 + value.as_ref().map_or(0, RowValue::len) + context_size;
         let hash = self.hasher.hash_one(key);
         let index = match self.find(hash, key) {
             Some(index) => {
@@ -384,8 +385,9 @@ impl Cache {
         &self,
         range: impl RangeBounds<Bytes>,
     ) -> impl DoubleEndedIterator<Item = (&Bytes, Option<&RowValue>)> {
-        let copied =
-            || self.indexes.iter().map(|index| (self.entries[*index].key.clone(), *index)).collect();
+        let copied = || {
+            self.indexes.iter().map(|index| (self.entries[*index].key.clone(), *index)).collect()
+        };
         let rows = self.ordered.get_or_init(copied).range(range);
         rows.map(|(key, index)| (key, self.entries[*index].value.as_ref()))
     }

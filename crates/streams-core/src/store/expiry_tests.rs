@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::builder::{StoreShape, StoreSpec};
+use super::instance::StoreInstance;
 use super::layout::EntryKey;
 use super::rows::StoredRows as _;
-use super::instance::StoreInstance;
 use super::test_disk::Disk;
 use super::{StoreSupplier, Stores};
 use crate::serde::Basic;
@@ -70,7 +70,9 @@ fn expired_versions_of_idle_keys_are_deleted() {
         for (time, value) in [(time, Some(Bytes::from_static(b"v"))), (time - 1000, None)] {
             let key = Bytes::copy_from_slice(&time.to_be_bytes());
             let observed_time = slot.rows.observed_time;
-            slot.rows.put_version(&key, value, observed_time, observed_time - retention).expect("written");
+            slot.rows
+                .put_version(&key, value, observed_time, observed_time - retention)
+                .expect("written");
         }
     });
     // Three commits' worth of values and tombstones are live.

@@ -93,7 +93,8 @@ impl StoreInstance {
     pub fn advance_position(&mut self, record: &RecordMetadata) {
         let Some(topic) = &record.topic else { return };
         // A linear search is enough: there are few partitions, and the entry usually exists.
-        let mut known = self.position.iter_mut().filter(|((_, partition), _)| *partition == record.partition);
+        let mut known =
+            self.position.iter_mut().filter(|((_, partition), _)| *partition == record.partition);
         match known.find(|((known, _), _)| Arc::ptr_eq(known, topic) || known == topic) {
             Some((_, offset)) => *offset = record.offset.max(*offset),
             None => {
@@ -105,9 +106,8 @@ impl StoreInstance {
     /// Returns the layout and retention of a window or session store.
     pub fn windows(&self) -> Option<(KeyLayout, i64)> {
         match self.shape {
-            StoreShape::Window { retention, layout, .. } | StoreShape::Session { retention, layout } => {
-                Some((layout, retention))
-            }
+            StoreShape::Window { retention, layout, .. }
+            | StoreShape::Session { retention, layout } => Some((layout, retention)),
             _ => None,
         }
     }

@@ -63,7 +63,8 @@ impl ProcessorContext<'_> {
     pub(crate) fn take_due_record(&mut self, store: usize) -> Option<(Record, RecordContext)> {
         let slot = self.slot(store);
         let StoreShape::JoinBuffer { grace } = slot.shape else { return None };
-        let end = Bytes::copy_from_slice(&time_prefix((slot.rows.observed_time - grace + 1).max(0)));
+        let end =
+            Bytes::copy_from_slice(&time_prefix((slot.rows.observed_time - grace + 1).max(0)));
         let due = slot.join_buffer.range::<Bytes, _>((Bound::Unbounded, Bound::Excluded(&end)));
         let store_key = due.map(|(store_key, _)| store_key.clone()).next()?;
         slot.rows.set(&store_key, None);

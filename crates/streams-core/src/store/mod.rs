@@ -11,7 +11,8 @@ mod cached_rows_tests;
 mod changes;
 #[cfg(test)]
 mod expiry_tests;
-mod held;
+mod instance;
+mod join_buffer;
 mod key_value;
 mod layout;
 mod outer;
@@ -19,7 +20,6 @@ mod restore;
 mod row_value;
 mod rows;
 mod session;
-mod slot;
 #[cfg(test)]
 pub(crate) mod test_disk;
 mod versioned;
@@ -27,15 +27,15 @@ mod window;
 
 pub use batch::Cursor;
 pub(crate) use buffer::Buffered;
-pub(crate) use builder::{StoreShape, StoreSpec, segment_interval};
 pub use builder::{StoreBuilder, StoreSupplier, Stores};
+pub(crate) use builder::{StoreShape, StoreSpec, segment_interval};
+pub use instance::Position;
+pub(crate) use instance::{FlushListener, StoreInstance};
 pub use key_value::KeyValueStore;
 pub(crate) use layout::KeyLayout;
 pub(crate) use outer::{OuterEntry, Side};
 pub use rows::{Bounds, RowChange, StoredRange, StoredRows};
 pub use session::SessionStore;
-pub use instance::Position;
-pub(crate) use instance::{FlushListener, StoreInstance};
 pub(crate) use versioned::{NOT_PUT, VALID_TO_UNDEFINED};
 pub use versioned::{VersionedRecord, VersionedStore};
 pub use window::WindowStore;

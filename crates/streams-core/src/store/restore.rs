@@ -4,9 +4,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::buffer::{Update, VERSION};
 use super::builder::StoreShape;
+use super::instance::StoreInstance;
 use super::join_buffer::BufferedRecord;
 use super::layout::EntryKey;
-use super::instance::StoreInstance;
 use crate::error::{Error, ErrorKind, Result};
 use crate::record::{Header, Headers, Record, RecordContext, RecordMetadata};
 use crate::task::InputRecord;
@@ -97,9 +97,11 @@ impl StoreInstance {
         let value =
             value.map(|value| self.value.deserialize(&self.serde_topic, value)).transpose()?;
         let headers = update.context.headers.clone();
-        let record = Record { key: Some(self.deserialize_key(&key.slice(9..))?), value, timestamp, headers };
+        let record =
+            Record { key: Some(self.deserialize_key(&key.slice(9..))?), value, timestamp, headers };
         self.rows.set(store_key, update.new);
-        self.join_buffer.insert(store_key.clone(), BufferedRecord { record, context: update.context });
+        self.join_buffer
+            .insert(store_key.clone(), BufferedRecord { record, context: update.context });
         Ok(())
     }
 

@@ -125,7 +125,8 @@ impl Rows {
 
     /// Returns the timestamp of the version that supersedes the version at a store key.
     fn next_version(&self, key: &Bytes, store_key: &Bytes) -> Result<Option<i64>> {
-        let newer = (Bound::Included(version_key(key, i64::MAX)), Bound::Excluded(store_key.clone()));
+        let newer =
+            (Bound::Included(version_key(key, i64::MAX)), Bound::Excluded(store_key.clone()));
         let last = self.range(newer).last().transpose()?;
         Ok(last.map(|(store_key, _)| version_timestamp(&store_key)))
     }

@@ -66,8 +66,9 @@ impl WindowStore<'_, '_> {
         let layout = self.shape()?.layout;
         let mut store_key = self.context.take_key_buffer();
         let slot = self.context.slot(self.id);
-        layout
-            .write(&mut store_key, window_start, slot.rows.sequence, |out| slot.write_key(key, out))?;
+        layout.write(&mut store_key, window_start, slot.rows.sequence, |out| {
+            slot.write_key(key, out)
+        })?;
         Ok(store_key)
     }
 

@@ -173,7 +173,11 @@ impl ProcessorContext<'_> {
 
     /// Calls an exception handler and queues its dead-letter records. Returns true to resume. Fails
     /// if a dead-letter record has an invalid timestamp.
-    pub(crate) fn call_handler(&mut self, handler: &dyn ErrorHandler, error: &Error) -> Result<bool> {
+    pub(crate) fn call_handler(
+        &mut self,
+        handler: &dyn ErrorHandler,
+        error: &Error,
+    ) -> Result<bool> {
         let context = self.record_context();
         let raw = context.raw.as_deref().cloned().unwrap_or_default();
         let response = handler.handle(&Failure {
@@ -186,7 +190,8 @@ impl ProcessorContext<'_> {
             raw_value: raw.value,
             dead_letter_topic: self.state.settings.dead_letter_topic.clone(),
         });
-        let mut times = response.dead_letters.iter().filter_map(|dead_letter| dead_letter.timestamp);
+        let mut times =
+            response.dead_letters.iter().filter_map(|dead_letter| dead_letter.timestamp);
         times.try_for_each(check_timestamp)?;
         // Global store updates never produce records.
         if !self.state.is_global {

@@ -10,7 +10,7 @@ use super::node::{Node, NodeRole};
 use super::sink::ProducerRecord;
 use crate::metrics::{Meter, Metric, number};
 use crate::record::RecordContext;
-use crate::store::{KeyLayout, StoreShape, StoreInstance};
+use crate::store::{KeyLayout, StoreInstance, StoreShape};
 
 /// A monotonic clock for measuring latency.
 pub type Stopwatch = Arc<dyn Fn() -> Duration + Send + Sync>;
@@ -108,7 +108,13 @@ impl TaskMeters {
     }
 
     /// Updates the meters for a record that a source consumed at `stream_time`.
-    pub fn record_consumed(&mut self, node: usize, record: &RecordContext, stream_time: i64, now: i64) {
+    pub fn record_consumed(
+        &mut self,
+        node: usize,
+        record: &RecordContext,
+        stream_time: i64,
+        now: i64,
+    ) {
         if self.stopwatch.is_some() {
             self.lateness.record(signed((stream_time - record.timestamp).max(0)), now);
             self.nodes[node].processed.record(0.0, now);
@@ -152,7 +158,12 @@ impl ProcessorContext<'_> {
     }
 
     /// Records the latency of a store operation that was started with [`start_timer`](Self::start_timer).
-    pub(crate) fn record_latency(&mut self, store: usize, operation: Operation, started_at: Option<Duration>) {
+    pub(crate) fn record_latency(
+        &mut self,
+        store: usize,
+        operation: Operation,
+        started_at: Option<Duration>,
+    ) {
         let (Some(started_at), Some(now)) = (started_at, self.start_timer()) else { return };
         let elapsed = (now - started_at).as_secs_f64() * 1e9;
         let time = self.state.wall_clock;
@@ -280,9 +291,10 @@ fn scope(shape: StoreShape) -> &'static str {
         StoreShape::Window { .. } => "rocksdb-window-state-id",
         StoreShape::Session { .. } => "rocksdb-session-state-id",
         StoreShape::Suppress => "in-memory-suppression-state-id",
-        StoreShape::KeyValue { .. } | StoreShape::Versioned { .. } | StoreShape::JoinBuffer { .. } | StoreShape::Outer => {
-            "rocksdb-state-id"
-        }
+        StoreShape::KeyValue { .. }
+        | StoreShape::Versioned { .. }
+        | StoreShape::JoinBuffer { .. }
+        | StoreShape::Outer => "rocksdb-state-id",
     }
 }
 

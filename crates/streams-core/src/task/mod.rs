@@ -28,7 +28,8 @@ pub(crate) use meters::Operation;
 pub use meters::Stopwatch;
 pub use node::{FixedKeyProcessor, FixedKeyRecord, Processor};
 pub(crate) use node::{
-    Node, Operator, NodeRole, SinkNode, SourceNode, SourceTopics, UserFixedKeyProcessor, UserProcessor,
+    Node, NodeRole, Operator, SinkNode, SourceNode, SourceTopics, UserFixedKeyProcessor,
+    UserProcessor,
 };
 pub use punctuation::{Cancellable, PunctuationType, Punctuator};
 pub use queue::InputRecord;

@@ -176,17 +176,25 @@ pub(super) fn read(
     let ConsumedRecord { key, value, .. } = consumed;
     let headers = record.headers.clone();
     let context = RecordContext { timestamp, ..record };
-    Ok(ReadOutcome::Read(DecodedRecord { record: Record { key, value, timestamp, headers }, context }))
+    Ok(ReadOutcome::Read(DecodedRecord {
+        record: Record { key, value, timestamp, headers },
+        context,
+    }))
 }
 
 /// Passes a corrupt record to the deserialization exception handler.
-fn handle_corrupt_record(context: &mut ProcessorContext<'_>, record: RecordContext, error: Error) -> Result<()> {
+fn handle_corrupt_record(
+    context: &mut ProcessorContext<'_>,
+    record: RecordContext,
+    error: Error,
+) -> Result<()> {
     let last = context.state.record.replace(record);
     let handler = context.state.settings.deserialization.clone();
     let resumes = context.call_handler(&*handler, &error);
     context.state.record = last;
     let resumes = resumes.map_err(|rejection| {
-        Error::streams("Fatal user code error in deserialization error callback").caused_by(rejection)
+        Error::streams("Fatal user code error in deserialization error callback")
+            .caused_by(rejection)
     });
     if resumes? {
         context.state.dropped += 1;

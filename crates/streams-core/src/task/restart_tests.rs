@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_sim::{SimRng, SeedGuard};
+use ottla_sim::{SeedGuard, SimRng};
 
 use super::{InputRecord, ProducerRecord, PunctuationType, Task};
 use crate::topology::TaskOptions;

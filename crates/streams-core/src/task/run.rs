@@ -9,7 +9,7 @@ use super::heap::TimeHeap;
 use super::meters::{MetricsReader, Stopwatch};
 use super::node::{Node, NodeRole, SourceNode, SourceTopics};
 use super::punctuation::PunctuationType;
-use super::queue::{self, Head, InputRecord, ReadOutcome, RecordQueue, DecodedRecord};
+use super::queue::{self, DecodedRecord, Head, InputRecord, ReadOutcome, RecordQueue};
 use super::sink::{PartitionCount, ProducerRecord};
 use super::state::TaskState;
 use crate::error::{Error, ErrorKind, Result};
@@ -378,7 +378,9 @@ impl Task {
         }
         let started_at = self.context().start_timer();
         let now = self.state.wall_clock;
-        if self.state.settings.max_idle_ms >= 0 && self.queues.iter().any(|queue| queue.head.is_none()) {
+        if self.state.settings.max_idle_ms >= 0
+            && self.queues.iter().any(|queue| queue.head.is_none())
+        {
             self.state.meters.enforced.record(0.0, now);
         }
         let Some((_, id)) = self.next.pop() else { return Ok(false) };
@@ -415,12 +417,16 @@ impl Task {
     /// partition.
     fn mark_processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
         match &mut self.last_offset {
-            Some((last, last_partition, offset)) if Arc::ptr_eq(last, &topic) && *last_partition == partition => {
+            Some((last, last_partition, offset))
+                if Arc::ptr_eq(last, &topic) && *last_partition == partition =>
+            {
                 *offset = next;
             }
             last => {
                 let last = last.replace((topic, partition, next));
-                self.offsets.extend(last.map(|(topic, last_partition, offset)| ((topic, last_partition), offset)));
+                self.offsets.extend(
+                    last.map(|(topic, last_partition, offset)| ((topic, last_partition), offset)),
+                );
             }
         }
     }
@@ -462,7 +468,9 @@ impl Task {
             self.state.record = None;
             outcome?;
             let elapsed = match (started_at, self.context().start_timer()) {
-                (Some(started_at), Some(ended_at)) => (ended_at - started_at).as_secs_f64() * 1000.0,
+                (Some(started_at), Some(ended_at)) => {
+                    (ended_at - started_at).as_secs_f64() * 1000.0
+                }
                 _ => 0.0,
             };
             let clock = self.state.wall_clock;

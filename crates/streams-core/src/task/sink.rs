@@ -79,10 +79,12 @@ impl SinkNode {
             context.state.dropped += 1;
             return Ok(());
         }
-        let Some(key) = self.write(context, &topic, record, RecordPart::Key, key, &self.key)? else {
+        let Some(key) = self.write(context, &topic, record, RecordPart::Key, key, &self.key)?
+        else {
             return Ok(());
         };
-        let Some(value) = self.write(context, &topic, record, RecordPart::Value, value, &self.value)?
+        let Some(value) =
+            self.write(context, &topic, record, RecordPart::Value, value, &self.value)?
         else {
             return Ok(());
         };

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 
 use super::meters::TaskMeters;
 use super::punctuation::{PunctuationType, Punctuations};
-use super::sink::{PartitionCount, ProducerRecord, Arena};
+use super::sink::{Arena, PartitionCount, ProducerRecord};
 use crate::config::StreamsConfig;
 use crate::handlers::ErrorHandlerRef;
 use crate::operators::TimeTracker;
@@ -69,7 +69,12 @@ pub(crate) struct TaskState {
 }
 
 impl TaskState {
-    pub fn new(settings: TaskSettings, stores: Vec<StoreInstance>, nodes: usize, wall_clock: i64) -> Self {
+    pub fn new(
+        settings: TaskSettings,
+        stores: Vec<StoreInstance>,
+        nodes: usize,
+        wall_clock: i64,
+    ) -> Self {
         let meters = TaskMeters::new(nodes, stores.len(), wall_clock);
         Self {
             meters,

@@ -56,7 +56,12 @@ impl<K, V> TestRecord<K, V> {
 }
 
 impl<K: Data, V: Data> TestInputTopic<K, V> {
-    pub(super) fn new(run: Rc<RefCell<DriverState>>, topic: &str, key: SerdeRef, value: SerdeRef) -> Self {
+    pub(super) fn new(
+        run: Rc<RefCell<DriverState>>,
+        topic: &str,
+        key: SerdeRef,
+        value: SerdeRef,
+    ) -> Self {
         let time = Cell::new(run.borrow().now);
         Self { run, topic: topic.to_owned(), key, value, time, types: PhantomData }
     }
@@ -88,7 +93,12 @@ impl<K: Data, V: Data> TestInputTopic<K, V> {
 }
 
 impl<K: Data, V: Data> TestOutputTopic<K, V> {
-    pub(super) fn new(run: Rc<RefCell<DriverState>>, topic: &str, key: SerdeRef, value: SerdeRef) -> Self {
+    pub(super) fn new(
+        run: Rc<RefCell<DriverState>>,
+        topic: &str,
+        key: SerdeRef,
+        value: SerdeRef,
+    ) -> Self {
         Self { run, topic: topic.to_owned(), key, value, types: PhantomData }
     }
 

@@ -282,7 +282,8 @@ mod tests {
 
     #[test]
     fn missing_source_topics_are_named() {
-        let error = TaskPlan::new(&two_stages(), &counts(&[])).expect_err("the source topic is missing");
+        let error =
+            TaskPlan::new(&two_stages(), &counts(&[])).expect_err("the source topic is missing");
         assert_eq!(error.kind(), ErrorKind::MissingSourceTopic);
         assert!(error.message().contains("in"), "{error}");
     }
@@ -294,14 +295,15 @@ mod tests {
             copartitioned: vec![names(&["a", "b"])],
             ..SubtopologyTopics::default()
         };
-        let error =
-            TaskPlan::new(&[join.clone()], &counts(&[("a", 2), ("b", 3)])).expect_err("the partition counts differ");
+        let error = TaskPlan::new(&[join.clone()], &counts(&[("a", 2), ("b", 3)]))
+            .expect_err("the partition counts differ");
         assert_eq!(
             error.message(),
             "Following topics do not have the same number of partitions: [{a=2, b=3}]"
         );
         join.repartitions = BTreeMap::from([("b".into(), Some(3))]);
-        let error = TaskPlan::new(&[join.clone()], &counts(&[("a", 2)])).expect_err("the partition counts differ");
+        let error = TaskPlan::new(&[join.clone()], &counts(&[("a", 2)]))
+            .expect_err("the partition counts differ");
         assert!(error.message().starts_with("Number of partitions [3] of repartition topic [b]"));
     }
 

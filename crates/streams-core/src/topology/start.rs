@@ -12,7 +12,8 @@ use crate::error::{Error, Result};
 use crate::serde::SerdeChoice;
 use crate::store::StoreInstance;
 use crate::task::{
-    Destination, Node, NodeRole, SinkNode, SourceNode, Task, TaskId, TaskSettings, TaskState, SourceTopics,
+    Destination, Node, NodeRole, SinkNode, SourceNode, SourceTopics, Task, TaskId, TaskSettings,
+    TaskState,
 };
 use crate::value::Value;
 
@@ -112,7 +113,12 @@ impl Topology {
         used
     }
 
-    fn create_store(&self, store: &StoreEntry, config: &StreamsConfig, has_cache: bool) -> Result<StoreInstance> {
+    fn create_store(
+        &self,
+        store: &StoreEntry,
+        config: &StreamsConfig,
+        has_cache: bool,
+    ) -> Result<StoreInstance> {
         let spec = &store.spec;
         let owner = format!("store {}", spec.name);
         let serde = |choice: &SerdeChoice| config.serde(choice, &owner);
@@ -120,7 +126,8 @@ impl Topology {
             format!("{}-{}-changelog", config.application_id(), spec.name).into();
         let serde_topic =
             store.source_topic.as_deref().map_or_else(|| changelog.clone(), Arc::from);
-        let mut slot = StoreInstance::new(spec, serde(&spec.key)?, serde(&spec.value)?, serde_topic);
+        let mut slot =
+            StoreInstance::new(spec, serde(&spec.key)?, serde(&spec.value)?, serde_topic);
         slot.is_global = store.is_global;
         slot.gate = config.gate(&changelog).filter(|_| spec.is_logged);
         slot.changelog = spec.is_logged.then_some(changelog);
@@ -146,7 +153,9 @@ impl Topology {
                     TopicSelection::Topics(topics) => SourceTopics::Named(
                         topics.iter().map(|topic| self.full_topic_name(topic, config)).collect(),
                     ),
-                    TopicSelection::Pattern(pattern) => SourceTopics::Pattern(super::compile_pattern(pattern)?),
+                    TopicSelection::Pattern(pattern) => {
+                        SourceTopics::Pattern(super::compile_pattern(pattern)?)
+                    }
                 },
                 key: serde(&source.key, "source")?,
                 value: serde(&source.value, "source")?,
@@ -162,7 +171,9 @@ impl Topology {
             }
             NodeKind::Sink { destination, key, value, partitioner } => {
                 let destination = match destination {
-                    Destination::Topic(topic) => Destination::Topic(self.full_topic_name(topic, config)),
+                    Destination::Topic(topic) => {
+                        Destination::Topic(self.full_topic_name(topic, config))
+                    }
                     chosen @ Destination::Dynamic(_) => chosen.clone(),
                 };
                 NodeRole::Sink(SinkNode {

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::{
-    NodeKind, OperatorSupplier, ProcessorSupplier, SourceSpec, StoreEntry, Topology, operator_supplier,
+    NodeKind, OperatorSupplier, ProcessorSupplier, SourceSpec, StoreEntry, Topology,
+    operator_supplier,
 };
 use crate::dsl::{Consumed, TopicSelection};
 use crate::error::{Error, Result};
@@ -99,7 +100,13 @@ impl Topology {
         supplier: ProcessorSupplier,
     ) -> Result<&mut Self> {
         let source_spec = global_source(topic, consumed);
-        self.global_store(store.0.clone(), source, source_spec, processor, operator_supplier(supplier))
+        self.global_store(
+            store.0.clone(),
+            source,
+            source_spec,
+            processor,
+            operator_supplier(supplier),
+        )
     }
 
     pub(crate) fn global_store(

@@ -74,7 +74,9 @@ impl<K: Data, V: Data> KGroupedStream<K, V> {
         let initial = initializer(initial);
         let adder = aggregator::<K, V, A>(adder);
         let options = with_default_serdes(options, None, Some(&A::serde()));
-        KTable::new(self.draft.then(|grouped, name| grouped.aggregate(initial, adder, options, name)))
+        KTable::new(
+            self.draft.then(|grouped, name| grouped.aggregate(initial, adder, options, name)),
+        )
     }
 }
 

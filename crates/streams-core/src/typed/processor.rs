@@ -374,7 +374,9 @@ where
     VOut: Data,
     P: Processor<KIn, VIn, KOut, VOut> + 'static,
 {
-    Arc::new(move || Box::new(ProcessorAdapter(processor(), PhantomData::<fn() -> (KIn, VIn, KOut, VOut)>)))
+    Arc::new(move || {
+        Box::new(ProcessorAdapter(processor(), PhantomData::<fn() -> (KIn, VIn, KOut, VOut)>))
+    })
 }
 
 impl<K: Data, V: Data> KStream<K, V> {
@@ -425,8 +427,9 @@ impl<K: Data, V: Data> KStream<K, V> {
         processor: impl Fn() -> P + Send + Sync + 'static,
         stores: &[&str],
     ) -> KStream<K, W> {
-        let supplier: FixedKeyProcessorSupplier =
-            Arc::new(move || Box::new(ProcessorAdapter(processor(), PhantomData::<fn() -> (K, V, W)>)));
+        let supplier: FixedKeyProcessorSupplier = Arc::new(move || {
+            Box::new(ProcessorAdapter(processor(), PhantomData::<fn() -> (K, V, W)>))
+        });
         KStream::new(self.draft.then(|stream, name| stream.process_values(supplier, stores, name)))
     }
 }

@@ -30,7 +30,8 @@ pub struct KStream<K, V> {
 
 impl<K: Data, V: Data> KStream<K, V> {
     pub(super) fn new(draft: Draft<Stream>) -> Self {
-        let draft = draft.map(|stream| Ok(stream.clone().with_default_serdes(K::serde(), V::serde())));
+        let draft =
+            draft.map(|stream| Ok(stream.clone().with_default_serdes(K::serde(), V::serde())));
         Self { draft, types: PhantomData }
     }
 
@@ -63,7 +64,9 @@ impl<K: Data, V: Data> KStream<K, V> {
         &self,
         condition: impl Fn(K::Ref<'_>, V::Ref<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Self::new(self.draft.then(|stream, name| stream.filter_not(predicate::<K, V>(condition), name)))
+        Self::new(
+            self.draft.then(|stream, name| stream.filter_not(predicate::<K, V>(condition), name)),
+        )
     }
 
     /// Maps each record to a new key and value.
@@ -244,7 +247,10 @@ impl<K: Data, V: Data> KStream<K, V> {
     /// Like `to_table`, with store options.
     pub fn to_table_with(&self, options: Materialized) -> KTable<K::NonNull, V::NonNull> {
         KTable::new(self.draft.then(|stream, name| {
-            stream.to_table(with_default_serdes(options, stream.key.as_ref(), stream.value.as_ref()), name)
+            stream.to_table(
+                with_default_serdes(options, stream.key.as_ref(), stream.value.as_ref()),
+                name,
+            )
         }))
     }
 

@@ -39,7 +39,8 @@ impl<K: Data, V: Data> GlobalKTable<K, V> {
 
 impl<K: Data, V: Data> KTable<K, V> {
     pub(super) fn new(draft: Draft<Table>) -> Self {
-        let draft = draft.map(|table| Ok(table.clone().with_default_serdes(K::serde(), V::serde())));
+        let draft =
+            draft.map(|table| Ok(table.clone().with_default_serdes(K::serde(), V::serde())));
         Self { draft, types: PhantomData }
     }
 
@@ -107,7 +108,11 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> Self {
         let condition = predicate::<K, V>(condition);
         Self::new(self.draft.then(|table, name| {
-            table.filter(condition, with_default_serdes(options, table.key.as_ref(), table.value.as_ref()), name)
+            table.filter(
+                condition,
+                with_default_serdes(options, table.key.as_ref(), table.value.as_ref()),
+                name,
+            )
         }))
     }
 
@@ -128,7 +133,11 @@ impl<K: Data, V: Data> KTable<K, V> {
     ) -> Self {
         let condition = predicate::<K, V>(condition);
         Self::new(self.draft.then(|table, name| {
-            table.filter_not(condition, with_default_serdes(options, table.key.as_ref(), table.value.as_ref()), name)
+            table.filter_not(
+                condition,
+                with_default_serdes(options, table.key.as_ref(), table.value.as_ref()),
+                name,
+            )
         }))
     }
 
@@ -150,7 +159,11 @@ impl<K: Data, V: Data> KTable<K, V> {
         let mapper = value_mapper::<V, R>(mapper);
         let value = R::Value::serde();
         KTable::new(self.draft.then(|table, name| {
-            table.map_values(mapper, with_default_serdes(options, table.key.as_ref(), Some(&value)), name)
+            table.map_values(
+                mapper,
+                with_default_serdes(options, table.key.as_ref(), Some(&value)),
+                name,
+            )
         }))
     }
 

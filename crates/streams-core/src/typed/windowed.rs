@@ -104,7 +104,8 @@ impl<K: Data, V: Data, W: SeparateWindows> WindowedKStream<K, V, W> {
         let adder = aggregator::<K, V, A>(adder);
         let options = with_default_serdes(options, None, Some(&A::serde()));
         KTable::new(
-            self.draft.then(|windowed, name| windowed.aggregate(initial, adder, None, options, name)),
+            self.draft
+                .then(|windowed, name| windowed.aggregate(initial, adder, None, options, name)),
         )
     }
 }

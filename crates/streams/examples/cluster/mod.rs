@@ -74,7 +74,11 @@ impl Cluster {
     }
 
     /// Writes records to a topic.
-    pub async fn write<K: Data, V: Data>(&self, topic: &str, records: Vec<(K, V)>) -> ExampleResult {
+    pub async fn write<K: Data, V: Data>(
+        &self,
+        topic: &str,
+        records: Vec<(K, V)>,
+    ) -> ExampleResult {
         let producer = Producer::new(ProducerConfig::new(&self.address))?;
         for (key, value) in records {
             let key = serialize(topic, key)?;

@@ -42,7 +42,9 @@ fn lines(topology: &GroupTopology) -> Vec<String> {
         let sources = subtopology.source_topics.join(", ");
         let sinks = subtopology.repartition_sink_topics.join(", ");
         lines.push(format!("{} reads [{sources}] writes [{sinks}]", subtopology.subtopology_id));
-        lines.extend(subtopology.repartition_source_topics.iter().map(|one| topic("repartition", one)));
+        lines.extend(
+            subtopology.repartition_source_topics.iter().map(|one| topic("repartition", one)),
+        );
         lines.extend(subtopology.state_changelog_topics.iter().map(|one| topic("changelog", one)));
         lines.extend(subtopology.copartition_groups.iter().map(|group| {
             format!(
@@ -73,7 +75,10 @@ fn topologies_are_described_as_by_kafka_streams() {
             steps(&builder).expect("valid operations");
             let topology = group_topology(&builder.build().expect("valid topology"), &config);
             let heading = format!("# {name}{heading}");
-            for line in [heading.clone()].into_iter().chain(lines(&topology.expect("a topology description"))) {
+            for line in [heading.clone()]
+                .into_iter()
+                .chain(lines(&topology.expect("a topology description")))
+            {
                 assert_eq!(Some(line.as_str()), golden.next(), "{heading}");
             }
         }

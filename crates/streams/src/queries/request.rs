@@ -8,7 +8,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 use super::position::{Position, PositionBound};
 use super::query::Query;
 use crate::application::Application;
-use crate::thread::{TaskRole, StoreReplica};
+use crate::thread::{StoreReplica, TaskRole};
 
 /// A query with its target store and partitions, like Kafka's class of the same name.
 #[derive(Clone, Debug)]

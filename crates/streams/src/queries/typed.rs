@@ -64,7 +64,8 @@ impl<K: Data, V: Data> ReadOnlyKeyValueStore<K, V> {
     /// Returns the value and timestamp for `key`, or `None` if it is absent.
     pub fn get_with_timestamp(&self, key: impl Into<K>) -> Result<Option<ValueAndTimestamp<V>>> {
         let key = key.into().into_value();
-        store!(self, find_first, KeyValueStore, |store| store.get_with_timestamp(K::view(key.as_ref())?))
+        store!(self, find_first, KeyValueStore, |store| store
+            .get_with_timestamp(K::view(key.as_ref())?))
     }
 
     /// Returns the rows in an inclusive key range, ordered by serialized key within each partition.
@@ -113,7 +114,8 @@ impl<K: Data, V: Data> ReadOnlyWindowStore<K, V> {
     /// Returns the value for `key` in the window that starts at `window_start`, if any.
     pub fn fetch(&self, key: impl Into<K>, window_start: i64) -> Result<Option<V>> {
         let key = key.into().into_value();
-        store!(self, find_first, WindowStore, |store| store.fetch(K::view(key.as_ref())?, window_start))
+        store!(self, find_first, WindowStore, |store| store
+            .fetch(K::view(key.as_ref())?, window_start))
     }
 
     /// Returns the windows for `key` that start in `from..=to`, ordered by start time.

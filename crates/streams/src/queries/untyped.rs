@@ -11,7 +11,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::parameters::StoreQueryParameters;
 use crate::application::Application;
-use crate::thread::{TaskRole, StoreReplica};
+use crate::thread::{StoreReplica, TaskRole};
 
 /// A read-only view of a store across all active tasks of this instance, including cached writes.
 ///
@@ -152,7 +152,10 @@ impl ReadOnlyStore {
 
     /// Calls a function for each task that has the store, passing the task's context and the store
     /// name.
-    fn for_each_store(&self, mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<()>) -> Result<()> {
+    fn for_each_store(
+        &self,
+        mut read: impl FnMut(ProcessorContext<'_>, &str) -> Result<()>,
+    ) -> Result<()> {
         self.for_each_task(|_, context, name| read(context, name))
     }
 

@@ -212,7 +212,8 @@ mod tests {
         let second = Uuid::from_bytes([9; 16]);
         let directory = StateDirectory::open(dir.path(), "app", first).expect("opened");
         assert_eq!(directory.process_id, first);
-        let error = StateDirectory::open(dir.path(), "app", second).err().expect("should be locked");
+        let error =
+            StateDirectory::open(dir.path(), "app", second).err().expect("should be locked");
         assert!(error.message().contains("multiple instances"), "{error}");
         drop(directory);
         let again = StateDirectory::open(dir.path(), "app", second).expect("should be unlocked");
@@ -226,7 +227,8 @@ mod tests {
             StateDirectory::open(dir.path(), "app", Uuid::from_bytes([1; 16])).expect("opened");
         let used = TaskId::new(0, 1);
         let left = TaskId::new(0, 2);
-        let state = TaskState::open(&directory.task_path(used), &["counts".into()]).expect("opened");
+        let state =
+            TaskState::open(&directory.task_path(used), &["counts".into()]).expect("opened");
         drop(TaskState::open(&directory.task_path(left), &["counts".into()]).expect("opened"));
         directory.clean(Duration::from_secs(3600));
         assert_eq!(directory.tasks().len(), 2);

@@ -128,7 +128,10 @@ impl TaskState {
 
     /// Returns the positions for which `predicate` is true and deletes the rest. Earlier releases also
     /// saved positions for in-memory stores, whose rows do not survive a restart.
-    pub fn positions_where(&self, predicate: impl Fn(&TopicPartition) -> bool) -> Result<Positions> {
+    pub fn positions_where(
+        &self,
+        predicate: impl Fn(&TopicPartition) -> bool,
+    ) -> Result<Positions> {
         let mut positions = self.positions()?;
         let others: Vec<_> = positions
             .extract_if(.., |partition, _| !predicate(partition))
@@ -149,7 +152,8 @@ impl TaskState {
     /// topic with no stored ID matches, because earlier releases did not save IDs.
     pub fn matches_topic_ids(&self, topics: &TopicIds) -> Result<bool> {
         for (topic, id) in topics {
-            let saved = self.positions.get(topic_key(topic)).map_err(|error| store_error(&error))?;
+            let saved =
+                self.positions.get(topic_key(topic)).map_err(|error| store_error(&error))?;
             if saved.is_some_and(|saved| saved[..] != id.as_bytes()[..]) {
                 return Ok(false);
             }
@@ -325,7 +329,10 @@ mod tests {
         let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
         let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
         state.write(Vec::new(), &positions).expect("written");
-        assert!(state.matches_topic_ids(&ids(1)).expect("readable"), "earlier releases did not save topic IDs");
+        assert!(
+            state.matches_topic_ids(&ids(1)).expect("readable"),
+            "earlier releases did not save topic IDs"
+        );
         state.save_topic_ids(&ids(1)).expect("written");
         assert!(state.matches_topic_ids(&ids(1)).expect("readable"));
         assert!(!state.matches_topic_ids(&ids(2)).expect("readable"));
@@ -335,8 +342,9 @@ mod tests {
     #[test]
     fn corrupt_state_is_distinguished_from_locked_state() {
         let files = |directory: &Path| -> Vec<PathBuf> {
-            let entries =
-                std::fs::read_dir(directory.join(DIRECTORY)).expect("a temporary directory").flatten();
+            let entries = std::fs::read_dir(directory.join(DIRECTORY))
+                .expect("a temporary directory")
+                .flatten();
             let files = entries.map(|entry| entry.path()).filter(|path| path.is_file());
             files.filter(|path| !path.ends_with("lock")).collect()
         };

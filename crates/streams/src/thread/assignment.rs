@@ -118,7 +118,9 @@ impl Worker<'_> {
                 Application::on_shutdown_requested(self.application);
                 return Ok(());
             }
-            _ => streams_error("Hit an unexpected exception during task assignment phase of rebalance"),
+            _ => streams_error(
+                "Hit an unexpected exception during task assignment phase of rebalance",
+            ),
         };
         // Only the group leader knows the cause. On other instances, users must check the leader's
         // log.
@@ -250,8 +252,12 @@ impl Worker<'_> {
         if partitions.is_empty() {
             return Ok(Vec::new());
         }
-        let committed =
-            self.consumer.committed(&partitions).await.map_err(|error| client_error(&error))?.into_iter();
+        let committed = self
+            .consumer
+            .committed(&partitions)
+            .await
+            .map_err(|error| client_error(&error))?
+            .into_iter();
         Ok(committed.filter_map(|(partition, offset)| Some((partition, offset?))).collect())
     }
 
@@ -280,7 +286,8 @@ impl Worker<'_> {
         let stores = task.stores_on_disk();
         let directory = self.application.directory.lock().clone();
         let (false, Some(directory)) = (stores.is_empty(), directory) else {
-            let changelogs = self.restorer.find_ranges(changelogs, &Positions::new(), &limits).await?;
+            let changelogs =
+                self.restorer.find_ranges(changelogs, &Positions::new(), &limits).await?;
             return Ok(Some(LocalState {
                 state: None,
                 changelogs: changelogs.unwrap_or_default(),
@@ -363,7 +370,8 @@ impl Worker<'_> {
     pub async fn restore(&mut self) -> Result<()> {
         if !self.restorer.is_idle() {
             let meters = &self.handle.meters;
-            let activity = if self.restorer.is_restoring_active() { &meters.restore } else { &meters.update };
+            let activity =
+                if self.restorer.is_restoring_active() { &meters.restore } else { &meters.update };
             let uncommitted = Instant::now();
             let records = self.restorer.step(&self.shared.tasks).await?;
             let saving = self.restorer.take_saving_time();

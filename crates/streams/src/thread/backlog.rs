@@ -46,15 +46,19 @@ impl Worker<'_> {
         }
         let is_idle = self.shared.tasks.lock().are_idle();
         let Backlog { mut end_offsets, idle_since } = std::mem::take(&mut self.backlog);
-        end_offsets.retain(|(partition, end)| match self.consumer.position(partition).now_or_never() {
-            Some(Ok(position)) => position < *end,
-            // The partition has been reassigned.
-            Some(Err(_)) => false,
-            None => true,
+        end_offsets.retain(|(partition, end)| {
+            match self.consumer.position(partition).now_or_never() {
+                Some(Ok(position)) => position < *end,
+                // The partition has been reassigned.
+                Some(Err(_)) => false,
+                None => true,
+            }
         });
         let idle_since = Some(idle_since.unwrap_or_else(Instant::now)).filter(|_| is_idle);
-        let has_repartition_topics = self.subtopologies.iter().any(|subtopology| !subtopology.repartitions.is_empty());
-        let is_quiet = idle_since.is_some_and(|since| !has_repartition_topics || since.elapsed() >= IDLE_PERIOD);
+        let has_repartition_topics =
+            self.subtopologies.iter().any(|subtopology| !subtopology.repartitions.is_empty());
+        let is_quiet = idle_since
+            .is_some_and(|since| !has_repartition_topics || since.elapsed() >= IDLE_PERIOD);
         if end_offsets.is_empty() && is_quiet {
             self.handle.set_lagging(false);
         }

@@ -28,7 +28,7 @@ mod streams_group;
 mod tasks;
 mod worker;
 
-pub(crate) use tasks::{TaskRole, StoreReplica, TaskManager, to_input_record};
+pub(crate) use tasks::{StoreReplica, TaskManager, TaskRole, to_input_record};
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -97,7 +97,8 @@ impl ThreadHandle {
         let run = move || {
             Scope::Service.adopt_thread();
             let work = || application.runtime.block_on(worker::run(&application, &running));
-            let outcome = panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(panic_to_error);
+            let outcome =
+                panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(panic_to_error);
             *running.tasks.lock() = TaskManager::default();
             if let Err(error) = outcome {
                 Application::on_thread_failure(&application, &running, &error);

@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 
 use super::output::RecordCollector;
 use super::stages::{Stage, stages};
-use super::tasks::{RECORDS_PER_TURN, TaskRole, TaskManager, Turn};
+use super::tasks::{RECORDS_PER_TURN, TaskManager, TaskRole, Turn};
 use crate::state_dir::Positions;
 
 /// For each repartition topic, the smallest timestamp that its writers have yet to process.

@@ -217,7 +217,9 @@ impl RecordCollector {
                 }
                 Ok(())
             }
-            Err(error) => self.handle_send_error(&error, sent.record.as_deref(), sent.is_dead_letter),
+            Err(error) => {
+                self.handle_send_error(&error, sent.record.as_deref(), sent.is_dead_letter)
+            }
         }
     }
 

@@ -12,7 +12,7 @@ use ottla_streams_core::Result;
 use ottla_streams_core::task::TaskId;
 use tokio::time::Instant;
 
-use super::tasks::{TaskRole, TaskManager, to_input_record};
+use super::tasks::{TaskManager, TaskRole, to_input_record};
 use crate::application::Application;
 use crate::errors::client_error;
 use crate::listeners::SuspendReason;
@@ -118,7 +118,8 @@ impl Restorer {
     /// consumer's isolation level. The previous owner's last transaction may still be waiting for
     /// its markers, and reading to this end offset makes the consumer wait for them.
     async fn offsets(&self, changelogs: &[TopicPartition], spec: OffsetSpec) -> Result<Positions> {
-        let queries: Vec<_> = changelogs.iter().map(|changelog| (changelog.clone(), spec)).collect();
+        let queries: Vec<_> =
+            changelogs.iter().map(|changelog| (changelog.clone(), spec)).collect();
         Ok(topics::offsets(&self.application.admin, &queries).await?.into_iter().collect())
     }
 
@@ -214,7 +215,8 @@ impl Restorer {
 
     /// Stops restoring all tasks that are not in `tasks`.
     pub async fn retain(&mut self, tasks: &BTreeSet<TaskId>) -> Result<()> {
-        let is_gone = |_: &TopicPartition, changelog: &mut (TaskId, Changelog)| !tasks.contains(&changelog.0);
+        let is_gone =
+            |_: &TopicPartition, changelog: &mut (TaskId, Changelog)| !tasks.contains(&changelog.0);
         let gone: Vec<_> = self.changelogs.extract_if(.., is_gone).collect();
         gone.iter().for_each(|(_, (_, changelog))| self.notify_suspended(changelog));
         if gone.is_empty() { Ok(()) } else { self.assign().await }
@@ -258,7 +260,8 @@ impl Restorer {
         if self.is_idle() {
             return Ok(0);
         }
-        let timeout = if self.is_restoring_active() { Duration::from_millis(10) } else { Duration::ZERO };
+        let timeout =
+            if self.is_restoring_active() { Duration::from_millis(10) } else { Duration::ZERO };
         let records = self.consumer.poll(timeout).await.map_err(|error| client_error(&error))?;
         let mut positions = Positions::new();
         for partition in self.changelogs.keys() {
@@ -348,7 +351,9 @@ impl Restorer {
             let is_restored = !self.is_restoring(owner);
             let Some(task) = tasks.get_mut(owner) else { continue };
             let own = self.changelogs.values().filter(|(id, _)| *id == owner);
-            let left = own.filter_map(|(_, changelog)| Some(changelog.end? - positions[&changelog.partition]));
+            let left = own.filter_map(|(_, changelog)| {
+                Some(changelog.end? - positions[&changelog.partition])
+            });
             task.records_to_restore = left.sum();
             if is_due || is_restored || task.task.unwritten_bytes() > UNWRITTEN_MAX {
                 let started_at = Instant::now();

@@ -15,13 +15,16 @@ pub(super) struct Stage {
 /// Sorts the subtopologies so that a repartition topic's writers come before its reader. A cycle,
 /// as in a foreign-key join, is entered at its first subtopology.
 pub(super) fn stages(subtopologies: &[SubtopologyTopics]) -> Vec<Stage> {
-    let is_repartition_topic =
-        |topic: &&Arc<str>| subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(*topic));
+    let is_repartition_topic = |topic: &&Arc<str>| {
+        subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(*topic))
+    };
     let mut remaining: Vec<&SubtopologyTopics> = subtopologies.iter().collect();
     let mut stages = Vec::new();
     while !remaining.is_empty() {
         let is_written = |topic| remaining.iter().any(|writer| writer.sinks.contains(topic));
-        let next = remaining.iter().position(|subtopology| !subtopology.repartitions.keys().any(is_written));
+        let next = remaining
+            .iter()
+            .position(|subtopology| !subtopology.repartitions.keys().any(is_written));
         let subtopology = remaining.remove(next.unwrap_or(0));
         let outputs = subtopology.sinks.iter().filter(is_repartition_topic).cloned().collect();
         stages.push(Stage { subtopology: subtopology.id, outputs });
@@ -54,7 +57,10 @@ mod tests {
             subtopology(2, &[], &["right"]),
         ];
         assert_eq!(order(&subtopologies), [1, 2, 0]);
-        assert!(stages(&subtopologies)[2].outputs.is_empty(), "an output topic is not a repartition topic");
+        assert!(
+            stages(&subtopologies)[2].outputs.is_empty(),
+            "an output topic is not a repartition topic"
+        );
     }
 
     #[test]

@@ -98,7 +98,9 @@ pub(super) async fn heartbeat(
         Application::on_shutdown_requested(application);
     }
     Err(match error.code() {
-        Some(ErrorCode::GroupIdNotFound) => streams_error(OTHER_PROTOCOL).caused_by(client_error(&error)),
+        Some(ErrorCode::GroupIdNotFound) => {
+            streams_error(OTHER_PROTOCOL).caused_by(client_error(&error))
+        }
         Some(ErrorCode::UnreleasedInstanceId) => {
             streams_error(SAME_INSTANCE_ID).caused_by(client_error(&error))
         }
@@ -252,7 +254,8 @@ impl Worker<'_> {
                 );
                 return Err(Error::new(ErrorKind::MissingSourceTopic, message));
             }
-            application.set_retriable_error(Some(&Error::new(ErrorKind::MissingSourceTopic, detail)));
+            application
+                .set_retriable_error(Some(&Error::new(ErrorKind::MissingSourceTopic, detail)));
             return Ok(false);
         }
         progress.sources_missing_since = None;
@@ -269,8 +272,9 @@ impl Worker<'_> {
         let mut offsets = TaskOffsets::default();
         for (id, sum) in self.application.offset_sums(self.handle) {
             let mut subtopologies = self.subtopologies.iter();
-            let has_state =
-                subtopologies.any(|subtopology| subtopology.id == id.subtopology && !subtopology.changelogs.is_empty());
+            let has_state = subtopologies.any(|subtopology| {
+                subtopology.id == id.subtopology && !subtopology.changelogs.is_empty()
+            });
             // A negative sum marks a running task or unknown positions.
             if has_state && sum >= 0 {
                 let task = (id.subtopology.to_string(), id.partition);
@@ -287,8 +291,13 @@ fn find_task<'a>(
     subtopologies: &'a [SubtopologyTopics],
     (subtopology, partition): &StreamsTask,
 ) -> Result<(TaskId, &'a SubtopologyTopics)> {
-    match subtopologies.iter().find(|subtopology_topics| subtopology.parse() == Ok(subtopology_topics.id)) {
-        Some(subtopology_topics) => Ok((TaskId::new(subtopology_topics.id, *partition), subtopology_topics)),
+    match subtopologies
+        .iter()
+        .find(|subtopology_topics| subtopology.parse() == Ok(subtopology_topics.id))
+    {
+        Some(subtopology_topics) => {
+            Ok((TaskId::new(subtopology_topics.id, *partition), subtopology_topics))
+        }
         None => Err(Error::new(
             ErrorKind::TaskAssignment,
             format!(
@@ -300,11 +309,16 @@ fn find_task<'a>(
 
 /// Returns a task's input partitions, or an empty list while any source topic is unknown. Topics
 /// with too few partitions to include this task are skipped.
-fn partitions_of(id: TaskId, subtopology: &SubtopologyTopics, image: &MetadataImage) -> Vec<Partition> {
+fn partitions_of(
+    id: TaskId,
+    subtopology: &SubtopologyTopics,
+    image: &MetadataImage,
+) -> Vec<Partition> {
     if subtopology.sources.iter().any(|topic| image.partition(topic, 0).is_none()) {
         return Vec::new();
     }
-    let topics = subtopology.sources.iter().filter(|topic| image.partition(topic, id.partition).is_some());
+    let topics =
+        subtopology.sources.iter().filter(|topic| image.partition(topic, id.partition).is_some());
     topics.map(|topic| (Arc::clone(topic), id.partition)).collect()
 }
 

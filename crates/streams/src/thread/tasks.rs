@@ -158,7 +158,9 @@ impl LocalTask {
         if !recreated.is_empty() {
             let all = self.partitions.clone();
             let ids = self.topic_ids.clone();
-            self.set_partitions(all.iter().filter(|one| !recreated.contains(one)).cloned().collect());
+            self.set_partitions(
+                all.iter().filter(|one| !recreated.contains(one)).cloned().collect(),
+            );
             self.set_partitions(all);
             self.topic_ids = ids;
         }
@@ -418,8 +420,9 @@ impl TaskManager {
     /// Returns the sum of each task's changelog positions, or `None` for a running task, which is
     /// caught up.
     pub fn offset_sums(&self) -> Vec<(TaskId, Option<i64>)> {
-        let sum =
-            |task: &LocalTask| (task.role != TaskRole::Running).then(|| task.positions.values().sum());
+        let sum = |task: &LocalTask| {
+            (task.role != TaskRole::Running).then(|| task.positions.values().sum())
+        };
         self.tasks.iter().map(|(id, task)| (*id, sum(task))).collect()
     }
 
@@ -525,7 +528,8 @@ impl TaskManager {
         let mut full = BTreeSet::new();
         for task in self.tasks.values() {
             let is_full = |partition: &&TopicPartition| {
-                task.role != TaskRole::Running || task.task.waiting_records(&partition.topic) >= limit
+                task.role != TaskRole::Running
+                    || task.task.waiting_records(&partition.topic) >= limit
             };
             full.extend(task.partitions.iter().filter(is_full).cloned());
         }

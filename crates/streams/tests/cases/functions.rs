@@ -121,7 +121,11 @@ fn parse_integer(text: &str) -> Option<i64> {
     if fits { text.parse().ok() } else { None }
 }
 
-fn apply((name, argument): Call<'_>, current: Option<Value>, scope: &Scope) -> Result<Option<Value>> {
+fn apply(
+    (name, argument): Call<'_>,
+    current: Option<Value>,
+    scope: &Scope,
+) -> Result<Option<Value>> {
     let argument = argument.unwrap_or_default();
     let named = || scope.get(argument).and_then(Option::as_ref);
     let own = current.as_ref();

@@ -199,7 +199,8 @@ pub fn windows(step: &Json) -> Result<AnyWindows> {
             }
         }
         Some("SlidingWindows") => {
-            SlidingWindows::of_time_difference_and_grace(duration("difference"), duration("grace"))?.into()
+            SlidingWindows::of_time_difference_and_grace(duration("difference"), duration("grace"))?
+                .into()
         }
         Some("SessionWindows") => {
             SessionWindows::of_inactivity_gap_and_grace(duration("gap"), duration("grace"))?.into()
@@ -211,7 +212,8 @@ pub fn windows(step: &Json) -> Result<AnyWindows> {
 pub fn join_windows(step: &Json) -> Result<JoinWindows> {
     let windows = &step["windows"];
     let duration = |field: &str| millis(windows, field).unwrap_or_default();
-    let mut join = JoinWindows::of_time_difference_and_grace(duration("difference"), duration("grace"))?;
+    let mut join =
+        JoinWindows::of_time_difference_and_grace(duration("difference"), duration("grace"))?;
     if let Some(before) = millis(windows, "before") {
         join = join.before(before)?;
     }

@@ -57,9 +57,9 @@ impl Script {
             }
             set("stream_time", Some(Value::new(context.current_stream_time_ms())));
             set("wall_clock", Some(Value::new(context.current_system_time_ms())));
-            let runs = action
-                .get("if")
-                .map_or(Ok(true), |test| functions::test(test.as_str().expect("a predicate"), scope))?;
+            let runs = action.get("if").map_or(Ok(true), |test| {
+                functions::test(test.as_str().expect("a predicate"), scope)
+            })?;
             if runs {
                 self.act(context, action, scope, headers)?;
             }
@@ -270,7 +270,9 @@ fn store(
             let valid_to = context.versioned_store(name)?.put(&key, content, at)?;
             (Some(Value::new(valid_to)), None)
         }
-        (StoreKind::Versions, "delete") => version_result(context.versioned_store(name)?.delete(&key, at)?),
+        (StoreKind::Versions, "delete") => {
+            version_result(context.versioned_store(name)?.delete(&key, at)?)
+        }
         (StoreKind::Versions, _) if action.get("timestamp").is_some() => {
             version_result(context.versioned_store(name)?.get_as_of(&key, at)?)
         }

@@ -140,9 +140,11 @@ impl<'a> Steps<'a> {
                 StepOutput::Stream(builder.stream(topics, consumed)?)
             }
             "table" => StepOutput::Table(builder.table(topic, consumed, materialized(step)?)?),
-            "globalTable" => {
-                StepOutput::GlobalTable(builder.global_table(topic, consumed, materialized(step)?)?)
-            }
+            "globalTable" => StepOutput::GlobalTable(builder.global_table(
+                topic,
+                consumed,
+                materialized(step)?,
+            )?),
             "addStateStore" => {
                 builder.add_state_store(&store_builder(&step["store"])?)?;
                 StepOutput::Nothing
@@ -185,7 +187,9 @@ impl<'a> Steps<'a> {
                 return Ok(StepOutput::Nothing);
             }
             "merge" => {
-                let StepOutput::Stream(other) = self.with(step) else { panic!("merge takes a stream") };
+                let StepOutput::Stream(other) = self.with(step) else {
+                    panic!("merge takes a stream")
+                };
                 stream.merge(&other, name)?
             }
             "split" => {
@@ -204,7 +208,9 @@ impl<'a> Steps<'a> {
             "toTable" => return stream.to_table(materialized(step)?, name).map(StepOutput::Table),
             "groupByKey" => return Ok(StepOutput::Grouped(stream.group_by_key(grouped(step)))),
             "groupBy" => {
-                return stream.group_by(mapper(step, "key"), grouped(step)).map(StepOutput::Grouped);
+                return stream
+                    .group_by(mapper(step, "key"), grouped(step))
+                    .map(StepOutput::Grouped);
             }
             _ => self.join(step, op, stream)?,
         }))
@@ -259,9 +265,13 @@ impl<'a> Steps<'a> {
             }
             "toStream" => return table.to_stream(name).map(StepOutput::Stream),
             "suppress" => table.suppress(suppressed(step)?)?,
-            "groupBy" => return table.group_by(pair(step), grouped(step)).map(StepOutput::GroupedTable),
+            "groupBy" => {
+                return table.group_by(pair(step), grouped(step)).map(StepOutput::GroupedTable);
+            }
             _ => {
-                let StepOutput::Table(other) = self.with(step) else { panic!("a table can only be joined with a table") };
+                let StepOutput::Table(other) = self.with(step) else {
+                    panic!("a table can only be joined with a table")
+                };
                 let joiner = joiner(step, false);
                 match (step.get("foreign_key"), op) {
                     (Some(_), "join") => {
@@ -364,7 +374,9 @@ fn cogrouped_step(
 ) -> Result<StepOutput> {
     Ok(match op {
         "cogroup" => {
-            let StepOutput::Grouped(other) = steps.with(step) else { panic!("cogroup takes grouped streams") };
+            let StepOutput::Grouped(other) = steps.with(step) else {
+                panic!("cogroup takes grouped streams")
+            };
             StepOutput::Cogrouped(cogrouped.cogroup(&other, aggregator(step, "adder")))
         }
         "windowedBy" => StepOutput::WindowedCogrouped(cogrouped.windowed_by(windows(step)?)),

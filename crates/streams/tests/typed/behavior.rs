@@ -42,7 +42,10 @@ fn build_returns_the_first_step_error() {
 #[test]
 fn rejected_settings_come_out_of_build() {
     let config = StreamsConfig::new([("application.id", "a"), ("topology.optimization", "most")]);
-    let error = StreamsBuilder::new(&config).build().err().expect("an unknown optimization should be rejected");
+    let error = StreamsBuilder::new(&config)
+        .build()
+        .err()
+        .expect("an unknown optimization should be rejected");
     assert_eq!(error.kind(), ErrorKind::Config);
 }
 

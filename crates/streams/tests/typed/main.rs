@@ -14,7 +14,7 @@ mod top_movers;
 #[path = "../../examples/word-count.rs"]
 mod word_count;
 
-mod behaviour;
+mod behavior;
 mod internal_topics;
 mod topologies;
 

@@ -129,8 +129,10 @@ fn stream_joins(builder: &StreamsBuilder) -> Result<()> {
     let left: KStream<String, String> = builder.stream("left");
     let right: KStream<String, String> = builder.stream("right");
     let windows = JoinWindows::of_time_difference_and_grace(SECOND, 2 * SECOND)?;
-    left.join_with_key(&right, |key, first, second| format!("{key}{first}{second}"), windows).to("out-inner");
-    left.left_join(&right, |first, second| pair_or_null(Some(first), second), windows).to("out-left");
+    left.join_with_key(&right, |key, first, second| format!("{key}{first}{second}"), windows)
+        .to("out-inner");
+    left.left_join(&right, |first, second| pair_or_null(Some(first), second), windows)
+        .to("out-left");
     left.outer_join_with(&right, pair_or_null, windows.before(0)?, StreamJoined::named("both"))
         .to("out-outer");
     Ok(())
@@ -144,10 +146,12 @@ fn table_joins(builder: &StreamsBuilder) -> Result<()> {
     first.join(&second, pair).to_stream().to("out-inner");
     first.left_join_with(&second, left, Materialized::named("joined")).to_stream().to("out-left");
     first.outer_join(&second, pair_or_null).to_stream().to("out-outer");
-    first.join_foreign_key(&second, |value| format!("k{}", number(value) % 4), pair)
+    first
+        .join_foreign_key(&second, |value| format!("k{}", number(value) % 4), pair)
         .to_stream()
         .to("out-foreign");
-    first.left_join_foreign_key(&second, |value| (value != "7").then(|| format!("k{value}")), left)
+    first
+        .left_join_foreign_key(&second, |value| (value != "7").then(|| format!("k{value}")), left)
         .to_stream()
         .to("out-foreign-left");
     Ok(())

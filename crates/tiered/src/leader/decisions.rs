@@ -7,7 +7,12 @@ use crate::metadata::SegmentIndex;
 
 /// Returns true if a closed, stable segment has reached its copy lag (KIP-1241). `newer_bytes` is
 /// the size of the log after the segment.
-pub(super) fn is_due(tiering: &TieringConfig, config: &LogConfig, age_ms: i64, newer_bytes: u64) -> bool {
+pub(super) fn is_due(
+    tiering: &TieringConfig,
+    config: &LogConfig,
+    age_ms: i64,
+    newer_bytes: u64,
+) -> bool {
     let or = |lag: i64, local_retention: i64| if lag < 0 { local_retention } else { lag };
     let lag_ms = or(tiering.copy_lag_ms, tiering.effective_local_retention_ms(config));
     let lag_bytes = or(tiering.copy_lag_bytes, tiering.effective_local_retention_bytes(config));

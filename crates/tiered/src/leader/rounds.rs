@@ -9,9 +9,9 @@ use super::upload::SegmentCopy;
 use crate::deletion::Deleter;
 use crate::error::{Error, Result};
 use crate::lineage::{Lineage, SegmentRange};
-use crate::metadata::{SegmentEntry, METADATA_TOPIC, PartitionId, SegmentIndex, SegmentState};
-use crate::traits::LockedLog;
+use crate::metadata::{METADATA_TOPIC, PartitionId, SegmentEntry, SegmentIndex, SegmentState};
 use crate::storage::{RemoteStorage, with_tiered};
+use crate::traits::LockedLog;
 
 /// Maximum number of segments copied per round, so that expiration and other partitions are not
 /// starved.

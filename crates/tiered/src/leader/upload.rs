@@ -10,10 +10,10 @@ use tokio::time::timeout;
 
 use crate::deletion::COPY_TIMEOUT;
 use crate::error::{Error, Result};
-use crate::metadata::{SegmentChange, PartitionId, RemoteSegment, SegmentState, Writer};
+use crate::metadata::{PartitionId, RemoteSegment, SegmentChange, SegmentState, Writer};
 use crate::objects::{SegmentKeys, pack};
-use crate::traits::{Activity, LockedLog};
 use crate::storage::{RemoteStorage, with_tiered};
+use crate::traits::{Activity, LockedLog};
 
 /// One attempt to copy a segment.
 pub(super) struct SegmentCopy<'a> {
@@ -67,7 +67,11 @@ impl<'a> SegmentCopy<'a> {
         copied
     }
 
-    async fn copy_with_timeout(&self, log: &impl LockedLog, should_probe_store: bool) -> Result<()> {
+    async fn copy_with_timeout(
+        &self,
+        log: &impl LockedLog,
+        should_probe_store: bool,
+    ) -> Result<()> {
         let storage = self.storage;
         let key = &self.keys.manifest;
         if self.segment.leader_epochs.is_empty() {
@@ -98,7 +102,9 @@ impl<'a> SegmentCopy<'a> {
             storage.parts.broker_id,
             storage.now_ms(),
         );
-        storage.append(self.partition, SegmentChange::Added(self.segment.clone()), self.writer).await?;
+        storage
+            .append(self.partition, SegmentChange::Added(self.segment.clone()), self.writer)
+            .await?;
         self.upload_records(log).await?;
         storage.request(&keys.indexes, store.put(&keys.indexes, indexes)).await?;
         // A leader never truncates its log, so if this replica is still the leader, the bytes it
@@ -107,8 +113,10 @@ impl<'a> SegmentCopy<'a> {
         self.require(log, SegmentState::CopyStarted)?;
         storage.request(&keys.manifest, store.put(&keys.manifest, manifest)).await?;
         self.require(log, SegmentState::CopyStarted)?;
-        let finished =
-            SegmentChange::Updated { segment_id: self.segment.id, state: SegmentState::CopyFinished };
+        let finished = SegmentChange::Updated {
+            segment_id: self.segment.id,
+            state: SegmentState::CopyFinished,
+        };
         storage.append(self.partition, finished, self.writer).await?;
         self.require(log, SegmentState::CopyFinished)
     }

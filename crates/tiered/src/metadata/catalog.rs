@@ -5,7 +5,7 @@ use ottla_ids::LeaderEpoch;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::{SegmentEvent, PartitionId, RemoteSegment, SegmentIndex, SegmentState};
+use super::{PartitionId, RemoteSegment, SegmentEvent, SegmentIndex, SegmentState};
 
 /// The leader epoch used when deleting a deleted topic's segments. No leader can have a higher
 /// epoch.

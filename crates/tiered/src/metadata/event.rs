@@ -103,7 +103,7 @@ impl SegmentEvent {
             custom_metadata: None,
             remote_log_segment_state: SegmentState::CopyStarted as i8,
             txn_index_empty: segment.is_transaction_index_empty,
-            unknown_tagged_fields: self.writer.iter().map(Writer::to_field).collect(),
+            unknown_tagged_fields: self.writer.into_iter().map(Writer::to_field).collect(),
         }
     }
 
@@ -122,7 +122,7 @@ impl SegmentEvent {
             event_timestamp_ms: self.timestamp_ms,
             custom_metadata: None,
             remote_log_segment_state: state as i8,
-            unknown_tagged_fields: self.writer.iter().map(Writer::to_field).collect(),
+            unknown_tagged_fields: self.writer.into_iter().map(Writer::to_field).collect(),
         }
     }
 
@@ -187,7 +187,7 @@ impl SegmentEvent {
 }
 
 impl Writer {
-    fn to_field(&self) -> RawTaggedField {
+    fn to_field(self) -> RawTaggedField {
         let mut data = Vec::new();
         data.put_i32(self.leader_epoch.0);
         data.put_u8(u8::from(self.skip_if_finished));

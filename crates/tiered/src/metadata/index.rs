@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 
-use super::{SegmentChange, SegmentEvent, RemoteSegment, SegmentState};
+use super::{RemoteSegment, SegmentChange, SegmentEvent, SegmentState};
 
 const LAST_ID: Uuid = Uuid::from_bytes([u8::MAX; 16]);
 
@@ -59,7 +59,12 @@ impl SegmentIndex {
         self.entries.insert(key, SegmentEntry { segment, state, started_ms, finished_ms: None });
     }
 
-    fn update(&mut self, id: Uuid, state: SegmentState, event: &SegmentEvent) -> Result<(), &'static str> {
+    fn update(
+        &mut self,
+        id: Uuid,
+        state: SegmentState,
+        event: &SegmentEvent,
+    ) -> Result<(), &'static str> {
         let key = (*self.start_offsets.get(&id).ok_or("the segment is unknown")?, id);
         let entry = self.entries.get_mut(&key).expect("both maps have the same segments");
         if !entry.state.may_become(state) {

@@ -6,7 +6,7 @@
 //! - `index`: the segments of one partition
 //! - `catalog`: the segments of all partitions, shared across a node
 //! - `replay`: the minimal events that rebuild an index
-mod catalogue;
+mod catalog;
 mod event;
 mod index;
 mod replay;
@@ -14,6 +14,6 @@ mod segment;
 
 pub use catalog::Catalog;
 pub(crate) use catalog::LAST_EPOCH;
-pub use event::{SegmentChange, SegmentEvent, METADATA_TOPIC, Writer};
+pub use event::{METADATA_TOPIC, SegmentChange, SegmentEvent, Writer};
 pub(crate) use index::{SegmentEntry, SegmentIndex};
 pub use segment::{PartitionId, RemoteSegment, SegmentState};

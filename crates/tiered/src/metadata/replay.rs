@@ -2,7 +2,7 @@
 use ottla_ids::NodeId;
 use ottla_wire::Uuid;
 
-use super::{SegmentChange, SegmentEvent, PartitionId, SegmentIndex, SegmentState, Writer};
+use super::{PartitionId, SegmentChange, SegmentEvent, SegmentIndex, SegmentState, Writer};
 
 /// Returns events that rebuild `index` from scratch.
 pub(super) fn events_of(partition: &PartitionId, index: &SegmentIndex) -> Vec<SegmentEvent> {

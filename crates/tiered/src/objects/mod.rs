@@ -14,4 +14,4 @@ mod manifest;
 
 pub(crate) use chunks::Chunks;
 pub(crate) use keys::SegmentKeys;
-pub(crate) use manifest::{Manifest, parse_segment_metadata, pack};
+pub(crate) use manifest::{Manifest, pack, parse_segment_metadata};

@@ -6,7 +6,7 @@ use ottla_wire::Uuid;
 
 use crate::error::Result;
 use crate::metadata::RemoteSegment;
-use crate::objects::{Chunks, SegmentKeys, Manifest};
+use crate::objects::{Chunks, Manifest, SegmentKeys};
 use crate::storage::RemoteStorage;
 
 /// Maximum memory for cached indexes, enough for about 25 segments of 1 GiB. Kafka's larger default

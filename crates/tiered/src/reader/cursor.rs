@@ -8,7 +8,7 @@ use ottla_wire::records::{BatchHeader, HEADER_BYTES};
 use crate::error::{Error, Result};
 use crate::lineage::SegmentRange;
 use crate::metadata::PartitionId;
-use crate::objects::{SegmentKeys, Manifest};
+use crate::objects::{Manifest, SegmentKeys};
 use crate::storage::RemoteStorage;
 
 /// Extra bytes read to cover the distance from an index entry to the target batch. This is four

@@ -9,8 +9,8 @@ use crate::error::{Error, Result};
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
 use crate::objects::SegmentKeys;
-use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
+use crate::traits::LockedLog;
 
 /// The result of a read, consisting of complete batches from one segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,8 +53,9 @@ impl RemoteStorage {
     ) -> Result<RemoteRecords> {
         let mut offset = options.start_offset;
         loop {
-            let (lineage, bound) =
-                with_tiered(log, |log| Ok((Lineage::from_log(log), bound(log, options.isolation))))?;
+            let (lineage, bound) = with_tiered(log, |log| {
+                Ok((Lineage::from_log(log), bound(log, options.isolation)))
+            })?;
             if offset < lineage.log_start {
                 return Err(Error::OutOfRange { offset });
             }
@@ -83,7 +84,12 @@ impl RemoteStorage {
         }
     }
 
-    fn range_at(&self, partition: &PartitionId, lineage: &Lineage, offset: i64) -> Option<SegmentRange> {
+    fn range_at(
+        &self,
+        partition: &PartitionId,
+        lineage: &Lineage,
+        offset: i64,
+    ) -> Option<SegmentRange> {
         let segment_range =
             self.catalog().with_index(partition, |index| lineage.range_from(index, offset));
         segment_range.filter(|segment_range| segment_range.offsets.start == offset)
@@ -105,8 +111,9 @@ impl RemoteStorage {
         if offset < first {
             return Err(Error::OutOfRange { offset });
         }
-        let next =
-            next.map_or(lineage.local_start, |segment_range| segment_range.offsets.start.min(lineage.local_start));
+        let next = next.map_or(lineage.local_start, |segment_range| {
+            segment_range.offsets.start.min(lineage.local_start)
+        });
         if next > offset {
             let gap = offset..next;
             let found = self.find_unlisted(partition, lineage, std::slice::from_ref(&gap)).await?;
@@ -138,7 +145,8 @@ impl RemoteStorage {
         // of sending another request.
         let bytes = cursor.peek(first.size().max(bytes_max / 2).min(bytes_max)).await?;
         let bytes = bytes.slice(..bytes.len().min(bytes_max));
-        let within = headers(&bytes).take_while(|header| header.base_offset < segment_range.offsets.end);
+        let within =
+            headers(&bytes).take_while(|header| header.base_offset < segment_range.offsets.end);
         Ok(Some(bytes.slice(..within.map(|header| header.size()).sum::<usize>())))
     }
 
@@ -176,7 +184,8 @@ impl RemoteStorage {
         let mut offset = first.base_offset;
         let bound = last.next_offset();
         loop {
-            let may_have = |segment_range: &SegmentRange| !segment_range.segment.is_transaction_index_empty;
+            let may_have =
+                |segment_range: &SegmentRange| !segment_range.segment.is_transaction_index_empty;
             let local = |log: &Log| log.aborted_transactions(offset, bound);
             let SegmentRange { segment, offsets } =
                 match self.search(partition, log, offset, may_have, local)? {

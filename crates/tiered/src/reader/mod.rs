@@ -10,7 +10,7 @@ mod cache;
 mod cursor;
 mod fetch;
 mod search;
-mod times;
+mod timestamps;
 
 pub use cache::INDEX_CACHE_BYTES_MAX;
 pub(crate) use cache::IndexCache;

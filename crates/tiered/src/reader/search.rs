@@ -4,8 +4,8 @@ use ottla_log::Log;
 use crate::error::Result;
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
-use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
+use crate::traits::LockedLog;
 
 /// The next step of a search.
 pub(super) enum SearchStep<T> {

@@ -8,8 +8,8 @@ use super::search::SearchStep;
 use crate::error::Result;
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
-use crate::traits::LockedLog;
 use crate::storage::{RemoteStorage, with_tiered};
+use crate::traits::LockedLog;
 
 /// Number of bytes a search reads at a time.
 const SEARCH_BYTES: usize = 256 << 10;
@@ -30,7 +30,8 @@ impl RemoteStorage {
         self.loaded(partition).await?;
         let mut offset = 0;
         loop {
-            let may_have = |segment_range: &SegmentRange| segment_range.segment.max_timestamp_ms >= timestamp;
+            let may_have =
+                |segment_range: &SegmentRange| segment_range.segment.max_timestamp_ms >= timestamp;
             let local = |log: &Log| log.offset_for_timestamp(timestamp);
             let segment_range = match self.search(partition, log, offset, may_have, local)? {
                 SearchStep::Local(found) => return Ok(found),
@@ -58,9 +59,12 @@ impl RemoteStorage {
             with_tiered(log, |log| Ok((Lineage::from_log(log), log.max_timestamp_offset()?)))?;
         let mut segment_ranges: Vec<SegmentRange> = self.catalog().with_index(partition, |index| {
             let segment_ranges = lineage.segment_ranges(index, lineage.log_start);
-            segment_ranges.take_while(|segment_range| segment_range.offsets.start < lineage.local_start).collect()
+            segment_ranges
+                .take_while(|segment_range| segment_range.offsets.start < lineage.local_start)
+                .collect()
         });
-        segment_ranges.sort_by_key(|segment_range| std::cmp::Reverse(segment_range.segment.max_timestamp_ms));
+        segment_ranges
+            .sort_by_key(|segment_range| std::cmp::Reverse(segment_range.segment.max_timestamp_ms));
         let rank = |found: &TimestampOffset| (found.timestamp, -found.offset);
         for segment_range in segment_ranges {
             let at_best = (segment_range.segment.max_timestamp_ms, -segment_range.offsets.start);
@@ -83,7 +87,9 @@ impl RemoteStorage {
         log: &impl LockedLog,
         segment_range: &SegmentRange,
     ) -> Result<Option<TimestampOffset>> {
-        let found = self.find(partition, log, segment_range, segment_range.segment.max_timestamp_ms).await?;
+        let found = self
+            .find(partition, log, segment_range, segment_range.segment.max_timestamp_ms)
+            .await?;
         if found.is_some() {
             return Ok(found);
         }
@@ -128,7 +134,8 @@ impl RemoteStorage {
         while let Some(header) = cursor.header().await? {
             if header.max_timestamp >= timestamp {
                 let bytes = cursor.peek(header.size()).await?;
-                let is_match = |offset, found| offset >= segment_range.offsets.start && found >= timestamp;
+                let is_match =
+                    |offset, found| offset >= segment_range.offsets.start && found >= timestamp;
                 let found = BatchView::first(&bytes)
                     .and_then(|batch| batch.find_record(record_bytes_max, is_match));
                 if let Some((offset, timestamp)) = found.map_err(|error| cursor.damaged(error))? {

@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes};
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{EpochStart, Isolation};
 use ottla_object_store::ObjectStore;
-use ottla_tiered::{SegmentChange, SegmentEvent, PartitionId, RemoteSegment, SegmentState, Writer};
+use ottla_tiered::{PartitionId, RemoteSegment, SegmentChange, SegmentEvent, SegmentState, Writer};
 use ottla_wire::Uuid;
 
 use crate::node::{Node, World, config, partition};
@@ -40,7 +40,8 @@ fn events_have_kafkas_bytes() {
         bytes: 4096,
         is_transaction_index_empty: true,
     };
-    let finished = SegmentChange::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
+    let finished =
+        SegmentChange::Updated { segment_id: segment.id, state: SegmentState::CopyFinished };
     for (change, expected) in [
         (
             SegmentChange::Added(segment),
@@ -62,7 +63,8 @@ fn events_have_kafkas_bytes() {
             writer: None,
         };
         assert_eq!(hexadecimal(&event.encode().unwrap()), expected);
-        for writer in [None, Some(Writer { leader_epoch: LeaderEpoch(7), skip_if_finished: true })] {
+        for writer in [None, Some(Writer { leader_epoch: LeaderEpoch(7), skip_if_finished: true })]
+        {
             event.writer = writer;
             let bytes = event.encode().unwrap();
             assert_eq!(SegmentEvent::decode(&bytes), Ok(Some(event.clone())));

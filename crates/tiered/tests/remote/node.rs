@@ -7,13 +7,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendOrigin, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions, ReadOptions,
-    TieringConfig, Verification,
+    AppendError, AppendOrigin, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions,
+    ReadOptions, TieringConfig, Verification,
 };
 use ottla_object_store::MemoryStore;
 use ottla_tiered::{
-    Activity, Catalog, Leader, LockedLog, Observer, PartitionId, TieredStorageParts, RemoteRecords,
-    RemoteStorage,
+    Activity, Catalog, Leader, LockedLog, Observer, PartitionId, RemoteRecords, RemoteStorage,
+    TieredStorageParts,
 };
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
@@ -122,7 +122,8 @@ impl LockedLog for Handle {
         let before = log.log_start_offset();
         let outcome = work(log);
         if log.log_start_offset() > before {
-            raised.push(RaisedLogStart { offsets: log.offsets(), latest_epoch: log.latest_epoch() });
+            raised
+                .push(RaisedLogStart { offsets: log.offsets(), latest_epoch: log.latest_epoch() });
         }
         Some(outcome)
     }
@@ -182,8 +183,7 @@ impl Node {
         log.set_tiering(Some(tiering)).unwrap();
         let topic = Arc::clone(&world.topic);
         let catalog = Arc::new(Catalog::new());
-        let feed =
-            Arc::new(Feed { topic, catalog: Arc::clone(&catalog), applied: Mutex::new(0) });
+        let feed = Arc::new(Feed { topic, catalog: Arc::clone(&catalog), applied: Mutex::new(0) });
         let parts = TieredStorageParts {
             store: world.store.clone(),
             catalog,

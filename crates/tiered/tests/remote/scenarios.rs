@@ -5,11 +5,11 @@ use std::time::Duration;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{AppendOrigin, Isolation, LogConfig, TablePosition, TieringConfig};
 use ottla_object_store::{Faults, ObjectStore};
-use ottla_tiered::{SegmentChange, Error, SegmentEvent, Leader, SegmentState, Writer};
+use ottla_tiered::{Error, Leader, SegmentChange, SegmentEvent, SegmentState, Writer};
 use ottla_wire::records::{BatchOptions, BatchViews};
 use ottla_world::{Clock, Disk};
 
-use crate::node::{START_MS, DIRECTORY, Node, World, batch, config, partition};
+use crate::node::{DIRECTORY, Node, START_MS, World, batch, config, partition};
 use crate::topic::advance_time;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -84,7 +84,8 @@ async fn size_retention_counts_records_once_that_are_remote_and_local() {
 #[tokio::test(start_paused = true)]
 async fn remote_retention_waits_for_the_table_and_local_retention_does_not() {
     let config = LogConfig { retention_bytes: 0, table_hold_ms: 60_000, ..config(400) };
-    let tiering = TieringConfig { local_retention_bytes: 2 * BATCH_BYTES, ..TieringConfig::default() };
+    let tiering =
+        TieringConfig { local_retention_bytes: 2 * BATCH_BYTES, ..TieringConfig::default() };
     let (node, mut leader) = leader_with(&World::new(1), config, tiering);
     assert_eq!(round(&node, &mut leader).await, (0, 12));
     node.log(|log| log.set_table_position(TablePosition { next_offset: 7, last_record: None }));
@@ -95,8 +96,11 @@ async fn remote_retention_waits_for_the_table_and_local_retention_does_not() {
 
 #[tokio::test(start_paused = true)]
 async fn segment_waits_for_its_copy_lag_in_time_or_bytes() {
-    let tiering =
-        TieringConfig { copy_lag_ms: 60_000, copy_lag_bytes: 6 * BATCH_BYTES, ..TieringConfig::default() };
+    let tiering = TieringConfig {
+        copy_lag_ms: 60_000,
+        copy_lag_bytes: 6 * BATCH_BYTES,
+        ..TieringConfig::default()
+    };
     let (node, mut leader) = leader_with(&World::new(1), config(400), tiering);
     assert_eq!(leader.copy(&node.handle()).await.unwrap().segments, 2);
     assert_eq!(leader.status(&node.handle()).unwrap().copy_lag_bytes, 400);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_sim::SimRng;
-use ottla_tiered::{Catalog, SegmentEvent, MetadataError, MetadataLog, PartitionId};
+use ottla_tiered::{Catalog, MetadataError, MetadataLog, PartitionId, SegmentEvent};
 use parking_lot::Mutex;
 
 /// Advances the paused clock.

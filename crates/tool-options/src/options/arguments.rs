@@ -280,7 +280,11 @@ impl Command {
 
     /// Lists the subcommands under `title` at the end of the help. `placeholder` represents them in
     /// the usage line.
-    pub fn with_subcommands_title(mut self, title: &'static str, placeholder: &'static str) -> Self {
+    pub fn with_subcommands_title(
+        mut self,
+        title: &'static str,
+        placeholder: &'static str,
+    ) -> Self {
         self.subcommands_title = Some((title, placeholder));
         self
     }

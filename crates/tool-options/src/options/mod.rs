@@ -16,16 +16,16 @@
 mod arguments;
 mod breaks;
 mod default_server;
+mod early_exit;
 mod parsed;
 mod parser;
 mod similar;
-mod stop;
 mod table;
 mod usage;
 
 pub use arguments::{Argument, Arguments, Command};
 pub use default_server::default_server;
+pub use early_exit::{EarlyExit, KAFKA_VERSION, finish};
 pub use parsed::Options;
 pub use parser::Parser;
 pub use similar::most_similar;
-pub use early_exit::{KAFKA_VERSION, EarlyExit, finish};

@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use super::parser::{OptionSpec, Parser, Arity};
 use super::early_exit::EarlyExit;
+use super::parser::{Arity, OptionSpec, Parser};
 use crate::mode::Mode;
 
 /// Parsed command-line options. Looking up a name that the parser did not declare is a bug in the
@@ -65,7 +65,9 @@ impl<'a> Options<'a> {
             .collect();
         if !missing.is_empty() {
             let missing = missing.join(", ");
-            return Err(self.parser.error_without_help(&format!("Missing required option(s) [{missing}]")));
+            return Err(self
+                .parser
+                .error_without_help(&format!("Missing required option(s) [{missing}]")));
         }
         let unavailable = specs().find(|(spec, specified)| {
             let needs = &spec.available_with;

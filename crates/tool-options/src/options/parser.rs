@@ -6,9 +6,9 @@
 //! unused option is not an error.
 
 use super::default_server::default_server;
+use super::early_exit::EarlyExit;
 use super::parsed::Options;
 use super::similar::most_similar;
-use super::early_exit::EarlyExit;
 use super::table;
 use crate::mode::Mode;
 
@@ -89,15 +89,15 @@ impl OptionSpec {
 /// A tool's options, which always include `--help` and `--version`.
 ///
 /// ```
-/// # use ottla_tool_options::options::{Parser, Stop};
-/// # fn topic(arguments: &[String]) -> Result<(), Stop> {
+/// # use ottla_tool_options::options::{EarlyExit, Parser};
+/// # fn topic(arguments: &[String]) -> Result<(), EarlyExit> {
 /// let mut parser = Parser::new();
 /// parser.flag("list", "List all available topics.");
 /// parser.value("topic", "The topic to create.").described_as("topic");
 /// let options = parser.parse(arguments)?;
 /// options.help_or_version("This tool helps to create topics.")?;
 /// options.require(&["topic"])?;
-/// let topic = options.text("topic")?;
+/// let topic = options.value("topic")?;
 /// # Ok(())
 /// # }
 /// ```
@@ -171,9 +171,11 @@ impl Parser {
     /// or a pointer to `--help`.
     pub fn usage(&self, message: &str) -> EarlyExit {
         match self.mode {
-            Mode::Apache => {
-                EarlyExit { out: String::new(), err: format!("{message}\n{}", self.help()), code: 1 }
-            }
+            Mode::Apache => EarlyExit {
+                out: String::new(),
+                err: format!("{message}\n{}", self.help()),
+                code: 1,
+            },
             Mode::Ottla => EarlyExit::usage_error(self.with_dashes(message)),
             Mode::Complete => self.completions(),
         }
@@ -272,7 +274,8 @@ impl Parser {
             return EarlyExit::error(format!("{name} is not a recognized option"));
         }
         let suggested = most_similar(name, self.specs.iter().map(|spec| spec.name));
-        let suggested = suggested.map(|suggested| format!(", did you mean --{suggested}?")).unwrap_or_default();
+        let suggested =
+            suggested.map(|suggested| format!(", did you mean --{suggested}?")).unwrap_or_default();
         let dashes = if name.chars().count() > 1 { "--" } else { "-" };
         EarlyExit::usage_error(format!("{dashes}{name} is not a recognized option{suggested}"))
     }
@@ -292,7 +295,9 @@ impl Parser {
                 Some(value) => options.add(index, Some(value)),
                 None => {
                     let name = spec.name;
-                    return Err(self.error_without_help(&format!("Option {name} requires an argument")));
+                    return Err(
+                        self.error_without_help(&format!("Option {name} requires an argument"))
+                    );
                 }
             },
             Arity::OptionalValue => match rest.as_slice().first() {
@@ -375,7 +380,10 @@ mod tests {
             let help = parse(Mode::Ottla, line).expect_err("the tool should exit");
             assert!(help.out.starts_with("About.\nOption ") && help.code == 0, "{help:?}");
         }
-        assert_eq!(parse(Mode::Apache, "-h"), Err(EarlyExit::error("h is not a recognized option")));
+        assert_eq!(
+            parse(Mode::Apache, "-h"),
+            Err(EarlyExit::error("h is not a recognized option"))
+        );
     }
 
     #[test]
@@ -384,14 +392,16 @@ mod tests {
         assert_eq!(error.err, "No --topic.\n  hint: `ottla VERB --help` lists the options\n");
         assert!(parser(Mode::Apache).usage("No topic.").err.starts_with("No topic.\nOption "));
         for (typed, suggested) in [("lst", "list"), ("bootstrap-servr", "bootstrap-server")] {
-            let error = parse(Mode::Ottla, &format!("--{typed}")).expect_err("an unknown option should be rejected");
+            let error = parse(Mode::Ottla, &format!("--{typed}"))
+                .expect_err("an unknown option should be rejected");
             assert!(error.err.contains(&format!("did you mean --{suggested}?\n")), "{error:?}");
         }
     }
 
     #[test]
     fn completion_lists_options_for_any_command_line() {
-        let listed = parse(Mode::Complete, "--topic x --nonsense").expect_err("the tool should exit");
+        let listed =
+            parse(Mode::Complete, "--topic x --nonsense").expect_err("the tool should exit");
         assert_eq!(listed.out, "--help\n--version\n--list\n--topic\n--bootstrap-server\n");
         assert_eq!(parser(Mode::Complete).usage("No topic."), listed);
     }

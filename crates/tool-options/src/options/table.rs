@@ -6,7 +6,7 @@
 //! to the full width.
 
 use super::breaks::pieces;
-use super::parser::{OptionSpec, Arity};
+use super::parser::{Arity, OptionSpec};
 
 const WIDTH: usize = 80;
 const GAP: usize = 2;

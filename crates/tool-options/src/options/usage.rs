@@ -90,7 +90,8 @@ pub(super) fn help(parents: &[&Command], command: &Command) -> String {
         if !description.is_empty() {
             text.push_str(&format!("  {}\n\n", wrap(description, 2, 2, command.mode)));
         }
-        for argument in command.arguments.iter().filter(|argument| argument.section == Some(index)) {
+        for argument in command.arguments.iter().filter(|argument| argument.section == Some(index))
+        {
             text.push_str(&argument_help(command, argument));
         }
     }

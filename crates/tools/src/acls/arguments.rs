@@ -4,7 +4,7 @@ use ottla_client::admin::{
     Acl, AclOperation, AclPermission, PatternFilter, PatternType, Principal, ResourceType,
 };
 use ottla_cluster_view::permissions::operation_name;
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 
 use super::display::{Resource, pattern_name};
 
@@ -67,7 +67,8 @@ pub(super) fn acls_to_remove(options: &Options<'_>) -> Result<Vec<ResourceAcls>,
         let operations = operations(options);
         let known: Vec<AclOperation> = operations.iter().copied().flatten().collect();
         let entries = parse_entries(options, &known)?;
-        let has_unknown_operation = known.len() < operations.len() && !principals(options)?.is_empty();
+        let has_unknown_operation =
+            known.len() < operations.len() && !principals(options)?.is_empty();
         for resource in required_resources(options)? {
             check_operations(&resource, &entries, has_unknown_operation)?;
             add(&mut resource_acls, resource, &entries);
@@ -115,10 +116,11 @@ fn add(resource_acls: &mut Vec<ResourceAcls>, resource: Resource, entries: &[Acc
         permission: entry.permission,
     };
     let new: Vec<Acl> = entries.iter().map(acl).collect();
-    let index = resource_acls.iter().position(|(known, _)| *known == resource).unwrap_or_else(|| {
-        resource_acls.push((resource, Vec::new()));
-        resource_acls.len() - 1
-    });
+    let index =
+        resource_acls.iter().position(|(known, _)| *known == resource).unwrap_or_else(|| {
+            resource_acls.push((resource, Vec::new()));
+            resource_acls.len() - 1
+        });
     let acls = &mut resource_acls[index].1;
     for acl in new {
         if !acls.contains(&acl) {
@@ -128,7 +130,11 @@ fn add(resource_acls: &mut Vec<ResourceAcls>, resource: Resource, entries: &[Acc
 }
 
 /// Rejects operations that the resource type does not support.
-fn check_operations(resource: &Resource, entries: &[AccessControlEntry], has_unknown_operation: bool) -> Result<(), ArgumentError> {
+fn check_operations(
+    resource: &Resource,
+    entries: &[AccessControlEntry],
+    has_unknown_operation: bool,
+) -> Result<(), ArgumentError> {
     let mut known = resource.kind.operations().to_vec();
     known.push(AclOperation::All);
     if !has_unknown_operation && entries.iter().all(|entry| known.contains(&entry.operation)) {
@@ -150,7 +156,10 @@ fn operations(options: &Options<'_>) -> Vec<Option<AclOperation>> {
     resource_acls.collect()
 }
 
-fn parse_entries(options: &Options<'_>, operations: &[AclOperation]) -> Result<Vec<AccessControlEntry>, ArgumentError> {
+fn parse_entries(
+    options: &Options<'_>,
+    operations: &[AclOperation],
+) -> Result<Vec<AccessControlEntry>, ArgumentError> {
     let sides = [
         (AclPermission::Allow, "allow-principal", "allow-host"),
         (AclPermission::Deny, "deny-principal", "deny-host"),
@@ -177,11 +186,18 @@ fn parse_entries(options: &Options<'_>, operations: &[AclOperation]) -> Result<V
 
 /// Returns the principals from `--allow-principal` and `--deny-principal`.
 fn principals(options: &Options<'_>) -> Result<Vec<Principal>, ArgumentError> {
-    Ok([parse_principals(options, "allow-principal")?, parse_principals(options, "deny-principal")?].concat())
+    Ok([
+        parse_principals(options, "allow-principal")?,
+        parse_principals(options, "deny-principal")?,
+    ]
+    .concat())
 }
 
 /// Parses an option's values as principals.
-pub(super) fn parse_principals(options: &Options<'_>, name: &str) -> Result<Vec<Principal>, ArgumentError> {
+pub(super) fn parse_principals(
+    options: &Options<'_>,
+    name: &str,
+) -> Result<Vec<Principal>, ArgumentError> {
     let texts = options.values(name).iter();
     let parsed = texts.map(|text| text.trim().parse::<Principal>());
     parsed.collect::<Result<_, _>>().map_err(|error| ArgumentError::Runtime(error.to_string()))
@@ -238,9 +254,12 @@ fn pattern(options: &Options<'_>) -> Result<PatternFilter, ArgumentError> {
         PatternFilter::Exactly(PatternType::Literal),
         PatternFilter::Exactly(PatternType::Prefixed),
     ];
-    let resource_acls = known.into_iter().find(|known| pattern_name(*known).eq_ignore_ascii_case(text));
+    let resource_acls =
+        known.into_iter().find(|known| pattern_name(*known).eq_ignore_ascii_case(text));
     resource_acls.ok_or_else(|| {
-        ArgumentError::Runtime(format!("Cannot parse argument '{text}' of option resource-pattern-type"))
+        ArgumentError::Runtime(format!(
+            "Cannot parse argument '{text}' of option resource-pattern-type"
+        ))
     })
 }
 
@@ -255,7 +274,10 @@ mod tests {
         let parser = cli::parser();
         let options = parser.parse(&words).expect("known options");
         let resource_acls = acls_to_add(&options)?;
-        Ok(resource_acls.iter().map(|(resource, acls)| (resource.name.clone(), format_entries(acls))).collect())
+        Ok(resource_acls
+            .iter()
+            .map(|(resource, acls)| (resource.name.clone(), format_entries(acls)))
+            .collect())
     }
 
     /// Returns the operations granted on each resource, sorted by name.

@@ -2,7 +2,7 @@
 
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::permissions::operation_name;
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
 const ABOUT: &str = "This tool helps to manage acls on kafka.";
 
@@ -91,7 +91,8 @@ fn declare_resource_options(parser: &mut Parser) {
 }
 
 fn declare_entry_options(parser: &mut Parser) {
-    let mut operations: Vec<String> = AclOperation::ALL.iter().copied().map(operation_name).collect();
+    let mut operations: Vec<String> =
+        AclOperation::ALL.iter().copied().map(operation_name).collect();
     operations.sort();
     parser
         .value(

@@ -7,12 +7,12 @@ use ottla_client::admin::{Acl, AclFilter, Admin};
 use ottla_client::{ApiError, Error};
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 use ottla_tool_options::{old_options, output};
 
-use super::cli;
 use super::arguments::{self, ArgumentError};
-use super::display::{Resource, group_by_resource, format_entries, format_entry};
+use super::cli;
+use super::display::{Resource, format_entries, format_entry, group_by_resource};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
@@ -74,10 +74,16 @@ async fn run_action(options: &Options<'_>) -> Result<(), AclCommandError> {
     if options.has("add") {
         add(&admin, arguments::acls_to_add(options).map_err(convert_error)?).await
     } else if options.has("remove") {
-        remove(&admin, arguments::acls_to_remove(options).map_err(convert_error)?, options.has("force")).await
+        remove(
+            &admin,
+            arguments::acls_to_remove(options).map_err(convert_error)?,
+            options.has("force"),
+        )
+        .await
     } else {
         let resources = arguments::resources(options).map_err(convert_error)?;
-        let principals = arguments::parse_principals(options, "principal").map_err(convert_error)?;
+        let principals =
+            arguments::parse_principals(options, "principal").map_err(convert_error)?;
         let found = group_by_resource(find(&admin, &resources).await?);
         if principals.is_empty() {
             return print(&found, |_| true);
@@ -90,7 +96,10 @@ async fn run_action(options: &Options<'_>) -> Result<(), AclCommandError> {
     }
 }
 
-async fn add(admin: &Admin, resource_acls: Vec<(Resource, Vec<Acl>)>) -> Result<(), AclCommandError> {
+async fn add(
+    admin: &Admin,
+    resource_acls: Vec<(Resource, Vec<Acl>)>,
+) -> Result<(), AclCommandError> {
     for (resource, acls) in resource_acls {
         let current = admin.describe_acls(&resource.filter()).await?;
         let (old, new): (Vec<Acl>, Vec<Acl>) =
@@ -163,7 +172,10 @@ async fn find(admin: &Admin, resources: &[Resource]) -> Result<Vec<Acl>, Error> 
     Ok(found)
 }
 
-fn print(found: &[(Resource, Vec<Acl>)], is_selected: impl Fn(&Acl) -> bool) -> Result<(), AclCommandError> {
+fn print(
+    found: &[(Resource, Vec<Acl>)],
+    is_selected: impl Fn(&Acl) -> bool,
+) -> Result<(), AclCommandError> {
     for (resource, acls) in found {
         let selected: Vec<&Acl> = acls.iter().filter(|acl| is_selected(acl)).collect();
         if !selected.is_empty() {

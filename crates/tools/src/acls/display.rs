@@ -62,7 +62,8 @@ pub(super) fn format_entry(acl: &Acl) -> String {
 
 /// Formats ACLs without their resource, one per line, sorted alphabetically.
 pub(super) fn format_entries<'a>(acls: impl IntoIterator<Item = &'a Acl>) -> String {
-    let mut lines: Vec<String> = acls.into_iter().map(|acl| format!("\t{}", format_entry(acl))).collect();
+    let mut lines: Vec<String> =
+        acls.into_iter().map(|acl| format!("\t{}", format_entry(acl))).collect();
     lines.sort();
     lines.join("\n")
 }

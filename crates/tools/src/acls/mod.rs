@@ -9,9 +9,9 @@
 //! - `arguments`: the resources and ACLs specified on the command line
 //! - `display`: formatting of resources and ACLs
 
-mod declared;
-mod named;
-mod shown;
-mod verb;
+mod arguments;
+mod cli;
+mod command;
+mod display;
 
 pub use command::run;

@@ -9,7 +9,7 @@ use ottla_client::cluster::Node;
 use ottla_client::{Error, ErrorKind};
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Parser, finish};
 use ottla_tool_options::output;
 use ottla_wire::ApiKey;
 use ottla_wire::api::ListenerScope;

@@ -12,7 +12,7 @@ use ottla_tool_options::connect;
 use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 
-use levels::{release_levels, print_dependencies, print_mapping};
+use levels::{print_dependencies, print_mapping, release_levels};
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
@@ -182,7 +182,10 @@ async fn describe(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit>
 }
 
 /// Returns the levels requested on the command line, sorted by feature name.
-fn requested_levels(operation: &str, arguments: &Arguments) -> Result<Vec<(String, i16)>, EarlyExit> {
+fn requested_levels(
+    operation: &str,
+    arguments: &Arguments,
+) -> Result<Vec<(String, i16)>, EarlyExit> {
     let metadata = arguments.value("metadata");
     let specified = arguments.values("feature");
     let mut levels: Vec<(String, i16)> = Vec::new();
@@ -356,7 +359,10 @@ mod tests {
             ("x", "Can't parse feature=level string x: equals sign not found.\n"),
             ("x=y", "Can't parse feature=level string x=y: unable to parse y as a short.\n"),
         ] {
-            assert_eq!(parse_feature_level(setting).map_err(|stop| stop.err), Err(invalid.to_owned()));
+            assert_eq!(
+                parse_feature_level(setting).map_err(|stop| stop.err),
+                Err(invalid.to_owned())
+            );
         }
         assert_eq!(format_level(METADATA_VERSION, 30), "4.3-IV0");
         assert_eq!(format_level(METADATA_VERSION, 99), "UNKNOWN 99");

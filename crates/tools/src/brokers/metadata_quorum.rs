@@ -41,7 +41,11 @@ fn metadata_quorum(arguments: &[String]) -> Result<(), EarlyExit> {
         }
         let brokers = "bootstrap-server";
         let controllers = "bootstrap-controller";
-        connect::set_bootstrap_servers(&mut client_properties, arguments.value(brokers), arguments.value(controllers));
+        connect::set_bootstrap_servers(
+            &mut client_properties,
+            arguments.value(brokers),
+            arguments.value(controllers),
+        );
         let admin = connect::admin(None, client_properties)?;
         match arguments.subcommand {
             Some("add-controller") => add(&admin, &arguments, &properties).await,
@@ -236,7 +240,9 @@ fn replication(quorum: &QuorumInfo, now_ms: Option<i64>) -> Result<String, Strin
     let time = |timestamp_ms: Option<i64>, what: &str| match (timestamp_ms, now_ms) {
         (None, _) => Ok("-1".to_owned()),
         (Some(timestamp_ms), None) => Ok(timestamp_ms.to_string()),
-        (Some(timestamp_ms), Some(now)) if timestamp_ms > 0 && timestamp_ms <= now => Ok(format!("{} ms ago", now - timestamp_ms)),
+        (Some(timestamp_ms), Some(now)) if timestamp_ms > 0 && timestamp_ms <= now => {
+            Ok(format!("{} ms ago", now - timestamp_ms))
+        }
         (Some(timestamp_ms), Some(now)) => Err(format!(
             "Error while computing relative time, possible drift in system clock.\n\
              Current timestamp is {now}, {what} timestamp is {timestamp_ms}"
@@ -358,7 +364,10 @@ async fn remove(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
     }
     let specified = arguments.value("controller-directory-id").unwrap_or_default();
     let directory_id: Uuid = specified.parse().map_err(|_| {
-        EarlyExit::error(format!("Failed to parse --controller-directory-id: {}", invalid_uuid_message(specified)))
+        EarlyExit::error(format!(
+            "Failed to parse --controller-directory-id: {}",
+            invalid_uuid_message(specified)
+        ))
     })?;
     let is_dry_run = arguments.has("dry-run");
     let should_unregister = arguments.has("unregister");
@@ -497,7 +506,10 @@ mod tests {
         assert_eq!(rows[2][3..7], ["10", "900", "900", "Follower"]);
         assert_eq!(rows[3][3..7], ["20", "-1", "-1", "Observer"]);
         let formatted = replication(&quorum(), Some(1500)).expect("a leader");
-        assert!(formatted.contains("500 ms ago") && formatted.contains("600 ms ago"), "{formatted}");
+        assert!(
+            formatted.contains("500 ms ago") && formatted.contains("600 ms ago"),
+            "{formatted}"
+        );
         assert!(replication(&quorum(), Some(950)).is_err(), "clock skew should be an error");
     }
 }

@@ -45,7 +45,8 @@ pub(super) async fn alter(
         }
     }
     if name.is_empty() {
-        let message = format!("Completed updating default config for {} in the cluster.", kind.name());
+        let message =
+            format!("Completed updating default config for {} in the cluster.", kind.name());
         return Ok(output::line(message)?);
     }
     Ok(output::line(format_args!("Completed updating config for {} {name}.", kind.singular()))?)
@@ -77,8 +78,9 @@ fn configs_to_add(options: &Options<'_>) -> Result<BTreeMap<String, String>, Con
     if let Some(text) = options.value("add-config")? {
         added.extend(parse_pairs(text)?);
     }
-    let allowed =
-        |character: char| character.is_ascii_alphanumeric() || matches!(character, '$' | '.' | '_' | '-');
+    let allowed = |character: char| {
+        character.is_ascii_alphanumeric() || matches!(character, '$' | '.' | '_' | '-')
+    };
     match added.keys().find(|key| !key.chars().all(allowed)) {
         None => Ok(added),
         Some(key) => {

@@ -31,8 +31,9 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
             "Error while executing config command with args '{line}'\n{exception}"
         ))
     };
-    let unreadable =
-        |exit: EarlyExit| report_error(&format!("java.nio.file.NoSuchFileException: {}", exit.err.trim_end()));
+    let unreadable = |exit: EarlyExit| {
+        report_error(&format!("java.nio.file.NoSuchFileException: {}", exit.err.trim_end()))
+    };
     let mut properties =
         connect::command_config(options.value("command-config")?).map_err(unreadable)?;
     let servers = (options.value("bootstrap-server")?, options.value("bootstrap-controller")?);

@@ -7,11 +7,15 @@ use ottla_client::admin::{
 use ottla_tool_options::output;
 
 use super::entity::{Entities, EntityType};
-use super::quotas;
 use super::error::ConfigCommandError;
+use super::quotas;
 
 /// Runs `--describe`.
-pub(super) async fn describe(admin: &Admin, entities: &Entities, all: bool) -> Result<(), ConfigCommandError> {
+pub(super) async fn describe(
+    admin: &Admin,
+    entities: &Entities,
+    all: bool,
+) -> Result<(), ConfigCommandError> {
     let kind = entities.kinds[0];
     if kind.resource().is_none() {
         return quotas::describe(admin, entities).await;
@@ -85,7 +89,8 @@ fn line(entry: &ConfigEntry) -> String {
 }
 
 async fn exists(admin: &Admin, kind: EntityType, name: &str) -> Result<bool, ConfigCommandError> {
-    let is_default = name.is_empty() && matches!(kind, EntityType::Brokers | EntityType::BrokerLoggers);
+    let is_default =
+        name.is_empty() && matches!(kind, EntityType::Brokers | EntityType::BrokerLoggers);
     Ok(is_default || entity_names(admin, kind).await?.iter().any(|known| known == name))
 }
 
@@ -128,7 +133,10 @@ async fn entity_names(admin: &Admin, kind: EntityType) -> Result<Vec<String>, Co
     Ok(names)
 }
 
-async fn configured(admin: &Admin, kind: ConfigResourceKind) -> Result<Vec<String>, ConfigCommandError> {
+async fn configured(
+    admin: &Admin,
+    kind: ConfigResourceKind,
+) -> Result<Vec<String>, ConfigCommandError> {
     let resources = admin.list_config_resources(&[kind]).await?;
     Ok(resources.into_iter().map(|resource| resource.name).collect())
 }

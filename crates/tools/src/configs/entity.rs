@@ -3,7 +3,7 @@
 use std::net::ToSocketAddrs as _;
 
 use ottla_client::admin::{ConfigResourceKind, ConfigSource};
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 
 /// Options that select both a type and an entity.
 const NAMED: [(&str, EntityType); 8] = [
@@ -119,7 +119,8 @@ impl Entities {
                 "Either --bootstrap-server or --bootstrap-controller must be specified.",
             ));
         }
-        let kinds = types.iter().map(|name| kind(name)).collect::<Result<Vec<EntityType>, EarlyExit>>()?;
+        let kinds =
+            types.iter().map(|name| kind(name)).collect::<Result<Vec<EntityType>, EarlyExit>>()?;
         let both = [EntityType::Users, EntityType::Clients];
         match kinds.as_slice() {
             [] => return Err(EarlyExit::error("At least one entity type must be specified")),
@@ -174,7 +175,8 @@ impl Entities {
             }
         }
         if first == EntityType::Ips
-            && let Some(invalid) = self.names.iter().find(|name| !name.is_empty() && !resolves(name))
+            && let Some(invalid) =
+                self.names.iter().find(|name| !name.is_empty() && !resolves(name))
         {
             return Err(EarlyExit::error(format!(
                 "The entity name for ips must be a valid IP or resolvable host, but it is: {invalid}"

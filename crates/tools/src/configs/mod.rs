@@ -12,15 +12,15 @@
 //! - `quotas`: quotas for users, clients and IP addresses
 //! - `scram`: user credentials
 
-mod change;
+mod alter;
+mod cli;
+mod command;
 mod dead_letters;
-mod declared;
 mod describe;
 mod entity;
+mod error;
 mod quota_names;
 mod quotas;
 mod scram;
-mod trouble;
-mod verb;
 
 pub use command::run;

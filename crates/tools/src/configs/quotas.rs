@@ -10,9 +10,9 @@ use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
 use ottla_tool_options::output;
 
 use super::entity::{Entities, EntityType};
+use super::error::ConfigCommandError;
 use super::quota_names::{CLIENT, IP};
 use super::scram;
-use super::error::ConfigCommandError;
 
 /// Runs `--describe` for users, clients or IP addresses.
 pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), ConfigCommandError> {
@@ -38,9 +38,14 @@ pub(super) async fn describe(admin: &Admin, entities: &Entities) -> Result<(), C
     Ok(())
 }
 
-async fn quotas(admin: &Admin, entities: &Entities) -> Result<Vec<ClientQuotas>, ConfigCommandError> {
+async fn quotas(
+    admin: &Admin,
+    entities: &Entities,
+) -> Result<Vec<ClientQuotas>, ConfigCommandError> {
     if entities.names.len() > entities.kinds.len() {
-        return Err(ConfigCommandError::Usage("More entity names specified than entity types".to_owned()));
+        return Err(ConfigCommandError::Usage(
+            "More entity names specified than entity types".to_owned(),
+        ));
     }
     let component = |(index, kind): (usize, &EntityType)| {
         let requested = match entities.names.get(index) {
@@ -81,7 +86,8 @@ pub(super) async fn alter(
     added: &BTreeMap<String, String>,
     deleted: &[String],
 ) -> Result<(), ConfigCommandError> {
-    let is_quota_change = check_keys(entities, added, deleted).map_err(ConfigCommandError::Usage)?;
+    let is_quota_change =
+        check_keys(entities, added, deleted).map_err(ConfigCommandError::Usage)?;
     if !is_quota_change {
         return scram::alter(admin, &entities.names[0], added, deleted).await;
     }

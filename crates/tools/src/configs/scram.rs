@@ -59,7 +59,8 @@ pub(super) async fn alter(
         .collect();
     for (name, text) in added {
         let Some(mechanism) = ScramMechanism::from_name(name) else { continue };
-        let (iterations, password) = credential(mechanism, text).map_err(ConfigCommandError::Usage)?;
+        let (iterations, password) =
+            credential(mechanism, text).map_err(ConfigCommandError::Usage)?;
         alterations.push(alteration(mechanism, iterations, Some(password.to_owned())));
     }
     for (_, result) in admin.alter_user_scram_credentials(&alterations).await? {

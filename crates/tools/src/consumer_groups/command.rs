@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 use ottla_tool_options::output;
 
 use super::error::{GroupCommandError, print_error};

@@ -56,7 +56,8 @@ pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake>
         return Err(Row { number: 1, text: "" }.error_at("", "the file has no offsets"));
     };
     let has_group_column = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
-    let lines: Result<Vec<Line>, Mistake> = rows.iter().map(|row| parse_line(row, has_group_column)).collect();
+    let lines: Result<Vec<Line>, Mistake> =
+        rows.iter().map(|row| parse_line(row, has_group_column)).collect();
     lines.map_err(|error| {
         if first.is_header() && error.line == first.number {
             first.error_at(first.text, "remove the header row")

@@ -9,14 +9,17 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::error::{GroupCommandError, format_api_error, report_undeleted, print_error};
+use super::error::{GroupCommandError, format_api_error, print_error, report_undeleted};
 use super::{list, partitions};
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2_000;
 
 /// Deletes groups.
-pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn delete_groups(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let mut selected = list::selected_groups(admin, options).await?;
     sort_as_hash_map(&mut selected, |group| group);
     let mut deleted = Vec::new();
@@ -52,7 +55,10 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
 pub(crate) type Results = Vec<(TopicPartition, Result<(), ApiError>)>;
 
 /// Deletes a group's offsets.
-pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn delete_offsets(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     let (keys, unknown) = named_partitions(admin, options.values("topic")).await?;
     delete_partition_offsets(admin, &group, keys, unknown).await

@@ -5,17 +5,21 @@ use std::io::Write as _;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, GroupDescription, GroupMember, OffsetSpec};
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 
 use super::error::{GroupCommandError, print_error};
 use super::tables::{self, Columns, MemberRow, OffsetRow, StateRow};
 use super::{explanation, list, partitions};
 
 /// Runs the action.
-pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn describe(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let selected = list::selected_groups(admin, options).await?;
     let mut groups = Vec::new();
-    let needs_explanation = ["rebalances", "expiry", "rates"].iter().any(|option| options.has(option));
+    let needs_explanation =
+        ["rebalances", "expiry", "rates"].iter().any(|option| options.has(option));
     let described = if needs_explanation {
         admin.explain_groups(&selected).await
     } else {
@@ -131,7 +135,10 @@ fn state_row(group: &GroupDescription) -> StateRow {
 
 /// Returns the rows for assigned partitions, starting with the member that has the most, followed
 /// by unassigned partitions.
-async fn offset_rows(admin: &Admin, group: &GroupDescription) -> Result<Vec<OffsetRow>, GroupCommandError> {
+async fn offset_rows(
+    admin: &Admin,
+    group: &GroupDescription,
+) -> Result<Vec<OffsetRow>, GroupCommandError> {
     let committed = partitions::committed(admin, &group.group_id).await?;
     let mut readers: Vec<&GroupMember> =
         group.members.iter().filter(|member| !member.assignment.partitions.is_empty()).collect();

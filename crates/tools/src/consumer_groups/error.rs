@@ -57,7 +57,10 @@ pub(crate) fn print_notice(message: &str) -> Result<(), EarlyExit> {
 }
 
 /// Prints the groups of this type that were not deleted, each with its reason.
-pub(crate) fn report_undeleted(group_type: &str, failed: &[(String, String)]) -> Result<(), EarlyExit> {
+pub(crate) fn report_undeleted(
+    group_type: &str,
+    failed: &[(String, String)],
+) -> Result<(), EarlyExit> {
     output::announce_error(format!("\nError: Deletion of some {group_type} groups failed:"))?;
     failed.iter().try_for_each(|(group, reason)| {
         output::error_line(format!("* Group '{group}' could not be deleted due to: {reason}"))

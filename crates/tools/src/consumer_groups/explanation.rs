@@ -124,7 +124,8 @@ fn lines(group: &str, rebalance: &Rebalance) -> Vec<[String; 10]> {
         ]
     };
     let nothing = || EMPTY_CELL.to_owned();
-    let mut lines: Vec<_> = rebalance.causes.iter().map(|cause| line(cause_columns(cause))).collect();
+    let mut lines: Vec<_> =
+        rebalance.causes.iter().map(|cause| line(cause_columns(cause))).collect();
     let listed_count = i32::try_from(lines.len()).unwrap_or(i32::MAX);
     if rebalance.cause_count > listed_count {
         let more = format!("{} more", rebalance.cause_count - listed_count);
@@ -139,8 +140,10 @@ fn lines(group: &str, rebalance: &Rebalance) -> Vec<[String; 10]> {
 /// characters are replaced before it reaches the terminal.
 fn cause_columns(cause: &Cause) -> [String; 4] {
     let sanitize = |text: &str| {
-        let clean: String =
-            text.chars().map(|character| if character.is_control() { ' ' } else { character }).collect();
+        let clean: String = text
+            .chars()
+            .map(|character| if character.is_control() { ' ' } else { character })
+            .collect();
         if clean.is_empty() { EMPTY_CELL.to_owned() } else { clean }
     };
     let client = match (cause.client_id.is_empty(), cause.host.is_empty()) {

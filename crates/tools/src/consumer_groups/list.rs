@@ -29,7 +29,8 @@ pub(super) async fn groups(
     let types = if types.is_empty() { TYPES.map(str::to_owned).to_vec() } else { types };
     let protocol_types = vec![String::new(), "consumer".to_owned()];
     let filter = GroupsFilter { states, types, protocol_types };
-    let (mut groups, errors) = admin.list_groups(&filter).await.map_err(GroupCommandError::wrapped)?;
+    let (mut groups, errors) =
+        admin.list_groups(&filter).await.map_err(GroupCommandError::wrapped)?;
     if let Some(error) = errors.into_iter().next() {
         return Err(GroupCommandError::wrapped(error));
     }
@@ -38,7 +39,10 @@ pub(super) async fn groups(
 }
 
 /// Returns the group IDs selected by `--group` or `--all-groups`.
-pub(super) async fn selected_groups(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, GroupCommandError> {
+pub(super) async fn selected_groups(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<Vec<String>, GroupCommandError> {
     if options.has("all-groups") {
         let groups = groups(admin, Vec::new(), Vec::new()).await?;
         return Ok(groups.into_iter().map(|group| group.group_id).collect());
@@ -97,8 +101,12 @@ fn filter(
     singular: &str,
     plural: &str,
 ) -> Result<Vec<String>, GroupCommandError> {
-    let specified = options.value(option).map_err(|exit| GroupCommandError::Usage(exit.err.trim().to_owned()))?;
-    let Some(specified) = specified.filter(|specified| !specified.is_empty()) else { return Ok(Vec::new()) };
+    let specified = options
+        .value(option)
+        .map_err(|exit| GroupCommandError::Usage(exit.err.trim().to_owned()))?;
+    let Some(specified) = specified.filter(|specified| !specified.is_empty()) else {
+        return Ok(Vec::new());
+    };
     let names = specified.split(',').map(str::trim);
     let known: Option<Vec<String>> = names
         .map(|name| valid.iter().find(|known| known.eq_ignore_ascii_case(name)))

@@ -10,16 +10,16 @@
 //! - `csv`: offset files
 //! - `error`: errors, worded as in the Apache tool
 
+mod command;
 mod csv;
 pub(crate) mod delete;
 mod describe;
-mod explained;
-pub(crate) mod failure;
+pub(crate) mod error;
+mod explanation;
 mod list;
 mod options;
 pub(crate) mod partitions;
 pub(crate) mod reset;
 mod tables;
-mod verb;
 
 pub use command::run;

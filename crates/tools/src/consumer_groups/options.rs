@@ -1,6 +1,6 @@
 //! The `consumer-groups` options and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of consumer groups.";

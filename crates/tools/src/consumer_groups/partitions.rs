@@ -53,7 +53,8 @@ pub(crate) async fn committed(
     admin: &Admin,
     group: &str,
 ) -> Result<HashMap<TopicPartition, CommittedOffset>, GroupCommandError> {
-    let results = admin.list_group_offsets(group, None).await.map_err(GroupCommandError::wrapped)?;
+    let results =
+        admin.list_group_offsets(group, None).await.map_err(GroupCommandError::wrapped)?;
     let mut committed = HashMap::new();
     for (key, response) in results {
         if let Some(offset) = response.map_err(GroupCommandError::wrapped)? {

@@ -25,7 +25,9 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Gr
     let mut selected = list::selected_groups(admin, options).await?;
     sort_as_hash_map(&mut selected, |group| group);
     let mut plans = Vec::new();
-    for (group, described) in admin.describe_groups(&selected).await.map_err(GroupCommandError::wrapped)? {
+    for (group, described) in
+        admin.describe_groups(&selected).await.map_err(GroupCommandError::wrapped)?
+    {
         let state = match described {
             Ok(description) => description.state,
             // Offsets can be set before a group has ever had a member.
@@ -75,7 +77,8 @@ pub(crate) async fn plan_and_commit(
                 (key.clone(), commit)
             })
             .collect();
-        let results = admin.alter_group_offsets(group, &commits).await.map_err(GroupCommandError::plain)?;
+        let results =
+            admin.alter_group_offsets(group, &commits).await.map_err(GroupCommandError::plain)?;
         for (_, result) in results {
             result.map_err(GroupCommandError::plain)?;
         }
@@ -98,7 +101,11 @@ async fn scope(
     if !options.has("topic") {
         let message = "One of the reset scopes should be defined: --all-topics, --topic.";
         let is_from_file = options.has("from-file");
-        return if is_from_file { Ok(Vec::new()) } else { Err(GroupCommandError::Usage(message.to_owned())) };
+        return if is_from_file {
+            Ok(Vec::new())
+        } else {
+            Err(GroupCommandError::Usage(message.to_owned()))
+        };
     }
     expand_topic_arguments(admin, options.values("topic")).await
 }
@@ -125,7 +132,8 @@ pub(crate) async fn whole_topics(
 ) -> Result<Vec<TopicPartition>, GroupCommandError> {
     let mut keys = Vec::new();
     let topics = topics.iter().map(|topic| topic.as_str());
-    for (topic, partitions) in partitions::describe(admin, topics, GroupCommandError::plain).await? {
+    for (topic, partitions) in partitions::describe(admin, topics, GroupCommandError::plain).await?
+    {
         let indexes = partitions.into_iter().map(|partition| partition.partition);
         keys.extend(indexes.map(|index| TopicPartition::new(topic.as_str(), index)));
     }
@@ -133,10 +141,15 @@ pub(crate) async fn whole_topics(
 }
 
 /// Checks that the partitions exist and have a leader.
-pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(), GroupCommandError> {
+pub(crate) async fn check(
+    admin: &Admin,
+    scope: &[TopicPartition],
+) -> Result<(), GroupCommandError> {
     let topics = scope.iter().map(|key| &*key.topic);
     let mut known = HashMap::new();
-    for (topic, partitions) in partitions::describe(admin, topics, GroupCommandError::wrapped).await? {
+    for (topic, partitions) in
+        partitions::describe(admin, topics, GroupCommandError::wrapped).await?
+    {
         for partition in partitions {
             let key = TopicPartition::new(topic.as_str(), partition.partition);
             known.insert(key, partition.leader.is_some());
@@ -149,10 +162,14 @@ pub(crate) async fn check(admin: &Admin, scope: &[TopicPartition]) -> Result<(),
     let missing = names(None);
     let leaderless = names(Some(false));
     if !missing.is_empty() {
-        return Err(GroupCommandError::Runtime(format!("The partitions \"{missing}\" do not exist")));
+        return Err(GroupCommandError::Runtime(format!(
+            "The partitions \"{missing}\" do not exist"
+        )));
     }
     if !leaderless.is_empty() {
-        return Err(GroupCommandError::Runtime(format!("The partitions \"{leaderless}\" have no leader")));
+        return Err(GroupCommandError::Runtime(format!(
+            "The partitions \"{leaderless}\" have no leader"
+        )));
     }
     Ok(())
 }
@@ -164,7 +181,8 @@ async fn plan(
     group: &str,
     scope: Vec<TopicPartition>,
 ) -> Result<ResetPlan, GroupCommandError> {
-    let number = |name| options.number::<i64>(name).map_err(|exit| GroupCommandError::Runtime(exit.err));
+    let number =
+        |name| options.number::<i64>(name).map_err(|exit| GroupCommandError::Runtime(exit.err));
     if let Some(offset) = number("to-offset")? {
         let requested = scope.into_iter().map(|key| (key, offset)).collect();
         return clamp_to_log(admin, requested).await;
@@ -179,8 +197,9 @@ async fn plan(
         return clamp_to_log(admin, shifted(scope, &committed, shift)?).await;
     }
     if let Some(text) = options.value("to-datetime")? {
-        let timestamp = datetime::parse_datetime(text)
-            .map_err(|error| GroupCommandError::Runtime(format!("java.text.ParseException: {error}")))?;
+        let timestamp = datetime::parse_datetime(text).map_err(|error| {
+            GroupCommandError::Runtime(format!("java.text.ParseException: {error}"))
+        })?;
         return at_timestamp(admin, scope, timestamp).await;
     }
     if let Some(text) = options.value("by-duration")? {
@@ -219,7 +238,10 @@ fn shifted(
 
 /// Clamps offsets to the range from the log start offset to the log end offset, and warns about
 /// each change.
-pub(crate) async fn clamp_to_log(admin: &Admin, requested: ResetPlan) -> Result<ResetPlan, GroupCommandError> {
+pub(crate) async fn clamp_to_log(
+    admin: &Admin,
+    requested: ResetPlan,
+) -> Result<ResetPlan, GroupCommandError> {
     let keys: Vec<TopicPartition> = requested.iter().map(|(key, _)| key.clone()).collect();
     let starts = partitions::offsets(admin, &keys, OffsetSpec::Earliest).await?;
     let ends = partitions::offsets(admin, &keys, OffsetSpec::Latest).await?;
@@ -250,7 +272,8 @@ pub(crate) async fn at_timestamp(
         .collect();
     found.sort();
     sort_as_hash_map(&mut found, |(key, _)| key);
-    let (mut plan, missing): (ResetPlan, ResetPlan) = found.into_iter().partition(|(_, offset)| *offset >= 0);
+    let (mut plan, missing): (ResetPlan, ResetPlan) =
+        found.into_iter().partition(|(_, offset)| *offset >= 0);
     for (key, _) in &missing {
         output::line(format!(
             "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
@@ -290,7 +313,8 @@ pub(crate) async fn from_file(
     let is_for_group = |line: &Line| line.group.as_deref().is_none_or(|named| named == group);
     let mut requested: HashMap<TopicPartition, i64> = HashMap::new();
     // The last line for a partition wins.
-    requested.extend(lines.into_iter().filter(is_for_group).map(|line| (line.partition, line.offset)));
+    requested
+        .extend(lines.into_iter().filter(is_for_group).map(|line| (line.partition, line.offset)));
     if requested.is_empty() {
         print_error(&format!("No reset plan for group {group} found"))?;
         return Ok(ResetPlan::new());
@@ -373,6 +397,8 @@ mod tests {
         let plan = shifted(vec![key("alpha", 0)], &committed, -7).expect("committed");
         assert_eq!(plan, [(key("alpha", 0), -2)]);
         let error = shifted(vec![key("alpha", 1)], &committed, 1);
-        assert!(matches!(error, Err(GroupCommandError::Usage(message)) if message.contains("alpha-1")));
+        assert!(
+            matches!(error, Err(GroupCommandError::Usage(message)) if message.contains("alpha-1"))
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! The `kafka-delegation-tokens.sh` options and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
 const ABOUT: &str = "This tool helps to create, renew, expire, or describe delegation tokens.";
 const ACTIONS: [&str; 4] = ["create", "renew", "expire", "describe"];

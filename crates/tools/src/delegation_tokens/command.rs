@@ -8,7 +8,7 @@ use ottla_client::admin::{Admin, DelegationToken, NewDelegationToken, Principal}
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 use ottla_tool_options::output;
 
 use super::cli;
@@ -55,7 +55,9 @@ async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError>
     let owners = principals(options, "owner-principal")?;
     output::line(match owners.as_slice() {
         [] => "Calling describe token operation for current user.".to_owned(),
-        owners => format!("Calling describe token operation for owners: {}", format_principals(owners)),
+        owners => {
+            format!("Calling describe token operation for owners: {}", format_principals(owners))
+        }
     })?;
     // If no owners are given, the Apache tool sends an empty owner list and therefore never shows
     // any tokens.
@@ -98,12 +100,15 @@ fn print_completed(operation: &str, expiry_ms: i64) -> Result<(), ToolError> {
 
 fn principals(options: &Options<'_>, name: &str) -> Result<Vec<Principal>, ToolError> {
     let parsed = options.values(name).iter().map(|text| text.trim().parse());
-    parsed.collect::<Result<_, _>>().map_err(|error: ottla_security::NotAPrincipal| plain_error(error))
+    parsed
+        .collect::<Result<_, _>>()
+        .map_err(|error: ottla_security::NotAPrincipal| plain_error(error))
 }
 
 fn period(options: &Options<'_>, name: &str) -> Result<i64, ToolError> {
     let period = options.number(name).map_err(|exit| plain_error(exit.err.trim_end()))?;
-    period.ok_or_else(|| plain_error(format_args!("Option {name} requires a number of milliseconds")))
+    period
+        .ok_or_else(|| plain_error(format_args!("Option {name} requires a number of milliseconds")))
 }
 
 /// Decodes a base64 string, with Java's error messages.
@@ -173,7 +178,8 @@ mod tests {
             ("!", Err("Input byte[] should at least have 2 bytes for base64 bytes")),
             ("AA!A", Err("Illegal base64 character 21")),
         ] {
-            let found = decode_hmac(text).map(|bytes| bytes.len()).map_err(|failure| failure.message);
+            let found =
+                decode_hmac(text).map(|bytes| bytes.len()).map_err(|failure| failure.message);
             assert_eq!(found, expected.map_err(str::to_owned), "{text}");
         }
     }

@@ -5,7 +5,7 @@
 //! - `command`: creating, renewing, expiring and describing tokens
 //! - `cli`: the options and their valid combinations
 
-mod declared;
-mod verb;
+mod cli;
+mod command;
 
 pub use command::run;

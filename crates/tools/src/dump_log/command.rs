@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 
 use super::decode::{Decoder, PlainDecoder};
 use super::{Findings, Settings, file_name, index_files, segment, state_files};
@@ -114,7 +114,8 @@ fn settings(options: &Options<'_>) -> Result<Settings, EarlyExit> {
     ];
     let size = |name| -> Result<u32, EarlyExit> {
         let size: i32 = options.number(name)?.unwrap_or(i32::MAX);
-        u32::try_from(size).map_err(|_| EarlyExit::error(format!("error: {name} is negative: {size}")))
+        u32::try_from(size)
+            .map_err(|_| EarlyExit::error(format!("error: {name} is negative: {size}")))
     };
     Ok(Settings {
         lists_records: options.has("deep-iteration"),

@@ -102,7 +102,8 @@ impl IndexEntries<OFFSET_ENTRY_BYTES> {
 impl IndexEntries<TIME_ENTRY_BYTES> {
     fn timestamp_and_offset(&self, index: usize) -> (i64, i64) {
         let entry = self.entry(index);
-        let timestamp = i64::from_be_bytes(*entry.first_chunk().expect("a time index entry is 12 bytes long"));
+        let timestamp =
+            i64::from_be_bytes(*entry.first_chunk().expect("a time index entry is 12 bytes long"));
         (timestamp, self.base_offset + i64::from(number(&entry[8..])))
     }
 

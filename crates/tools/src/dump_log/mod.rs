@@ -9,6 +9,7 @@
 //! - `report`: output settings and the inconsistencies found
 
 mod batches;
+mod command;
 mod decode;
 mod index_files;
 mod remote;
@@ -17,7 +18,6 @@ mod segment;
 mod state_files;
 #[cfg(test)]
 mod tests;
-mod verb;
 
-use report::{Findings, Settings, absolute, base_offset, sibling_path, file_name, optional_long};
 pub use command::run;
+use report::{Findings, Settings, absolute, base_offset, file_name, optional_long, sibling_path};

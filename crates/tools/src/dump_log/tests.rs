@@ -24,7 +24,8 @@ fn printed(files: &Path, arguments: &[String]) -> String {
 #[test]
 fn output_matches_kafka_for_golden_files() {
     let files = golden().join("files");
-    let cases = std::fs::read_to_string(golden().join("cases.txt")).expect("cases.txt should be readable");
+    let cases =
+        std::fs::read_to_string(golden().join("cases.txt")).expect("cases.txt should be readable");
     let mut seen = 0;
     for case in cases.lines().filter(|line| !line.starts_with('#')) {
         let mut words = case.split(' ').map(str::to_owned);
@@ -35,7 +36,8 @@ fn output_matches_kafka_for_golden_files() {
         let mut arguments = vec!["--files".to_owned(), paths.join(",")];
         arguments.extend(words);
         let expected = golden().join("expected").join(format!("{name}.txt"));
-        let expected = std::fs::read_to_string(expected).expect("Kafka's recorded output should be readable");
+        let expected =
+            std::fs::read_to_string(expected).expect("Kafka's recorded output should be readable");
         let actual = printed(&files, &arguments);
         for (index, (ours, theirs)) in actual.lines().zip(expected.lines()).enumerate() {
             assert_eq!(ours, theirs, "line {} of {name}", index + 1);
@@ -58,10 +60,7 @@ fn unreadable_files_stop_the_tool() {
     for (path, message) in [
         (directory.path().join("00.log").display().to_string(), "cannot open"),
         (file("x.log", b""), "x.log does not begin with an offset"),
-        (
-            file("05.log", &zeroed_batch),
-            "Found record size 0 smaller than minimum record overhead",
-        ),
+        (file("05.log", &zeroed_batch), "Found record size 0 smaller than minimum record overhead"),
         (file("06.txnindex", &[7; 34]), "Unexpected aborted transaction version 1799"),
         (file("snapshot.checkpoint", b""), "is not the name of a snapshot"),
     ] {

@@ -8,7 +8,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect::{self, Properties};
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::files;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 use serde_json::Value;
@@ -112,7 +112,10 @@ fn validate(options: &Options<'_>) -> Result<(), EarlyExit> {
         .filter(|name| !options.has(name))
         .collect();
     if !missing.is_empty() {
-        return Err(EarlyExit::error(format!("Missing required option(s): {}", missing.join(", "))));
+        return Err(EarlyExit::error(format!(
+            "Missing required option(s): {}",
+            missing.join(", ")
+        )));
     }
     options.forbid_with("admin.config", &["command-config"])?;
     let which = ["topic", "all-topic-partitions", "path-to-json-file"];
@@ -133,7 +136,9 @@ fn election_kind(specified: &str) -> Result<ElectionKind, EarlyExit> {
     match specified.to_ascii_lowercase().as_str() {
         "preferred" => Ok(ElectionKind::Preferred),
         "unclean" => Ok(ElectionKind::Unclean),
-        _ => Err(EarlyExit::error(format!("Cannot parse argument '{specified}' of option election-type"))),
+        _ => Err(EarlyExit::error(format!(
+            "Cannot parse argument '{specified}' of option election-type"
+        ))),
     }
 }
 
@@ -160,8 +165,8 @@ fn read_partitions_file(path: &str) -> Result<Vec<TopicPartition>, EarlyExit> {
         let apache_message = format!("java.io.IOException: Unable to read file {path}");
         EarlyExit::error(error.message(&apache_message))
     })?;
-    let file: Value =
-        serde_json::from_str(&text).map_err(|_| EarlyExit::error("Replica election data is empty"))?;
+    let file: Value = serde_json::from_str(&text)
+        .map_err(|_| EarlyExit::error("Replica election data is empty"))?;
     partitions(&file).map_err(EarlyExit::error)
 }
 

@@ -9,7 +9,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::message_json::json_string;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::output;
 
 /// Runs the subcommand.
@@ -75,7 +75,8 @@ fn listed(options: &Options<'_>, name: &str) -> Result<Vec<String>, EarlyExit> {
 async fn describe(admin: &Admin, requested: &[i32], topics: &[String]) -> Result<(), ToolError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let known: Vec<i32> = cluster.nodes.iter().map(|known| known.node.id).collect();
-    let mut unknown: Vec<i32> = requested.iter().filter(|id| !known.contains(id)).copied().collect();
+    let mut unknown: Vec<i32> =
+        requested.iter().filter(|id| !known.contains(id)).copied().collect();
     let joined = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     if !unknown.is_empty() {
         unknown.dedup();
@@ -111,11 +112,7 @@ async fn describe(admin: &Admin, requested: &[i32], topics: &[String]) -> Result
     Ok(output::line(format!("{{\"brokers\":[{}],\"version\":1}}", brokers.join(",")))?)
 }
 
-fn directory(
-    path: &str,
-    result: Result<LogDirDescription, ApiError>,
-    topics: &[String],
-) -> String {
+fn directory(path: &str, result: Result<LogDirDescription, ApiError>, topics: &[String]) -> String {
     let (replicas, error) = match result {
         Ok(description) => (description.replicas, "null".to_owned()),
         Err(error) => (Vec::new(), json_string(&error.code.exception_name())),

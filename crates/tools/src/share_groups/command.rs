@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 
 use super::{delete, describe, list, options, redrive, reset};
 use crate::consumer_groups::error::{GroupCommandError, print_error};
@@ -27,9 +27,10 @@ fn share_groups(arguments: &[String]) -> Result<(), EarlyExit> {
             Err(GroupCommandError::Runtime(message)) if options.has("redrive") => {
                 Err(EarlyExit::error(format!("cannot send dead letters back: {message}")))
             }
-            Err(GroupCommandError::Runtime(message)) => {
-                print_error(&format!("Executing share group command failed due to {}", message.trim_end()))
-            }
+            Err(GroupCommandError::Runtime(message)) => print_error(&format!(
+                "Executing share group command failed due to {}",
+                message.trim_end()
+            )),
         }
     })
 }

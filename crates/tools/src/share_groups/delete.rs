@@ -7,13 +7,16 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
 use super::list;
-use crate::consumer_groups::error::{GroupCommandError, report_undeleted, print_error};
+use crate::consumer_groups::error::{GroupCommandError, print_error, report_undeleted};
 
 /// The package of the Java exceptions that the tool prints.
 const ERRORS_PACKAGE: &str = "org.apache.kafka.common.errors";
 
 /// Deletes groups that have no members.
-pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn delete_groups(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let known = list::groups(admin, Vec::new()).await?;
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
@@ -24,9 +27,9 @@ pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Resul
                 "{ERRORS_PACKAGE}.GroupIdNotFoundException: Group '{group}' is not a share group."
             )),
             Some("Empty") => delete(admin, &group).await,
-            Some(_) => {
-                Err(format!("{ERRORS_PACKAGE}.GroupNotEmptyException: Share group '{group}' is not EMPTY."))
-            }
+            Some(_) => Err(format!(
+                "{ERRORS_PACKAGE}.GroupNotEmptyException: Share group '{group}' is not EMPTY."
+            )),
         };
         match result {
             Ok(()) => deleted.push(format!("'{group}'")),
@@ -56,7 +59,10 @@ async fn delete(admin: &Admin, group: &str) -> Result<(), String> {
 }
 
 /// Deletes a group's offsets for the given topics.
-pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn delete_offsets(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let group = options.value("group")?.unwrap_or_default();
     let mut topics = options.values("topic").to_vec();
     topics.sort();

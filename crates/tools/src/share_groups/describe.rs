@@ -10,10 +10,15 @@ use super::{list, tables};
 use crate::consumer_groups::error::{GroupCommandError, print_error};
 
 /// Runs the action.
-pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn describe(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let selected = list::selected_groups(admin, options).await?;
     let mut groups = Vec::new();
-    for (_, group) in admin.describe_share_groups(&selected).await.map_err(GroupCommandError::with_class)? {
+    for (_, group) in
+        admin.describe_share_groups(&selected).await.map_err(GroupCommandError::with_class)?
+    {
         groups.push(group.map_err(GroupCommandError::with_class)?);
     }
     groups.sort_by(|left, right| left.group_id.cmp(&right.group_id));

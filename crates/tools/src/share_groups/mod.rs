@@ -6,6 +6,7 @@
 //! - `list`, `describe`, `reset`, `delete`, `redrive`: the actions
 //! - `tables`: the output of `describe`
 
+mod command;
 mod delete;
 mod describe;
 mod list;
@@ -13,6 +14,5 @@ mod options;
 mod redrive;
 mod reset;
 mod tables;
-mod verb;
 
 pub use command::run;

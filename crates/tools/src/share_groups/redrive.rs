@@ -6,14 +6,14 @@
 //! expire. The offsets advance only after the re-sent records are acknowledged. Killing a run
 //! therefore loses nothing, although the next run may resend the last batch.
 
-mod letter;
+mod dead_letter;
 mod reader;
 
 use std::collections::{BTreeMap, HashMap};
 
 use ottla_client::admin::{Admin, ConfigResource, ConfigResourceKind, OffsetSpec};
 use ottla_client::{ConsumerRecord, Producer, ProducerConfig, TopicPartition};
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::output;
 
 use self::dead_letter::{DeadLetterRecords, record_to_resend};
@@ -67,7 +67,8 @@ pub(super) async fn redrive(admin: &Admin, options: &Options<'_>) -> Result<(), 
     let group_partitions = start_offsets(admin, group).await?;
     let originals = PartitionReader::new(admin);
     let counts_by_partition = BTreeMap::new();
-    let mut redrive = Redrive { admin, group, group_partitions, originals, producer, counts_by_partition };
+    let mut redrive =
+        Redrive { admin, group, group_partitions, originals, producer, counts_by_partition };
     redrive.topic(&topic).await?;
     Ok(redrive.report(&topic)?)
 }
@@ -76,7 +77,8 @@ async fn dead_letter_topic(admin: &Admin, group: &str) -> Result<String, GroupCo
     let resource = ConfigResource { kind: ConfigResourceKind::Group, name: group.to_owned() };
     let described = admin.describe_configs(&[resource], &Default::default()).await;
     for (_, entries) in described.map_err(GroupCommandError::plain)? {
-        let entry = entries.map_err(GroupCommandError::plain)?.into_iter().find(|it| it.name == TOPIC_KEY);
+        let entry =
+            entries.map_err(GroupCommandError::plain)?.into_iter().find(|it| it.name == TOPIC_KEY);
         if let Some(topic) = entry.and_then(|it| it.value).filter(|topic| !topic.is_empty()) {
             return Ok(topic);
         }
@@ -124,7 +126,9 @@ impl Redrive<'_> {
     /// Resends a batch of dead-letter records and waits for the acknowledgments.
     async fn send(&mut self, records: Vec<ConsumerRecord>) -> Result<(), GroupCommandError> {
         let mut deliveries = Vec::new();
-        for (partition, dead_letters) in DeadLetterRecords::for_group(self.group, records).by_partition {
+        for (partition, dead_letters) in
+            DeadLetterRecords::for_group(self.group, records).by_partition
+        {
             let mut log_range = 0..0;
             let is_group_partition = self.group_partitions.contains_key(&partition);
             if is_group_partition {
@@ -139,9 +143,14 @@ impl Redrive<'_> {
                 } else {
                     None
                 };
-                let Some(record) = record_to_resend(&partition, dead_letter, original).filter(|_| is_group_partition) else {
-                    let reason =
-                        if is_group_partition { "its record is gone" } else { "the group does not read it" };
+                let Some(record) = record_to_resend(&partition, dead_letter, original)
+                    .filter(|_| is_group_partition)
+                else {
+                    let reason = if is_group_partition {
+                        "its record is gone"
+                    } else {
+                        "the group does not read it"
+                    };
                     output::warn(format_args!("skipped offset {offset} of {partition}: {reason}"));
                     counts.skipped += 1;
                     continue;
@@ -158,9 +167,15 @@ impl Redrive<'_> {
         Ok(())
     }
 
-    async fn commit_progress(&self, group: &str, progress: (TopicPartition, i64)) -> Result<(), GroupCommandError> {
+    async fn commit_progress(
+        &self,
+        group: &str,
+        progress: (TopicPartition, i64),
+    ) -> Result<(), GroupCommandError> {
         let results = self.admin.alter_share_group_offsets(group, &[progress]).await;
-        for (_, result) in results.map_err(GroupCommandError::plain)?.map_err(GroupCommandError::plain)? {
+        for (_, result) in
+            results.map_err(GroupCommandError::plain)?.map_err(GroupCommandError::plain)?
+        {
             result.map_err(GroupCommandError::plain)?;
         }
         Ok(())

@@ -5,14 +5,15 @@ use std::collections::HashMap;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, OffsetSpec};
 use ottla_java::order::sort_as_hash_map;
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::{connect, output};
 use ottla_wire::ErrorCode;
 
 use crate::consumer_groups::error::GroupCommandError;
 use crate::consumer_groups::partitions;
 use crate::consumer_groups::reset::{
-    ResetPlan, at_timestamp, check, format_csv, from_file, clamp_to_log, expand_topic_arguments, table,
+    ResetPlan, at_timestamp, check, clamp_to_log, expand_topic_arguments, format_csv, from_file,
+    table,
 };
 use crate::datetime;
 
@@ -43,7 +44,8 @@ pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), Gr
 
 /// Sets the offsets. On failure, reports the first error and all rejected partitions.
 async fn execute(admin: &Admin, group: &str, plan: &ResetPlan) -> Result<(), GroupCommandError> {
-    let results = admin.alter_share_group_offsets(group, plan).await.map_err(GroupCommandError::plain)?;
+    let results =
+        admin.alter_share_group_offsets(group, plan).await.map_err(GroupCommandError::plain)?;
     let mut rejected: Vec<_> = match results {
         Ok(results) => {
             results.into_iter().filter_map(|(key, result)| Some((key, result.err()?))).collect()
@@ -61,7 +63,11 @@ async fn execute(admin: &Admin, group: &str, plan: &ResetPlan) -> Result<(), Gro
 }
 
 /// Computes the new offsets for the partitions selected on the command line.
-async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<ResetPlan, GroupCommandError> {
+async fn plan(
+    admin: &Admin,
+    options: &Options<'_>,
+    group: &str,
+) -> Result<ResetPlan, GroupCommandError> {
     if let Some(path) = options.value("from-file")? {
         return from_file(admin, path, group, true).await;
     }
@@ -75,8 +81,9 @@ async fn plan(admin: &Admin, options: &Options<'_>, group: &str) -> Result<Reset
         return clamp_to_log(admin, scope.into_iter().map(|key| (key, offset)).collect()).await;
     }
     if let Some(text) = options.value("to-datetime")? {
-        let timestamp = datetime::parse_datetime(text)
-            .map_err(|error| GroupCommandError::Runtime(format!("java.text.ParseException: {error}")))?;
+        let timestamp = datetime::parse_datetime(text).map_err(|error| {
+            GroupCommandError::Runtime(format!("java.text.ParseException: {error}"))
+        })?;
         return at_timestamp(admin, scope, timestamp).await;
     }
     if options.has("to-current") {
@@ -97,7 +104,8 @@ pub(super) async fn start_offsets(
     admin: &Admin,
     group: &str,
 ) -> Result<HashMap<TopicPartition, Option<i64>>, GroupCommandError> {
-    let results = admin.list_share_group_offsets(group, None).await.map_err(GroupCommandError::wrapped)?;
+    let results =
+        admin.list_share_group_offsets(group, None).await.map_err(GroupCommandError::wrapped)?;
     let mut current = HashMap::new();
     for (key, response) in results {
         let offset = response.map_err(GroupCommandError::wrapped)?;

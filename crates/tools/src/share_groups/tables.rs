@@ -27,7 +27,8 @@ pub(super) fn offsets(
             let _ = writeln!(table, "{offset:<13} {lag}");
         };
     line("GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "START-OFFSET", "LAG");
-    let text = |number: Option<i64>| number.map_or(EMPTY_CELL.to_owned(), |number| number.to_string());
+    let text =
+        |number: Option<i64>| number.map_or(EMPTY_CELL.to_owned(), |number| number.to_string());
     for (key, offset) in rows {
         let epoch = offset.as_ref().and_then(|offset| offset.leader_epoch);
         let start = offset.as_ref().map(|offset| offset.start_offset);

@@ -9,7 +9,7 @@ use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::connect;
 use ottla_tool_options::files::{self, FileError};
 use ottla_tool_options::mode::Mode;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 use ottla_tool_options::output;
 
 use super::error::ResetError;

@@ -14,7 +14,8 @@ pub(super) async fn remove(
     group: &str,
     options: &Options<'_>,
 ) -> Result<(), ResetError> {
-    let described = admin.describe_groups(&[group.to_owned()]).await.map_err(ResetError::wrapped)?;
+    let described =
+        admin.describe_groups(&[group.to_owned()]).await.map_err(ResetError::wrapped)?;
     let mut members = Vec::new();
     for (_, description) in described {
         match description {
@@ -41,7 +42,8 @@ pub(super) async fn remove(
     if options.has("dry-run") {
         return Ok(());
     }
-    let removed = admin.remove_group_members(group, &[], None).await.map_err(ResetError::wrapped)?;
+    let removed =
+        admin.remove_group_members(group, &[], None).await.map_err(ResetError::wrapped)?;
     for (_, result) in removed {
         result.map_err(ResetError::wrapped)?;
     }

@@ -10,12 +10,12 @@
 //! - `internal_topics`: repartition and changelog topics
 //! - `error`: the tool's errors
 
+mod command;
+mod error;
 mod internal_topics;
 mod members;
 mod offset_file;
 mod options;
 mod positions;
-mod trouble;
-mod verb;
 
 pub use command::run;

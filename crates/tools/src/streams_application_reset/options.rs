@@ -1,7 +1,7 @@
 //! The `streams-application-reset` options and their valid combinations.
 
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
 use super::error::ResetError;
 
@@ -114,7 +114,10 @@ fn position_options(parser: &mut Parser) {
 }
 
 /// Parses a command line. Errors are printed together with the help.
-pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Options<'a>, EarlyExit> {
+pub(super) fn parse<'a>(
+    parser: &'a Parser,
+    arguments: &[String],
+) -> Result<Options<'a>, EarlyExit> {
     let options = parser.parse(arguments).map_err(|exit| parser.usage(exit.err.trim_end()))?;
     options.help_or_version(ABOUT)?;
     for position in POSITIONS {
@@ -125,7 +128,10 @@ pub(super) fn parse<'a>(parser: &'a Parser, arguments: &[String]) -> Result<Opti
 }
 
 /// Returns the value of an option that may be given at most once.
-pub(super) fn text<'a>(options: &'a Options<'_>, name: &str) -> Result<Option<&'a str>, ResetError> {
+pub(super) fn text<'a>(
+    options: &'a Options<'_>,
+    name: &str,
+) -> Result<Option<&'a str>, ResetError> {
     options.value(name).map_err(|exit| ResetError::Failed(ToolError::from(exit)))
 }
 

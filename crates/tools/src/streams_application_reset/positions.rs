@@ -12,10 +12,10 @@ use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
+use super::command::unreadable;
+use super::error::ResetError;
 use super::offset_file::{self, ParseError};
 use super::options::{number, text};
-use super::error::ResetError;
-use super::command::unreadable;
 use crate::datetime;
 
 /// Sets the offsets for input and intermediate topics. Returns false if any of the topics is not in
@@ -138,24 +138,31 @@ async fn seek(
         return seek_in_range(consumer, requested).await;
     }
     if let Some(datetime) = text(options, "to-datetime")? {
-        let timestamp = datetime::parse_datetime(datetime)
-            .map_err(|message| report_reset_failure(ResetError::new("java.text.ParseException", message)))?;
+        let timestamp = datetime::parse_datetime(datetime).map_err(|message| {
+            report_reset_failure(ResetError::new("java.text.ParseException", message))
+        })?;
         return seek_to_time(consumer, input, timestamp).await;
     }
     if let Some(duration) = text(options, "by-duration")? {
-        let duration = parse_duration(duration)
-            .map_err(|message| ResetError::new("java.time.format.DateTimeParseException", message))?;
+        let duration = parse_duration(duration).map_err(|message| {
+            ResetError::new("java.time.format.DateTimeParseException", message)
+        })?;
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
         return seek_to_time(consumer, input, now.saturating_sub(duration)).await;
     }
     if let Some(path) = text(options, "from-file")? {
         let missing = format!("Unable to read file {path}");
-        let file = files::text(path)
-            .map_err(|error| report_reset_failure(unreadable(&error, "java.io.IOException", &missing)))?;
+        let file = files::text(path).map_err(|error| {
+            report_reset_failure(unreadable(&error, "java.io.IOException", &missing))
+        })?;
         let requested = offset_file::read(&file).map_err(|error| match error {
-            ParseError::Format(message) => report_reset_failure(ResetError::new("java.text.ParseException", message)),
-            ParseError::Number(message) => ResetError::new("java.lang.NumberFormatException", message),
+            ParseError::Format(message) => {
+                report_reset_failure(ResetError::new("java.text.ParseException", message))
+            }
+            ParseError::Number(message) => {
+                ResetError::new("java.lang.NumberFormatException", message)
+            }
         })?;
         return seek_in_range(consumer, check_input_offsets(path, input, requested)?).await;
     }
@@ -247,7 +254,12 @@ mod tests {
         let key = TopicPartition::new;
         let input = [key("clicks", 0), key("clicks", 1)];
         let named = |keys: &[TopicPartition]| keys.iter().map(|key| (key.clone(), 7)).collect();
-        assert_eq!(check_input_offsets("f", &input, named(&input)).expect("all partitions are covered").len(), 2);
+        assert_eq!(
+            check_input_offsets("f", &input, named(&input))
+                .expect("all partitions are covered")
+                .len(),
+            2
+        );
         for (keys, error) in [
             (&input[..1], "f has no offset for clicks-1"),
             (
@@ -255,7 +267,9 @@ mod tests {
                 "f names other-0, which is not a partition of the --input-topics",
             ),
         ] {
-            let rejected = check_input_offsets("f", &input, named(keys)).expect_err("should be rejected").into_stop();
+            let rejected = check_input_offsets("f", &input, named(keys))
+                .expect_err("should be rejected")
+                .into_stop();
             assert!(rejected.err.ends_with(&format!("{error}\n")), "{}", rejected.err);
         }
     }

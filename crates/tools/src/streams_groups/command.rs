@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use ottla_tool_options::connect;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 
 use super::{delete, describe, list, options, reset};
 use crate::consumer_groups::error::GroupCommandError;

@@ -15,7 +15,10 @@ use crate::consumer_groups::error::{GroupCommandError, report_undeleted};
 use crate::consumer_groups::partitions;
 
 /// Deletes empty groups and, if requested, their internal topics.
-pub(super) async fn delete_groups(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn delete_groups(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let mut selected = list::selected_groups(admin, options).await?;
     sort_as_hash_map(&mut selected, |group| group);
     selected.dedup();
@@ -114,7 +117,10 @@ async fn delete_topics(
 }
 
 /// Deletes a group's offsets.
-pub(super) async fn delete_offsets(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn delete_offsets(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     if !options.has("all-input-topics") {
         let (keys, unknown) = named_partitions(admin, options.values("input-topic")).await?;

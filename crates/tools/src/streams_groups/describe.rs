@@ -6,11 +6,11 @@ use std::io::Write as _;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, OffsetSpec, StreamsGroupDescription};
 use ottla_java::order::sort_as_hash_map;
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 
 use super::tables::{self, OffsetRow};
 use super::{list, topology};
-use crate::consumer_groups::error::{GroupCommandError, print_notice, print_error};
+use crate::consumer_groups::error::{GroupCommandError, print_error, print_notice};
 use crate::consumer_groups::partitions;
 
 /// Topology description statuses: stored by the plugin, not stored, or unreadable.
@@ -19,7 +19,10 @@ const NOT_STORED: i8 = 1;
 const FAILED: i8 = 2;
 
 /// Runs the action.
-pub(super) async fn describe(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
+pub(super) async fn describe(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<(), GroupCommandError> {
     let with_topology = options.has("topology");
     let verbose = options.has("verbose");
     let mut all_described = true;
@@ -119,7 +122,8 @@ fn assigned_partitions(description: &StreamsGroupDescription) -> BTreeSet<TopicP
     let topics: BTreeMap<&str, Vec<&str>> = subtopologies
         .flatten()
         .map(|subtopology| {
-            let repartitioned = subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
+            let repartitioned =
+                subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
             let topics = subtopology.source_topics.iter().chain(repartitioned).map(String::as_str);
             (subtopology.subtopology_id.as_str(), topics.collect())
         })

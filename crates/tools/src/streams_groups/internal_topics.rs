@@ -7,24 +7,31 @@ use ottla_client::ApiError;
 use ottla_client::admin::{Admin, StreamsGroupDescription, TopicRef};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::error::{GroupCommandError, format_api_error, print_notice, print_error};
+use crate::consumer_groups::error::{
+    GroupCommandError, format_api_error, print_error, print_notice,
+};
 
 /// Returns the names of the application's input topics.
 pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&str> {
     let subtopologies =
         description.group.topology.iter().flat_map(|topology| &topology.subtopologies);
-    subtopologies.flatten().flat_map(|subtopology| subtopology.source_topics.iter().map(String::as_str)).collect()
+    subtopologies
+        .flatten()
+        .flat_map(|subtopology| subtopology.source_topics.iter().map(String::as_str))
+        .collect()
 }
 
 /// Returns the internal topics that may be deleted together with the group.
-pub(super) fn deletable_topics(description: &StreamsGroupDescription) -> Result<Vec<String>, GroupCommandError> {
+pub(super) fn deletable_topics(
+    description: &StreamsGroupDescription,
+) -> Result<Vec<String>, GroupCommandError> {
     let inputs = input_topics(description);
     let group = &description.group.group_id;
     let subtopologies =
         description.group.topology.iter().flat_map(|topology| &topology.subtopologies);
-    let internal = subtopologies
-        .flatten()
-        .flat_map(|subtopology| subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics));
+    let internal = subtopologies.flatten().flat_map(|subtopology| {
+        subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics)
+    });
     let mut topics = Vec::new();
     for topic in internal.map(|topic| &topic.name).filter(|topic| !inputs.contains(topic.as_str()))
     {
@@ -55,7 +62,10 @@ pub(super) async fn delete(
 }
 
 /// Reports internal topics that could not be deleted during an offset reset.
-pub(super) fn report_failures(group: &str, failed: &[(String, ApiError)]) -> Result<(), GroupCommandError> {
+pub(super) fn report_failures(
+    group: &str,
+    failed: &[(String, ApiError)],
+) -> Result<(), GroupCommandError> {
     let Some((_, error)) = failed.first() else { return Ok(()) };
     let reason = match error.code {
         ErrorCode::UnknownTopicOrPartition => "failed because the topics do not exist.".to_owned(),

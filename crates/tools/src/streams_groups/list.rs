@@ -17,7 +17,8 @@ pub(super) async fn groups(
 ) -> Result<Vec<GroupListing>, GroupCommandError> {
     let types = vec!["Streams".to_owned()];
     let filter = GroupsFilter { states, types, protocol_types: Vec::new() };
-    let (mut groups, errors) = admin.list_groups(&filter).await.map_err(GroupCommandError::wrapped)?;
+    let (mut groups, errors) =
+        admin.list_groups(&filter).await.map_err(GroupCommandError::wrapped)?;
     if let Some(error) = errors.into_iter().next() {
         return Err(GroupCommandError::wrapped(error));
     }
@@ -26,7 +27,10 @@ pub(super) async fn groups(
 }
 
 /// Returns the group IDs selected by `--group` or `--all-groups`.
-pub(super) async fn selected_groups(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, GroupCommandError> {
+pub(super) async fn selected_groups(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<Vec<String>, GroupCommandError> {
     if options.has("all-groups") {
         let groups = groups(admin, Vec::new()).await?;
         return Ok(groups.into_iter().map(|group| group.group_id).collect());
@@ -55,8 +59,12 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Gro
 
 /// Parses the value of `--state`.
 fn states(options: &Options<'_>) -> Result<Vec<String>, GroupCommandError> {
-    let specified = options.value("state").map_err(|exit| GroupCommandError::Usage(exit.err.trim().to_owned()))?;
-    let Some(specified) = specified.filter(|specified| !specified.is_empty()) else { return Ok(Vec::new()) };
+    let specified = options
+        .value("state")
+        .map_err(|exit| GroupCommandError::Usage(exit.err.trim().to_owned()))?;
+    let Some(specified) = specified.filter(|specified| !specified.is_empty()) else {
+        return Ok(Vec::new());
+    };
     let names = specified.split(',').map(str::trim);
     let known: Option<Vec<String>> = names
         .map(|name| STATES.iter().find(|state| state.eq_ignore_ascii_case(name)))
@@ -64,6 +72,8 @@ fn states(options: &Options<'_>) -> Result<Vec<String>, GroupCommandError> {
         .collect();
     known.ok_or_else(|| {
         let valid = STATES.join(", ");
-        GroupCommandError::Usage(format!("Invalid state list '{specified}'. Valid states are: {valid}"))
+        GroupCommandError::Usage(format!(
+            "Invalid state list '{specified}'. Valid states are: {valid}"
+        ))
     })
 }

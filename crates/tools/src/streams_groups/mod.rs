@@ -7,6 +7,7 @@
 //! - `tables`, `topology`: the output of `describe`
 //! - `internal_topics`: topics that can be deleted with a group
 
+mod command;
 mod delete;
 mod describe;
 mod internal_topics;
@@ -15,6 +16,5 @@ mod options;
 mod reset;
 mod tables;
 mod topology;
-mod verb;
 
 pub use command::run;

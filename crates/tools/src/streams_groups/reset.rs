@@ -87,7 +87,11 @@ async fn scope(
         let message =
             "One of the reset scopes should be defined: --all-input-topics, --input-topic.";
         let is_from_file = options.has("from-file");
-        return if is_from_file { Ok(Vec::new()) } else { Err(GroupCommandError::Usage(message.to_owned())) };
+        return if is_from_file {
+            Ok(Vec::new())
+        } else {
+            Err(GroupCommandError::Usage(message.to_owned()))
+        };
     }
     // A partition listed twice is reset only once.
     let mut keys = BTreeSet::new();

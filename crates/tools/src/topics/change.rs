@@ -55,8 +55,7 @@ pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), T
         match result {
             Ok(_) => output::line(format_args!("Created topic {name}."))?,
             Err(error)
-                if error.code == ErrorCode::TopicAlreadyExists
-                    && options.has("if-not-exists") => {}
+                if error.code == ErrorCode::TopicAlreadyExists && options.has("if-not-exists") => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -123,7 +122,10 @@ fn assignment(options: &Options<'_>) -> Result<Vec<Vec<i32>>, ToolError> {
             let listed: Vec<String> = brokers.iter().map(i32::to_string).collect();
             return Err(ToolError::new(
                 "org.apache.kafka.tools.AdminOperationException",
-                format!("Partition {index} has different replication factor: [{}]", listed.join(", ")),
+                format!(
+                    "Partition {index} has different replication factor: [{}]",
+                    listed.join(", ")
+                ),
             ));
         }
         partitions.push(brokers);

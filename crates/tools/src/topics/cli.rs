@@ -1,7 +1,7 @@
 //! The `kafka-topics.sh` options and their valid combinations.
 
 use ottla_metadata::config::topic;
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 use ottla_tool_options::output;
 
 const USE_CONFIGS_TOOL_HINT: &str =

@@ -31,7 +31,8 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
         } else {
             change::delete(&admin, &options).await
         };
-        result
-            .or_else(|failure| failure.report_command_failure("topic", "org.apache.kafka.tools.TopicCommand"))
+        result.or_else(|failure| {
+            failure.report_command_failure("topic", "org.apache.kafka.tools.TopicCommand")
+        })
     })
 }

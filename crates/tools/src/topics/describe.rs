@@ -41,7 +41,9 @@ async fn selected_topics(admin: &Admin, options: &Options<'_>) -> Result<Vec<Top
     let id = match options.value("topic-id")? {
         None => None,
         Some(text) => {
-            let id = text.parse::<Uuid>().map_err(|error| ToolError::illegal_argument(error.to_string()))?;
+            let id = text
+                .parse::<Uuid>()
+                .map_err(|error| ToolError::illegal_argument(error.to_string()))?;
             (!id.is_zero()).then_some(id)
         }
     };

@@ -11,9 +11,9 @@
 //! - `describe`: describing topics and their partitions
 
 mod change;
-mod declared;
+mod cli;
+mod command;
 mod describe;
 mod select;
-mod verb;
 
 pub use command::run;

@@ -2,7 +2,7 @@
 
 use ottla_client::admin::Admin;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::output;
 
 use crate::topic_filter::TopicFilter;
@@ -14,7 +14,10 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Too
 }
 
 /// Returns the topics that match `--topic`, or all topics if it is not given, sorted by name.
-pub(super) async fn matching(admin: &Admin, options: &Options<'_>) -> Result<Vec<String>, ToolError> {
+pub(super) async fn matching(
+    admin: &Admin,
+    options: &Options<'_>,
+) -> Result<Vec<String>, ToolError> {
     let exclude_internal = options.has("exclude-internal");
     let listings = admin.list_topics(!exclude_internal).await?;
     let names = listings.into_iter().map(|listing| listing.name);
@@ -33,7 +36,9 @@ pub(super) fn ensure_found(found: &[String], options: &Options<'_>) -> Result<()
         Some(expression)
             if !expression.is_empty() && found.is_empty() && !options.has("if-exists") =>
         {
-            Err(ToolError::illegal_argument(format!("Topic '{expression}' does not exist as expected")))
+            Err(ToolError::illegal_argument(format!(
+                "Topic '{expression}' does not exist as expected"
+            )))
         }
         _ => Ok(()),
     }

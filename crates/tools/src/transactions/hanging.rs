@@ -64,7 +64,8 @@ async fn find_open_transaction(
     let open = open_transactions(admin, std::slice::from_ref(&partition), None)
         .await
         .map_err(failure_context(what))?;
-    let Some(transaction) = open.iter().find(|transaction| transaction.start_offset == offset) else {
+    let Some(transaction) = open.iter().find(|transaction| transaction.start_offset == offset)
+    else {
         return Err(EarlyExit::error(format!(
             "Could not find any open transactions starting at offset {offset} on partition {partition}"
         )));
@@ -115,7 +116,9 @@ pub(super) async fn find(admin: &Admin, arguments: &Arguments) -> Result<(), Ear
             batch.len()
         );
         let open = open_transactions(admin, batch, broker).await.map_err(failure_context(what))?;
-        let is_old = |transaction: &PartitionTransaction| transaction.idle_ms(now_ms()) > timeout.saturating_mul(MINUTE_MS);
+        let is_old = |transaction: &PartitionTransaction| {
+            transaction.idle_ms(now_ms()) > timeout.saturating_mul(MINUTE_MS)
+        };
         candidates.extend(open.into_iter().filter(is_old));
     }
     let hanging = if candidates.is_empty() {
@@ -134,7 +137,8 @@ async fn partitions_to_search(
     let names: Vec<TopicRef> = match topic {
         Some(topic) => vec![TopicRef::Name(topic.to_owned())],
         None => {
-            let topics = admin.list_topics(true).await.map_err(failure_context("Failed to list topics"))?;
+            let topics =
+                admin.list_topics(true).await.map_err(failure_context("Failed to list topics"))?;
             topics.into_iter().map(|topic| TopicRef::Name(topic.name)).collect()
         }
     };
@@ -158,7 +162,10 @@ async fn partitions_to_search(
 
 /// Returns the candidates for which no coordinator has an open transaction that includes the
 /// partition.
-async fn without_coordinator(admin: &Admin, candidates: Vec<PartitionTransaction>) -> Result<Vec<PartitionTransaction>, EarlyExit> {
+async fn without_coordinator(
+    admin: &Admin,
+    candidates: Vec<PartitionTransaction>,
+) -> Result<Vec<PartitionTransaction>, EarlyExit> {
     let mut producer_ids: Vec<i64> =
         candidates.iter().map(|transaction| transaction.producer.producer_id).collect();
     producer_ids.sort_unstable();
@@ -175,7 +182,9 @@ async fn without_coordinator(admin: &Admin, candidates: Vec<PartitionTransaction
     let requested: Vec<String> = ids.values().cloned().collect();
     let what = || format!("Failed to describe {} transactions", requested.len());
     let mut open_in: HashMap<String, Vec<TopicPartition>> = HashMap::new();
-    for (id, described) in admin.describe_transactions(&requested).await.map_err(failure_context(what()))? {
+    for (id, described) in
+        admin.describe_transactions(&requested).await.map_err(failure_context(what()))?
+    {
         match described {
             Ok(description) => {
                 open_in.insert(id, description.partitions);
@@ -189,7 +198,8 @@ async fn without_coordinator(admin: &Admin, candidates: Vec<PartitionTransaction
         let partitions = ids.get(&id).and_then(|name| open_in.get(name));
         partitions.is_some_and(|partitions| transaction.belongs_to(id, partitions))
     };
-    let mut hanging: Vec<PartitionTransaction> = candidates.into_iter().filter(|open| !is_known(open)).collect();
+    let mut hanging: Vec<PartitionTransaction> =
+        candidates.into_iter().filter(|open| !is_known(open)).collect();
     sort_as_hash_map(&mut hanging, |transaction| &transaction.producer.producer_id);
     Ok(hanging)
 }

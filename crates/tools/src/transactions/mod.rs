@@ -7,10 +7,10 @@
 //! - `show`: listing and describing
 //! - `hanging`: finding and aborting transactions that no producer will complete
 
-mod declared;
+mod cli;
+mod command;
 mod hanging;
 mod show;
-mod verb;
 
 pub use command::run;
-use command::{failure_context, failed, now_ms};
+use command::{failed, failure_context, now_ms};

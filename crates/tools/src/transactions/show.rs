@@ -7,7 +7,7 @@ use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::{failure_context, failed, now_ms};
+use super::{failed, failure_context, now_ms};
 use crate::table::table;
 
 /// Lists transactions.
@@ -17,8 +17,10 @@ pub(super) async fn list(admin: &Admin, arguments: &Arguments) -> Result<(), Ear
         transactional_id_pattern: arguments.value("transactional-id-pattern").map(str::to_owned),
         ..TransactionsFilter::default()
     };
-    let mut brokers =
-        admin.list_transactions(&filter).await.map_err(failure_context("Failed to list transactions"))?;
+    let mut brokers = admin
+        .list_transactions(&filter)
+        .await
+        .map_err(failure_context("Failed to list transactions"))?;
     sort_as_hash_map(&mut brokers, |(broker, _)| broker);
     let mut rows = Vec::new();
     for (broker, listings) in brokers {
@@ -89,7 +91,10 @@ pub(super) fn named_partition(arguments: &Arguments) -> TopicPartition {
 }
 
 /// Describes a partition's active producers.
-pub(super) async fn describe_producers(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
+pub(super) async fn describe_producers(
+    admin: &Admin,
+    arguments: &Arguments,
+) -> Result<(), EarlyExit> {
     let key = named_partition(arguments);
     let broker: Option<i32> = arguments.number("broker-id");
     let target = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));

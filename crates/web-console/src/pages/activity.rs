@@ -28,8 +28,8 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     let image = context.admin().cluster().refresh(Topics::None).await?;
     let selected_tab = KINDS.into_iter().find(|(_, value, _)| *value == context.text("kind"));
     let (current, _, kind) = selected_tab.unwrap_or(KINDS[0]);
-    let links =
-        KINDS.map(|(name, value, _)| (name, context.current_url().without("page").with("kind", value)));
+    let links = KINDS
+        .map(|(name, value, _)| (name, context.current_url().without("page").with("kind", value)));
     let reported = context.with_deadline(activity(context.admin(), &image)).await;
     context.page(
         "Activity",
@@ -42,7 +42,9 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 }
 
 fn list(context: &RequestContext, reported: &Activity, kind: Option<EventKind>) -> Markup {
-    let Some(complete_since_ms) = reported.complete_since_ms else { return broker_warnings(reported) };
+    let Some(complete_since_ms) = reported.complete_since_ms else {
+        return broker_warnings(reported);
+    };
     let is_shown = |event: &Event| {
         let Event { principal, address, .. } = event;
         kind.is_none_or(|kind| kind == event.kind)
@@ -74,7 +76,9 @@ fn list(context: &RequestContext, reported: &Activity, kind: Option<EventKind>) 
 /// Renders a warning for each broker that returned no events, or a single message that covers all
 /// brokers.
 fn broker_warnings(reported: &Activity) -> Markup {
-    let have = |requested: &ReportError| reported.failed_brokers.iter().any(|(_, untold)| untold == requested);
+    let have = |requested: &ReportError| {
+        reported.failed_brokers.iter().any(|(_, untold)| untold == requested)
+    };
     html! {
         @if have(&ReportError::Forbidden) { p.empty { "Viewing activity requires Describe on the cluster." } }
         @else if reported.complete_since_ms.is_none() && have(&ReportError::NotSupported) {

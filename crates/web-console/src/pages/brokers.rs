@@ -12,14 +12,14 @@ mod broker;
 mod list;
 mod plans;
 mod quorum;
-mod under_way;
+mod reassignments;
 
 use maud::{Markup, html};
-use ottla_cluster_view::moves::{Broker, BrokerState};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::moves::{Broker, BrokerState};
 
-use crate::parts::settings;
 use crate::error::PageError;
+use crate::parts::settings;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext) -> PageResult {

@@ -10,16 +10,16 @@ mod connector;
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::connect::{
-    self, Connector, FAILED, ConnectorAction, PAUSED, RUNNING, STOPPED,
+    self, Connector, ConnectorAction, FAILED, PAUSED, RUNNING, STOPPED,
 };
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::text::visible;
 
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::services::{curl, lags, state};
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Form actions.
@@ -71,7 +71,9 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
             page.with(WATCH, ""),
             "Restarted the tasks and the connector",
         ),
-        RESUME => (ConnectorAction::Resume, Some(RUNNING), page.with(WATCH, ""), "Resumed the connector"),
+        RESUME => {
+            (ConnectorAction::Resume, Some(RUNNING), page.with(WATCH, ""), "Resumed the connector")
+        }
         PAUSE => (ConnectorAction::Pause, Some(PAUSED), page, "Paused the connector"),
         STOP => (ConnectorAction::Stop, Some(STOPPED), page, "Stopped the connector"),
         RESET => (
@@ -80,7 +82,12 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
             context.current_url(),
             "Removed the offsets of the connector",
         ),
-        DELETE => (ConnectorAction::Delete, None, context.urls().page(&["connectors"]), "Deleted the connector"),
+        DELETE => (
+            ConnectorAction::Delete,
+            None,
+            context.urls().page(&["connectors"]),
+            "Deleted the connector",
+        ),
         _ => return Err(PageError::unknown_action()),
     };
     if matches!(action, ConnectorAction::ResetOffsets | ConnectorAction::Delete) {
@@ -89,7 +96,11 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
     connect::perform(service, name, action).await?;
     wait_until_visible(|| has_state(service, name, expected_state)).await;
     let (method, path) = action.request(name);
-    context.redirect_with_notice(&next, format!("{result} {name}."), Some(curl(service, &method, &path, None)))
+    context.redirect_with_notice(
+        &next,
+        format!("{result} {name}."),
+        Some(curl(service, &method, &path, None)),
+    )
 }
 
 /// Returns whether the connector is in `state` or, if `state` is `None`, whether it is gone.
@@ -98,7 +109,8 @@ async fn has_state(service: &Service, name: &str, state: Option<&str>) -> bool {
 }
 
 async fn list(context: &RequestContext, all: &[Connector]) -> Markup {
-    let mut connectors: Vec<_> = all.iter().filter(|item| context.passes_filter(&item.name)).collect();
+    let mut connectors: Vec<_> =
+        all.iter().filter(|item| context.passes_filter(&item.name)).collect();
     connectors.sort_by_key(|connector| connector.state() != FAILED);
     let (shown, pager) = context.paged(&connectors);
     let lags = if shown.iter().any(|connector| connector.group.is_some()) {

@@ -11,10 +11,10 @@ use ottla_cluster_view::format::{count, pluralize, rate};
 use ottla_cluster_view::groups::{self, Group, Groups, Trend};
 use ottla_cluster_view::text::visible;
 
+use crate::error::PageError;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Refresh interval while the page is visible.
@@ -32,8 +32,9 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
 }
 
 async fn find(context: &RequestContext, id: &str) -> Result<Group, PageError> {
-    let unknown =
-        || PageError::not_found(format!("There is no group {} that you may describe.", visible(id)));
+    let unknown = || {
+        PageError::not_found(format!("There is no group {} that you may describe.", visible(id)))
+    };
     groups::find(context.admin(), id).await?.ok_or_else(unknown)
 }
 

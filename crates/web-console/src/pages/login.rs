@@ -13,13 +13,13 @@ use ottla_cluster_view::logins::{Mechanism, PendingLogin};
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
 
 use crate::audit::{self, LoginOutcome};
+use crate::error::PageError;
 use crate::parts::address::UrlBuilder;
 use crate::parts::{form, layout};
-use crate::error::PageError;
+use crate::request_context::{PageRequest, PageResult, RequestContext, WAIT_FOR_ALL};
 use crate::server::Console;
 use crate::sessions::bearer::{self, Renewal};
 use crate::sessions::{self, Credentials, Session};
-use crate::request_context::{PageResult, PageRequest, RequestContext, WAIT_FOR_ALL};
 
 /// Form action for logging in to Kafka Connect, the schema registry or SQL. Valid on any page.
 pub(crate) const SERVICE: &str = "log-in-to-service";
@@ -32,7 +32,11 @@ pub(crate) const CONSOLE: &str = "the console";
 
 /// Handles every request from a browser that is not logged in. `origin` is the console's origin as
 /// seen by browsers.
-pub(crate) async fn handle(console: &Arc<Console>, request: &PageRequest, origin: &str) -> Response {
+pub(crate) async fn handle(
+    console: &Arc<Console>,
+    request: &PageRequest,
+    origin: &str,
+) -> Response {
     let to = &console.urls;
     let config = &console.config;
     let next = request.text("next");
@@ -51,7 +55,9 @@ pub(crate) async fn handle(console: &Arc<Console>, request: &PageRequest, origin
     }
     let outcome = match request.text("action") {
         "in" if request.is_post => log_in_with_password(console, request).await,
-        BEARER if request.is_post && config.accepts_pasted_tokens() => log_in_with_token(console, request).await,
+        BEARER if request.is_post && config.accepts_pasted_tokens() => {
+            log_in_with_token(console, request).await
+        }
         _ => return page(console, request, next, None),
     };
     match outcome {
@@ -61,7 +67,12 @@ pub(crate) async fn handle(console: &Arc<Console>, request: &PageRequest, origin
 }
 
 /// Renders the login page with every configured login method.
-fn page(console: &Console, request: &PageRequest, next: &str, error: Option<PageError>) -> Response {
+fn page(
+    console: &Console,
+    request: &PageRequest,
+    next: &str,
+    error: Option<PageError>,
+) -> Response {
     let to = &console.urls;
     let config = &console.config;
     let step = |steps: &[&str]| match next {
@@ -153,7 +164,11 @@ pub(crate) async fn log_in_to_service(context: &RequestContext) -> PageResult {
         .into_iter()
         .find(|kind| kind.name() == context.text("service"))
         .ok_or_else(PageError::unknown_action)?;
-    let service = context.config().services.get(kind).ok_or_else(|| PageError::service_not_configured(kind))?;
+    let service = context
+        .config()
+        .services
+        .get(kind)
+        .ok_or_else(|| PageError::service_not_configured(kind))?;
     let user = context.text("user");
     let peer = context.request.peer;
     let source = format!("{}/{user}", kind.name());
@@ -175,20 +190,31 @@ pub(crate) async fn log_in_to_service(context: &RequestContext) -> PageResult {
     }
     context.console.login_throttle.lock().record_success(&source, peer);
     context.session.service_credentials.lock().insert(kind, user_info);
-    context.redirect_with_notice(&context.current_url(), format!("Logged in to {kind} as {user}."), None)
+    context.redirect_with_notice(
+        &context.current_url(),
+        format!("Logged in to {kind} as {user}."),
+        None,
+    )
 }
 
-async fn log_in_with_password(console: &Console, request: &PageRequest) -> Result<Session, PageError> {
+async fn log_in_with_password(
+    console: &Console,
+    request: &PageRequest,
+) -> Result<Session, PageError> {
     let user = request.text("user").trim();
     let peer = request.peer;
     let is_token = !request.text("delegation").is_empty();
-    let (kind, invalid) =
-        if is_token { ("DelegationToken", invalid_token()) } else { ("User", invalid_credentials()) };
+    let (kind, invalid) = if is_token {
+        ("DelegationToken", invalid_token())
+    } else {
+        ("User", invalid_credentials())
+    };
     let principal = format!("{kind}:{user}");
     let _pending = admit(console, user, &principal, request).await?;
     let credentials = Credentials { user, password: request.text("password"), is_token };
     let session = sessions::log_in(console, credentials).await;
-    let session = session.inspect_err(|_| console.login_throttle.lock().cancel_attempt(user, peer))?;
+    let session =
+        session.inspect_err(|_| console.login_throttle.lock().cancel_attempt(user, peer))?;
     let outcome = if session.is_some() { LoginOutcome::Allowed } else { LoginOutcome::Denied };
     audit::log_login(&principal, outcome, CONSOLE, request);
     session.ok_or(invalid).inspect(|_| console.login_throttle.lock().record_success(user, peer))
@@ -200,18 +226,27 @@ async fn log_in_with_token(console: &Console, request: &PageRequest) -> Result<S
     let token = request.text(BEARER).trim();
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
     let session = bearer::log_in(console, token, None).await;
-    let session =
-        session.inspect_err(|_| console.login_throttle.lock().cancel_attempt(&request.browser_id, request.peer))?;
+    let session = session.inspect_err(|_| {
+        console.login_throttle.lock().cancel_attempt(&request.browser_id, request.peer)
+    })?;
     record_token_login(console, request, session).ok_or_else(invalid_token)
 }
 
 /// Reports the outcome of a bearer token login to the audit log and the login throttle.
-fn record_token_login(console: &Console, request: &PageRequest, session: Option<Session>) -> Option<Session> {
+fn record_token_login(
+    console: &Console,
+    request: &PageRequest,
+    session: Option<Session>,
+) -> Option<Session> {
     match session.as_ref().and_then(|session| session.user.as_deref()) {
-        Some(user) => audit::log_login(&format!("User:{user}"), LoginOutcome::Allowed, CONSOLE, request),
+        Some(user) => {
+            audit::log_login(&format!("User:{user}"), LoginOutcome::Allowed, CONSOLE, request)
+        }
         None => audit::log_login(UNKNOWN_BEARER, LoginOutcome::Denied, CONSOLE, request),
     }
-    session.inspect(|_| console.login_throttle.lock().record_success(&request.browser_id, request.peer))
+    session.inspect(|_| {
+        console.login_throttle.lock().record_success(&request.browser_id, request.peer)
+    })
 }
 
 /// Counts a login attempt by `source`, unless it is throttled. Hold the returned guard until the
@@ -222,7 +257,8 @@ async fn admit<'c>(
     principal: &str,
     request: &PageRequest,
 ) -> Result<PendingLogin<'c>, PageError> {
-    let check_throttle = || console.login_throttle.lock().admit(source, request.peer, Instant::now());
+    let check_throttle =
+        || console.login_throttle.lock().admit(source, request.peer, Instant::now());
     let admitted = console.pending_logins.begin(source, request.peer, check_throttle).await;
     admitted.map(|(pending, ())| pending).map_err(|delay| {
         audit::log_login(principal, LoginOutcome::Throttled, CONSOLE, request);

@@ -9,8 +9,8 @@ use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::timeouts::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
-use crate::parts::layout::deferred_fragment;
 use crate::error::PageError;
+use crate::parts::layout::deferred_fragment;
 use crate::request_context::{PageResult, RequestContext};
 
 /// The default for `ottla.console.connect.url`. It is not an error if no worker is running there.
@@ -19,7 +19,12 @@ const DEFAULT_WORKER_URL: &str = "http://localhost:8083";
 const REFRESH_SECONDS: u32 = 15;
 
 pub(super) async fn show(context: &RequestContext) -> PageResult {
-    let part = deferred_fragment(context, "health", "the brokers", context.with_deadline(overview(context)).await);
+    let part = deferred_fragment(
+        context,
+        "health",
+        "the brokers",
+        context.with_deadline(overview(context)).await,
+    );
     context.page("Overview", html! { div #overview data-refresh=(REFRESH_SECONDS) { (part) } })
 }
 

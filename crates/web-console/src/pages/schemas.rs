@@ -14,9 +14,9 @@ use ottla_cluster_view::services::registry::{self, Schema};
 use ottla_cluster_view::services::{Service, ServiceKind};
 
 pub(super) use self::subject::text;
+use crate::error::PageError;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Query parameter that selects a subject.

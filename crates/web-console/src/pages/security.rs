@@ -6,16 +6,16 @@
 //! - `acls`: ACL entries, also shown on a topic's page
 //! - `access_check`: the permission checker
 
+pub(super) mod access_check;
 pub(super) mod acls;
-pub(super) mod question;
 mod quotas;
 mod users;
 
 use futures_util::future::join3;
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation};
-use ottla_cluster_view::format::count;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::format::count;
 
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::LIST;
@@ -31,7 +31,9 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     if let Some(user) = context.parameter(users::DELETED) {
         return users::deletion_form(context, user, authorized);
     }
-    if !authorized.may_allow(AclOperation::Describe) && !authorized.may_allow(AclOperation::DescribeConfigs) {
+    if !authorized.may_allow(AclOperation::Describe)
+        && !authorized.may_allow(AclOperation::DescribeConfigs)
+    {
         return context.page(
             "Security",
             html! {
@@ -50,7 +52,9 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     )
     .await;
     let access_check = match &acls {
-        Ok(Some(acls)) => Some(context.with_deadline(access_check::show(context, acls, None)).await),
+        Ok(Some(acls)) => {
+            Some(context.with_deadline(access_check::show(context, acls, None)).await)
+        }
         _ => None,
     };
     context.page("Security", html! {

@@ -16,13 +16,13 @@ use maud::{Markup, html};
 use ottla_client::admin::TopicRef;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
 use ottla_client::{ApiError, ErrorCode};
-use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
-use ottla_cluster_view::topics::{online_partitions, offsets};
+use ottla_cluster_view::format::{count, pluralize};
+use ottla_cluster_view::topics::{offsets, online_partitions};
 use tokio::time::timeout;
 
-use crate::parts::layout::tabs;
 use crate::error::PageError;
+use crate::parts::layout::tabs;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Each tab's label and the last segment of its URL.
@@ -141,7 +141,8 @@ pub(super) fn replication(topic: &TopicMetadata) -> Markup {
         topic.partitions.iter().filter(|item| predicate(item)).count()
     };
     let offline = count_where(|partition| partition.leader.is_none());
-    let under_replicated = count_where(|partition| partition.in_sync.len() < partition.replicas.len());
+    let under_replicated =
+        count_where(|partition| partition.in_sync.len() < partition.replicas.len());
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     html! {
         (count(replicas))

@@ -11,17 +11,17 @@ use ottla_client::admin::{
 };
 use ottla_client::cluster::{MetadataImage, TopicMetadata, Topics};
 use ottla_client::{Admin, Error, TopicPartition};
-use ottla_cluster_view::format::{bytes, count, pluralize, duration, rate};
+use ottla_cluster_view::format::{bytes, count, duration, pluralize, rate};
 use ottla_cluster_view::timeouts::with_timeout;
-use ottla_cluster_view::topics::{self, sum_by_topic, is_internal, online_partitions};
+use ottla_cluster_view::topics::{self, is_internal, online_partitions, sum_by_topic};
 use ottla_cluster_view::traffic::{self, Rates};
 
 use super::topic::replication;
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::layout::tabs;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 const CREATE: &str = "create";
@@ -99,7 +99,11 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
     wait_until_visible(|| super::topic::exists(context, name)).await;
     let command =
         context.command("topics", &arguments.iter().map(String::as_str).collect::<Vec<_>>());
-    context.redirect_with_notice(&context.urls().topic(name), format!("Created the topic {name}."), Some(command))
+    context.redirect_with_notice(
+        &context.urls().topic(name),
+        format!("Created the topic {name}."),
+        Some(command),
+    )
 }
 
 fn new_topic(context: &RequestContext) -> Markup {
@@ -113,7 +117,11 @@ fn new_topic(context: &RequestContext) -> Markup {
     }
 }
 
-async fn list(context: &RequestContext, image: &MetadataImage, mut topics: Vec<&TopicMetadata>) -> Markup {
+async fn list(
+    context: &RequestContext,
+    image: &MetadataImage,
+    mut topics: Vec<&TopicMetadata>,
+) -> Markup {
     let mut is_loading = false;
     topics.retain(|topic| context.passes_filter(&topic.name));
     topics.sort_unstable_by_key(|topic| &topic.name);
@@ -159,7 +167,11 @@ async fn list(context: &RequestContext, image: &MetadataImage, mut topics: Vec<&
     }
 }
 
-async fn load_statistics(admin: &Admin, image: &MetadataImage, shown: &[&TopicMetadata]) -> Statistics {
+async fn load_statistics(
+    admin: &Admin,
+    image: &MetadataImage,
+    shown: &[&TopicMetadata],
+) -> Statistics {
     let partitions: Vec<TopicPartition> =
         shown.iter().flat_map(|topic| online_partitions(topic)).collect();
     let (offsets, sizes, retention, rates) = join4(

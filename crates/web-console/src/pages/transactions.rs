@@ -5,14 +5,14 @@ mod hanging;
 
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_cluster_view::format::{count, pluralize, duration};
+use ottla_cluster_view::format::{count, duration, pluralize};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::transactions::{self, OpenTransaction, OpenTransactions};
 
+use crate::error::PageError;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, time};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 const ABORT: &str = "abort";
@@ -22,17 +22,28 @@ const STARTED: &str = "started";
 pub(super) async fn show(context: &RequestContext) -> PageResult {
     if context.parameter("topic").is_some() {
         let part = context.with_deadline(hanging::preview(context)).await;
-        return context.page("Hanging transaction", deferred_fragment(context, "transaction", "the brokers", part));
+        return context.page(
+            "Hanging transaction",
+            deferred_fragment(context, "transaction", "the brokers", part),
+        );
     }
     if let Some(id) = context.parameter("id") {
         let part = context
-            .with_deadline(async { Ok(transaction_details(context, &transactions::list_open(context.admin()).await?, id)) })
+            .with_deadline(async {
+                Ok(transaction_details(
+                    context,
+                    &transactions::list_open(context.admin()).await?,
+                    id,
+                ))
+            })
             .await;
         let title = format!("Transaction {id}");
-        return context.page(&title, deferred_fragment(context, "transaction", "the coordinators", part));
+        return context
+            .page(&title, deferred_fragment(context, "transaction", "the coordinators", part));
     }
     let open = async { Ok(list(context, &transactions::list_open(context.admin()).await?)) };
-    let (open, hanging) = join(context.with_deadline(open), context.with_deadline(hanging::list(context))).await;
+    let (open, hanging) =
+        join(context.with_deadline(open), context.with_deadline(hanging::list(context))).await;
     context.page("Transactions", html! {
         p.soft { "In each partition, read_committed consumers wait at the oldest open transaction." }
         div.bar { (context.filter_box("Filter transactions", &[])) }

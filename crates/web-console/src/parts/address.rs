@@ -39,8 +39,10 @@ impl UrlBuilder {
 
     /// Returns the URL with these path segments. No segments means the overview.
     pub(crate) fn page(&self, segments: &[&str]) -> PageUrl {
-        let segments: Vec<_> =
-            segments.iter().map(|segment| utf8_percent_encode(segment, RESERVED).to_string()).collect();
+        let segments: Vec<_> = segments
+            .iter()
+            .map(|segment| utf8_percent_encode(segment, RESERVED).to_string())
+            .collect();
         PageUrl { path: format!("{}/{}", self.prefix, segments.join("/")), parameters: Vec::new() }
     }
 

@@ -8,8 +8,8 @@ use ottla_cluster_view::text::visible;
 
 use super::address::{PageUrl, UrlBuilder};
 use crate::error::PageError;
-use crate::streams::ALERTS;
 use crate::request_context::{PageResult, RequestContext, WAIT_FOR_ALL};
+use crate::streams::ALERTS;
 
 /// Navigation links: label, path, and the shortcut key that follows `g`.
 const SECTIONS: [(&str, &str, &str); 10] = [
@@ -40,8 +40,11 @@ impl RequestContext {
 
     pub(crate) fn with_layout(&self, title: &str, content: Markup) -> Response {
         // The script's background requests must not consume the notice.
-        let notice =
-            self.parameter(WAIT_FOR_ALL).is_none().then(|| self.session.notice.lock().take()).flatten();
+        let notice = self
+            .parameter(WAIT_FOR_ALL)
+            .is_none()
+            .then(|| self.session.notice.lock().take())
+            .flatten();
         let body = html! {
             a.skip href="#main" { "Skip to content" }
             (self.navigation())

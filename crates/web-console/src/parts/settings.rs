@@ -92,12 +92,22 @@ pub(crate) async fn save(context: &RequestContext, resource: ConfigResource) -> 
     for (option, list) in lists.iter().filter(|(_, list)| !list.is_empty()) {
         arguments.extend([*option, list]);
     }
-    wait_until_visible(|| async { describe(context, &resource).await.is_ok_and(|now| now != before) }).await;
+    wait_until_visible(|| async {
+        describe(context, &resource).await.is_ok_and(|now| now != before)
+    })
+    .await;
     let command = context.command("configs", &arguments);
-    context.redirect_with_notice(&context.current_url(), format!("Saved: {}.", summaries.join(", ")), Some(command))
+    context.redirect_with_notice(
+        &context.current_url(),
+        format!("Saved: {}.", summaries.join(", ")),
+        Some(command),
+    )
 }
 
-async fn describe(context: &RequestContext, resource: &ConfigResource) -> Result<Vec<ConfigEntry>, PageError> {
+async fn describe(
+    context: &RequestContext,
+    resource: &ConfigResource,
+) -> Result<Vec<ConfigEntry>, PageError> {
     let options =
         DescribeConfigsOptions { include_synonyms: true, include_documentation: true, keys: None };
     let described =
@@ -112,8 +122,9 @@ fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
         let field = form.iter().find(|(name, _)| name.strip_prefix(ORIGINAL_PREFIX) == Some(key));
         field.map_or("", |(_, value)| value)
     };
-    let submitted =
-        form.iter().filter_map(|(name, value)| Some((name.strip_prefix(SUBMITTED_PREFIX)?, value.trim())));
+    let submitted = form
+        .iter()
+        .filter_map(|(name, value)| Some((name.strip_prefix(SUBMITTED_PREFIX)?, value.trim())));
     let changed = submitted.filter(|(key, value)| *value != shown(key).trim());
     let change = |value: &str| match value {
         "" => AlterConfigOp::Delete,

@@ -48,7 +48,8 @@ impl<T> StartedLogins<T> {
         let same = |one: &str, other: &str| bool::from(one.as_bytes().ct_eq(other.as_bytes()));
         let index = self.0.iter().position(|login| same(&login.state, state))?;
         let login = self.0.remove(index)?;
-        (same(&login.browser_id, browser_id) && now < login.started_at + AGE_MAX).then_some(login.details)
+        (same(&login.browser_id, browser_id) && now < login.started_at + AGE_MAX)
+            .then_some(login.details)
     }
 }
 

@@ -120,7 +120,11 @@ impl Writer {
     /// # Panics
     /// Panics if the writer is chunked or counting.
     pub fn into_bytes(self) -> Bytes {
-        assert_eq!(self.mode, Mode::Contiguous, "only a contiguous writer produces a single buffer");
+        assert_eq!(
+            self.mode,
+            Mode::Contiguous,
+            "only a contiguous writer produces a single buffer"
+        );
         Bytes::from(self.buffer)
     }
 

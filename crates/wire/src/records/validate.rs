@@ -387,7 +387,8 @@ impl<'a> RecordValidator<'a> {
         if rules.timestamp_type == TimestampType::CreateTime && timestamp != NO_TIMESTAMP {
             // Wrap on overflow as Java does, because the limits default to i64::MAX.
             let age = rules.now_ms.wrapping_sub(timestamp);
-            let is_out_of_range = age > rules.before_max_ms || age.wrapping_neg() > rules.after_max_ms;
+            let is_out_of_range =
+                age > rules.before_max_ms || age.wrapping_neg() > rules.after_max_ms;
             return is_out_of_range.then_some(RecordFaultKind::Timestamp {
                 offset,
                 timestamp,

@@ -86,7 +86,10 @@ fn walk_all<S: Source, T>(
 
 /// Parses one record of at most `bytes_max` bytes and returns its layout.
 #[inline]
-pub(super) fn walk<S: Source>(source: &mut S, bytes_max: usize) -> Result<RecordLayout, RecordError> {
+pub(super) fn walk<S: Source>(
+    source: &mut S,
+    bytes_max: usize,
+) -> Result<RecordLayout, RecordError> {
     let size = read_varint(source)?;
     let remaining = source.remaining().unwrap_or(usize::MAX);
     let body = usize::try_from(size)

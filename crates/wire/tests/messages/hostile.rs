@@ -15,7 +15,9 @@ fn every_truncation_is_an_error() {
         let probe = probe(&schema.name).expect("checked by another test");
         for version in schema.first..=schema.last {
             let value = random::message(schema, version, &mut Random(seed));
-            let bytes = Bytes::from(value::encode(schema, &value, version).expect("the value should encode"));
+            let bytes = Bytes::from(
+                value::encode(schema, &value, version).expect("the value should encode"),
+            );
             let step = 1 + bytes.len() / 500;
             for end in (0..bytes.len()).step_by(step) {
                 let result = (probe.decode)(&bytes.slice(..end), version);
@@ -35,7 +37,8 @@ fn changed_and_random_bytes_never_panic() {
         let probe = probe(&schema.name).expect("checked by another test");
         for version in schema.first..=schema.last {
             let value = random::message(schema, version, &mut random);
-            let mut bytes = value::encode(schema, &value, version).expect("the value should encode");
+            let mut bytes =
+                value::encode(schema, &value, version).expect("the value should encode");
             for _ in 0..50 {
                 if !bytes.is_empty() {
                     let context = random.below(bytes.len());
@@ -60,7 +63,8 @@ fn wrong_counts_are_rejected_before_allocation() {
     ] {
         let result =
             (probe(name).expect("a message").decode)(&Bytes::copy_from_slice(bytes), version);
-        let error = result.err().unwrap_or_else(|| panic!("{name} v{version} should have been rejected"));
+        let error =
+            result.err().unwrap_or_else(|| panic!("{name} v{version} should have been rejected"));
         let rejected = matches!(error, DecodeError::CountTooLarge { .. });
         assert!(rejected, "{name} v{version}: {error}");
     }
@@ -84,13 +88,13 @@ fn short_and_unknown_headers_are_errors() {
     }
     let good = Bytes::from_static(&[0, 18, 0x7f, 0xff, 0, 0, 0, 7, 0xff, 0xff, 0, 9]);
     let mut reader = Reader::new(&good);
-    let start =
-        decode_request_header(&mut reader).expect("the header should decode for any ApiVersions version");
+    let start = decode_request_header(&mut reader)
+        .expect("the header should decode for any ApiVersions version");
     assert_eq!((start.header.correlation_id, start.header.client_id), (7, None));
     assert_eq!(reader.remaining(), 1);
     // Java treats any negative length as null.
     let negative = Bytes::from_static(&[0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xfe]);
-    let start =
-        decode_request_header(&mut Reader::new(&negative)).expect("a header with a null client ID should decode");
+    let start = decode_request_header(&mut Reader::new(&negative))
+        .expect("a header with a null client ID should decode");
     assert_eq!(start.header.client_id, None);
 }

@@ -64,7 +64,8 @@ fn another_implementation_reads_and_writes_the_same() {
             for _ in 0..5 {
                 let context = format!("{} v{version}", schema.name);
                 let value = random::message(schema, version, &mut random);
-                let bytes = value::encode(schema, &value, version).expect("the value is valid for its version");
+                let bytes = value::encode(schema, &value, version)
+                    .expect("the value is valid for its version");
                 let decoded = (probe.decode)(&Bytes::from(bytes), version).expect(&context);
                 let ours = (decoded.encode)(version).expect(&context);
                 match through_peer(schema, key, version, &ours) {

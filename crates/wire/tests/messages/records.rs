@@ -21,7 +21,8 @@ fn bodies(artifact: &str, kind: &str) -> Vec<(&'static Schema, i16, Vec<u8>)> {
     for schema in SCHEMAS.iter().filter(|s| s.artifact == artifact && s.kind == kind) {
         for version in schema.first..=schema.last {
             let value = random::message(schema, version, &mut random);
-            let body = value::encode(schema, &value, version).expect("the value is valid for its version");
+            let body =
+                value::encode(schema, &value, version).expect("the value is valid for its version");
             bodies.push((schema, version, body));
         }
     }
@@ -102,17 +103,21 @@ fn remote_log_metadata_records() {
 #[test]
 fn bodies_of_any_api() {
     for (schema, version, body) in bodies("kafka-clients", "request") {
-        let key = ApiKey::try_from(schema.api_key.expect("requests have API keys")).expect("a known API key");
+        let key = ApiKey::try_from(schema.api_key.expect("requests have API keys"))
+            .expect("a known API key");
         let bytes = Bytes::from(body);
-        let body = RequestBody::decode(key, &mut Reader::new(&bytes), version).expect("our own encoding should decode");
+        let body = RequestBody::decode(key, &mut Reader::new(&bytes), version)
+            .expect("our own encoding should decode");
         let mut writer = Writer::contiguous(0);
         body.encode(&mut writer, version).expect("re-encoding in the same version should succeed");
         assert_eq!((body.api_key(), writer.into_bytes()), (key, bytes));
     }
     for (schema, version, body) in bodies("kafka-clients", "response") {
-        let key = ApiKey::try_from(schema.api_key.expect("responses have API keys")).expect("a known API key");
+        let key = ApiKey::try_from(schema.api_key.expect("responses have API keys"))
+            .expect("a known API key");
         let bytes = Bytes::from(body);
-        let body = ResponseBody::decode(key, &mut Reader::new(&bytes), version).expect("our own encoding should decode");
+        let body = ResponseBody::decode(key, &mut Reader::new(&bytes), version)
+            .expect("our own encoding should decode");
         let mut writer = Writer::contiguous(0);
         body.encode(&mut writer, version).expect("re-encoding in the same version should succeed");
         assert_eq!((body.api_key(), writer.into_bytes()), (key, bytes));

@@ -25,7 +25,8 @@ fn for_each_version(check: impl Fn(&Schema, i16, &mut Random, &str)) {
 #[test]
 fn every_definition_has_its_message_and_versions() {
     for schema in SCHEMAS.iter() {
-        let probe = probe(&schema.name).unwrap_or_else(|| panic!("unknown message {}", schema.name));
+        let probe =
+            probe(&schema.name).unwrap_or_else(|| panic!("unknown message {}", schema.name));
         assert_eq!((probe.first, probe.last), (schema.first, schema.last), "{}", schema.name);
         let flexible: Vec<i16> =
             (schema.first..=schema.last).filter(|v| schema.flexible.has(*v)).collect();
@@ -54,17 +55,26 @@ fn messages_round_trip_with_the_expected_fields() {
 fn cross_version_encoding_matches_kafka() {
     for_each_version(|schema, version, random, context| {
         let value = random::message(schema, version, random);
-        let bytes = Bytes::from(value::encode(schema, &value, version).expect("the value is valid for its version"));
+        let bytes = Bytes::from(
+            value::encode(schema, &value, version).expect("the value is valid for its version"),
+        );
         let probe = probe(&schema.name).expect("checked by another test");
         let decoded = (probe.decode)(&bytes, version).unwrap_or_else(|e| panic!("{context}: {e}"));
         for other in schema.first..=schema.last {
             let expected = value::encode(schema, &value, other);
             match ((decoded.encode)(other), expected) {
-                (Ok(written), Ok(expected)) => assert_eq!(written, expected, "{context} as v{other}"),
-                (Err(EncodeError::UnsupportedField { .. }), Err(EncodingError::UnsupportedField)) => {}
-                (Err(EncodeError::Null { .. }), Err(EncodingError::Null)) => {}
-                (Err(EncodeError::TaggedFieldsNotSupported { .. }), Err(EncodingError::TaggedFields)) => {
+                (Ok(written), Ok(expected)) => {
+                    assert_eq!(written, expected, "{context} as v{other}")
                 }
+                (
+                    Err(EncodeError::UnsupportedField { .. }),
+                    Err(EncodingError::UnsupportedField),
+                ) => {}
+                (Err(EncodeError::Null { .. }), Err(EncodingError::Null)) => {}
+                (
+                    Err(EncodeError::TaggedFieldsNotSupported { .. }),
+                    Err(EncodingError::TaggedFields),
+                ) => {}
                 (written, expected) => panic!("{context} as v{other}: {written:?} {expected:?}"),
             }
         }

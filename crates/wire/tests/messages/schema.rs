@@ -101,7 +101,9 @@ impl Schema {
 impl Field {
     fn parse_all(json: &Json, structures: &mut HashMap<String, Vec<Field>>) -> Vec<Field> {
         let fields = json.as_array().into_iter().flatten();
-        fields.map(|field| Field::parse(field, structures).expect("a complete field definition")).collect()
+        fields
+            .map(|field| Field::parse(field, structures).expect("a complete field definition"))
+            .collect()
     }
 
     fn parse(json: &Json, structures: &mut HashMap<String, Vec<Field>>) -> Option<Field> {

@@ -77,7 +77,9 @@ fn structure(
     version: i16,
     out: &mut Vec<u8>,
 ) -> Result<(), EncodingError> {
-    let Value::Structure(Structure { values, unknown }) = value else { panic!("expected a structure") };
+    let Value::Structure(Structure { values, unknown }) = value else {
+        panic!("expected a structure")
+    };
     let flexible = schema.flexible.has(version);
     let mut tagged = unknown.clone();
     for (field, value) in fields.iter().zip(values) {

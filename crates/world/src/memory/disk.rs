@@ -14,9 +14,9 @@ use parking_lot::{Mutex, MutexGuard};
 use super::SeededRandom;
 use super::contents::{ContentChange, Contents};
 use super::faults::{Countdown, FaultMap, Faults, Step, fail, fail_sync, happens, stopped};
-use super::namespace::{NamespaceChange, Namespace, Node};
+use super::namespace::{Namespace, NamespaceChange, Node};
 use crate::Random;
-use crate::disk::{Disk, DirEntry, File, Lock, Metadata, OpenMode, Space};
+use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 
 /// An in-memory disk. Clones share the same state.
 #[derive(Clone, Debug)]

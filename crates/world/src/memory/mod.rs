@@ -9,7 +9,7 @@
 mod contents;
 mod disk;
 mod faults;
-mod names;
+mod namespace;
 #[cfg(test)]
 mod tests;
 

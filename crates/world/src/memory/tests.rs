@@ -90,7 +90,11 @@ fn full_disk_rejects_writes_that_do_not_fit() {
     disk.set_faults(Faults { capacity_bytes: 10, ..Faults::default() });
     let file = disk.open(Path::new("/file"), OpenMode::Create).unwrap();
     file.write_at(&[IoSlice::new(&[1; 10])], 0).unwrap();
-    assert_eq!(file.write_at(&[IoSlice::new(&[1; 10])], 5).unwrap(), 5, "the bytes that fit should be written");
+    assert_eq!(
+        file.write_at(&[IoSlice::new(&[1; 10])], 5).unwrap(),
+        5,
+        "the bytes that fit should be written"
+    );
     let rejected = file.write_at(&[IoSlice::new(&[1; 10])], 10).unwrap_err();
     assert_eq!(rejected.kind(), ErrorKind::StorageFull);
     assert_eq!(disk.space(Path::new("/")).unwrap().free_bytes, 0);
@@ -140,7 +144,10 @@ fn machine_stops_within_an_operation() {
         }
     }
     assert_eq!(lengths.into_iter().collect::<Vec<_>>(), [0, 1, 2, 3, 4]);
-    assert!((20..80).contains(&renamed), "only some of the 100 renames should take effect, got {renamed}");
+    assert!(
+        (20..80).contains(&renamed),
+        "only some of the 100 renames should take effect, got {renamed}"
+    );
 }
 
 #[test]

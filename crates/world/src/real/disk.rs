@@ -11,7 +11,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::lock::RealLock;
-use crate::disk::{Disk, DirEntry, File, Lock, Metadata, OpenMode, Space};
+use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 use crate::platform::uses_portable_io;
 
 /// The real file system.

@@ -11,9 +11,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use tooling::{Clients, ReportEntry, Report, cache_directory, free_port};
+use tooling::{Clients, Report, ReportEntry, cache_directory, free_port};
 
-pub use server::{Target, Server};
+pub use server::{Server, Target};
 use suites::{Outcome, Suite};
 
 /// Options for a JVM too short-lived to benefit from the optimizing compiler or a concurrent
@@ -116,7 +116,12 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 /// Runs one suite against a dedicated server.
-fn verify(clients: &Clients, options: &Options, suite: Suite, choice: Choice<'_>) -> Result<ReportEntry> {
+fn verify(
+    clients: &Clients,
+    options: &Options,
+    suite: Suite,
+    choice: Choice<'_>,
+) -> Result<ReportEntry> {
     let started_at = Instant::now();
     let against = &options.against;
     let mut settings = options.durability.setting(against).to_owned();

@@ -10,7 +10,9 @@ use std::process::{Child, Command, Stdio};
 use std::str::FromStr;
 use std::thread;
 use std::time::{Duration, Instant};
-use tooling::{CLUSTER_ID, Clients, free_port, last_lines, ottla_binary, single_node_kafka_settings};
+use tooling::{
+    CLUSTER_ID, Clients, free_port, last_lines, ottla_binary, single_node_kafka_settings,
+};
 
 const START_SECONDS: u64 = 180;
 const STOP_SECONDS: u64 = 30;

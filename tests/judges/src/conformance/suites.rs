@@ -1,6 +1,6 @@
 //! Runs each conformance suite and parses the test counts from its output.
 
-use super::{Target, Choice, Part, QUICK_JVM};
+use super::{Choice, Part, QUICK_JVM, Target};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::Path;
@@ -332,12 +332,7 @@ fn exchange(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<C
 }
 
 /// This suite starts its own Kafka and Ottla servers. Its tests depend on each other.
-fn cluster(
-    clients: &Clients,
-    against: &Target,
-    choice: Choice<'_>,
-    main: &str,
-) -> Result<Command> {
+fn cluster(clients: &Clients, against: &Target, choice: Choice<'_>, main: &str) -> Result<Command> {
     if let Target::Running(address) = against {
         bail!("it needs nodes that it can kill, not {address}");
     }

@@ -113,7 +113,8 @@ impl Case {
     ) {
         for version in R::API_KEY.stable_versions() {
             let request = request.clone();
-            self.request(version, name, move |variables| request(variables, version)).may_not_fit = true;
+            self.request(version, name, move |variables| request(variables, version)).may_not_fit =
+                true;
         }
     }
 

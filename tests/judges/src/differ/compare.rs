@@ -244,7 +244,8 @@ fn naming(list: &str, element: &Tree) -> Option<String> {
         // A quota is identified by all components of its entity.
         Tree::Struct(fields) => {
             if let Some(Tree::List(parts)) = field_of(fields, "entity") {
-                let mut parts: Vec<String> = parts.iter().map(|part| format_value("", part)).collect();
+                let mut parts: Vec<String> =
+                    parts.iter().map(|part| format_value("", part)).collect();
                 parts.sort_unstable();
                 return Some(parts.join(" "));
             }

@@ -12,17 +12,17 @@
 //! - `response`, `batches`: responses as trees; `symbols`: values that inherently differ
 //! - `compare`, `expected`: actual and allowed differences
 
-mod answer;
 mod batches;
-mod book;
+mod case;
 mod cases;
 mod compare;
 mod connection;
 mod expected;
-mod known;
-mod play;
+mod response;
+mod runner;
 mod side;
 mod symbols;
+mod variables;
 
 use anyhow::Result;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! The two servers under comparison, each with its connections and remembered response values.
 
-use super::response::{ResponseOutcome, correlation_id};
 use super::case::{Mode, Step};
 use super::connection::{Connection, Received};
-use super::variables::Variables;
+use super::response::{ResponseOutcome, correlation_id};
 use super::symbols::Symbols;
+use super::variables::Variables;
 use crate::conformance::Server;
 use anyhow::{Context, Result, anyhow};
 use ottla_wire::codec::{Reader, Tree};

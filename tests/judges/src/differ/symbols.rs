@@ -150,8 +150,9 @@ impl Symbols {
 /// Returns the random consumer protocol member IDs in a message.
 fn random_members(message: &str) -> Vec<String> {
     let is_message = message.contains(' ');
-    let words =
-        message.split(|dead_letter: char| !dead_letter.is_ascii_alphanumeric() && !"-_".contains(dead_letter));
+    let words = message.split(|dead_letter: char| {
+        !dead_letter.is_ascii_alphanumeric() && !"-_".contains(dead_letter)
+    });
     let is_id = |word: &&str| is_message && Uuid::from_str(word).is_ok();
     words.filter(is_id).map(str::to_owned).collect()
 }

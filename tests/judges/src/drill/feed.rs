@@ -57,7 +57,8 @@ impl InputProducer {
             exit_watcher.wait(deadline);
         }
         let text = fs::read_to_string(&self.output_path)?;
-        let acked: HashMap<RecordPosition, String> = text.lines().filter_map(acknowledged).collect();
+        let acked: HashMap<RecordPosition, String> =
+            text.lines().filter_map(acknowledged).collect();
         ensure!(!acked.is_empty(), "nothing was acknowledged:\n{text}");
         Ok(acked)
     }

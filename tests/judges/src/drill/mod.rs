@@ -5,11 +5,11 @@
 //! `read_committed` output must match the input record for record, and the input must contain every
 //! acknowledged record.
 
-mod bell;
 mod copier;
-mod draw;
+mod exit_watcher;
 mod feed;
 mod node;
+mod rng;
 mod round;
 mod verdict;
 

@@ -8,8 +8,8 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use tooling::{CLUSTER_ID, last_lines, spawn_logged};
 
-use super::exit_watcher::ExitWatcher;
 use super::copier::LOG_LINES;
+use super::exit_watcher::ExitWatcher;
 use super::round::TestEnvironment;
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);

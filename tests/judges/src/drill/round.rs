@@ -9,11 +9,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use tooling::{Clients, example, ottla_binary};
 
-use super::exit_watcher::ExitWatcher;
 use super::copier::{Copier, Worker};
-use super::rng::Rng;
+use super::exit_watcher::ExitWatcher;
 use super::feed::InputProducer;
 use super::node::Node;
+use super::rng::Rng;
 use super::verdict::{self, Verdict};
 
 pub const INPUT: &str = "input";
@@ -85,7 +85,16 @@ impl TestEnvironment {
             fs::copy(example(from, "copy-with-ottla")?, &rust_copier)?;
         }
         let exit_watcher = ExitWatcher::new();
-        Ok(TestEnvironment { directory, binary, python, programs, rust_copier, exit_watcher, jars, keep })
+        Ok(TestEnvironment {
+            directory,
+            binary,
+            python,
+            programs,
+            rust_copier,
+            exit_watcher,
+            jars,
+            keep,
+        })
     }
 
     /// Returns a command that runs a Kafka class in a small JVM.

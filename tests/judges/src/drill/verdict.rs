@@ -114,7 +114,12 @@ fn check_acknowledged(input: &Topic, acked: &HashMap<RecordPosition, String>) ->
 }
 
 /// Checks that a partition's output matches its input, in order.
-fn check_equal(copier: Copier, partition: i32, input: &[ReadRecord], output: &[ReadRecord]) -> Result<()> {
+fn check_equal(
+    copier: Copier,
+    partition: i32,
+    input: &[ReadRecord],
+    output: &[ReadRecord],
+) -> Result<()> {
     let expected: Vec<(String, String)> = input
         .iter()
         .map(|record| (record.key.clone(), copier.transformed(&record.value)))

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 use tooling::{last_lines, spawn_logged};
 
-use super::results::OUTPUTS;
 use super::environment::Environment;
+use super::results::OUTPUTS;
 
 /// Interval between progress checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

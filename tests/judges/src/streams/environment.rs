@@ -51,7 +51,8 @@ impl Environment {
         fs::create_dir_all(&directory)?;
         let base_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() - 7_200_000;
         let keep = options.keep;
-        let environment = Environment { directory, server, binary, instance, classpath, base_ms, keep };
+        let environment =
+            Environment { directory, server, binary, instance, classpath, base_ms, keep };
         for topic in INPUTS {
             environment.create(topic)?;
         }

@@ -14,9 +14,9 @@
 //! - `shared`: instances of both libraries in one streams group
 
 mod application;
+mod environment;
 mod results;
 mod shared;
-mod stage;
 mod takeover;
 
 use std::path::Path;
@@ -85,7 +85,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
             continue;
         }
         let started_at = Instant::now();
-        let outcome = Environment::prepare(root, options).and_then(|environment| judge(&environment, options));
+        let outcome = Environment::prepare(root, options)
+            .and_then(|environment| judge(&environment, options));
         let seconds = started_at.elapsed().as_secs();
         match outcome {
             Ok(output) => {
@@ -155,8 +156,13 @@ fn groups(environment: &Environment, options: &Options) -> Result<String> {
     environment.feed(options, 0, 1)?;
     let run = |protocol: &str| {
         let setting = format!("group.protocol={protocol}");
-        let mut application =
-            Application::start(environment, Library::Jvm, protocol, options.instances, &[&setting])?;
+        let mut application = Application::start(
+            environment,
+            Library::Jvm,
+            protocol,
+            options.instances,
+            &[&setting],
+        )?;
         application.settle()?;
         application.stop()?;
         results::read(environment, protocol)

@@ -52,7 +52,18 @@ pub fn read(environment: &Environment, id: &str) -> Result<Results> {
 /// Reads a topic's records, preserving the order within each partition.
 pub fn records(environment: &Environment, topic: &str) -> Result<Vec<(String, String)>> {
     let mut kcat = Command::new("kcat");
-    kcat.args(["-C", "-b", environment.bootstrap(), "-t", topic, "-o", "beginning", "-e", "-q", "-Z"]);
+    kcat.args([
+        "-C",
+        "-b",
+        environment.bootstrap(),
+        "-t",
+        topic,
+        "-o",
+        "beginning",
+        "-e",
+        "-q",
+        "-Z",
+    ]);
     kcat.args(["-X", "isolation.level=read_committed", "-f", "%k\t%s\n"]);
     let text = run(&mut kcat)?;
     let pairs = text.lines().filter_map(|line| line.split_once('\t'));

@@ -6,8 +6,8 @@ use anyhow::{Context, Result, ensure};
 
 use super::Options;
 use super::application::{Application, Instance, Library};
-use super::results;
 use super::environment::Environment;
+use super::results;
 
 const MOVED: &str = "moved";
 const UNMOVED: &str = "unmoved";
@@ -77,7 +77,10 @@ mod tests {
             let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
             pairs.map(|(word, count)| (word.to_owned(), count.to_owned())).collect()
         };
-        assert_eq!(check_no_gaps(&records("a=1 b=1 a=2 a=3 b=2")).expect("the counts should have no gaps"), 5);
+        assert_eq!(
+            check_no_gaps(&records("a=1 b=1 a=2 a=3 b=2")).expect("the counts should have no gaps"),
+            5
+        );
         for text in ["a=2", "a=1 a=3", "a=1 a=1", "a=1 a=NULL"] {
             assert!(check_no_gaps(&records(text)).is_err(), "{text}");
         }

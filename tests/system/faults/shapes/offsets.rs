@@ -116,7 +116,10 @@ pub fn check(client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
         for topic_partitions in partitions.chunk_by(|left, right| left.topic == right.topic) {
             let topic = OffsetFetchRequestTopic {
                 name: topic_partitions[0].topic.to_owned(),
-                partition_indexes: topic_partitions.iter().map(|partition| partition.index).collect(),
+                partition_indexes: topic_partitions
+                    .iter()
+                    .map(|partition| partition.index)
+                    .collect(),
                 ..Default::default()
             };
             let request = OffsetFetchRequest {
@@ -127,7 +130,11 @@ pub fn check(client: &ClusterClient<'_>, model: &Model) -> Attempt<()> {
             let response = client.call(coordinator, &request, 7)?;
             check_code(response.error_code, &[]).map_err(|problem| problem.about("OffsetFetch"))?;
             let results = &response.topics[0].partitions;
-            assert_eq!(results.len(), topic_partitions.len(), "OffsetFetch omitted some partitions");
+            assert_eq!(
+                results.len(),
+                topic_partitions.len(),
+                "OffsetFetch omitted some partitions"
+            );
             for result in results {
                 let partition = topic_partitions[result.partition_index as usize];
                 check_code(result.error_code, &[]).map_err(|problem| problem.about(partition))?;

@@ -76,10 +76,12 @@ fn fetch(
         ..Default::default()
     };
     let topics =
-        partitions.chunk_by(|left, right| left.topic == right.topic).map(|topic_partitions| FetchTopic {
-            topic_id: topic_partitions[0].topic_id,
-            partitions: topic_partitions.iter().map(fetched).collect(),
-            ..Default::default()
+        partitions.chunk_by(|left, right| left.topic == right.topic).map(|topic_partitions| {
+            FetchTopic {
+                topic_id: topic_partitions[0].topic_id,
+                partitions: topic_partitions.iter().map(fetched).collect(),
+                ..Default::default()
+            }
         });
     let request = FetchRequest {
         replica_id: -1,

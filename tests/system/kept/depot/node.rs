@@ -9,8 +9,8 @@ use tokio::runtime::Runtime;
 
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
-use crate::harness::service::Service;
 use crate::harness::records::{self, Settings};
+use crate::harness::service::Service;
 use crate::kept::shop::run;
 use crate::restore::fixture::FREQUENT_SNAPSHOTS;
 use crate::tiered::fixture::node_with;

@@ -9,7 +9,9 @@ use super::node::Depot;
 use crate::harness::client::Client;
 use crate::harness::wait::until;
 use crate::restore::fixture::{DISKLESS, SNAPSHOTS, append, store_directory, values};
-use crate::tiered::fixture::{EARLIEST, TIERED, TOPIC, wait_until_offloaded, offset_at, read, write};
+use crate::tiered::fixture::{
+    EARLIEST, TIERED, TOPIC, offset_at, read, wait_until_offloaded, write,
+};
 
 pub const DISKLESS_TOPIC: &str = "ledger";
 const TABLE_TOPIC: &str = "events";
@@ -55,7 +57,8 @@ pub fn continue_table(depot: &Depot) {
 /// Waits until the current version of the table has `rows` rows, and returns its metadata.
 #[track_caller]
 fn table_with_rows(depot: &Depot, rows: usize) -> Value {
-    let directory = store_directory(&depot.setup).join(format!("iceberg/topics/{TABLE_TOPIC}/metadata"));
+    let directory =
+        store_directory(&depot.setup).join(format!("iceberg/topics/{TABLE_TOPIC}/metadata"));
     let expected = rows.to_string();
     until(&format!("a table with {rows} rows"), || {
         let version = fs::read_to_string(directory.join("version-hint.text")).ok()?;

@@ -77,8 +77,9 @@ pub fn test_upgrade(mut machine: Machine, earlier: &Path, debian: &Path) -> Resu
     for (options, first) in [("--from-beginning", 1), ("--group shop", 101)] {
         let expected: Vec<String> = (first..=1000).map(|number| number.to_string()).collect();
         let count = expected.len();
-        let read = machine
-            .run(&format!("kafka-console-consumer {topic_options} {options} --max-messages {count}"))?;
+        let read = machine.run(&format!(
+            "kafka-console-consumer {topic_options} {options} --max-messages {count}"
+        ))?;
         ensure!(
             read == expected.join("\n"),
             "the consumer with {options} did not read records {first} to 1000"

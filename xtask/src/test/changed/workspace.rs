@@ -82,7 +82,8 @@ impl Workspace {
                 .map(|dependency| dependency.name.clone())
                 .collect()
         };
-        let directory = package.manifest_path.parent().unwrap_or(root).strip_prefix(root)?.to_owned();
+        let directory =
+            package.manifest_path.parent().unwrap_or(root).strip_prefix(root)?.to_owned();
         self.packages.push(Package {
             dependencies: names(false),
             dev_dependencies: names(true),

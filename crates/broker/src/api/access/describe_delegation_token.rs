@@ -64,7 +64,9 @@ fn is_owner_or_renewer(token: &DelegationTokenRecord, principal: &Principal) -> 
 }
 
 fn may_describe(broker: &Broker, context: &RequestContext, token: &DelegationTokenRecord) -> bool {
-    let may = |operation, resource, name: &str| context.is_allowed_quietly(broker, operation, resource, name);
+    let may = |operation, resource, name: &str| {
+        context.is_allowed_quietly(broker, operation, resource, name)
+    };
     is_owner_or_renewer(token, &context.connection.principal)
         || may(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
         || may(Operation::DescribeTokens, ResourceType::User, &token.owner)

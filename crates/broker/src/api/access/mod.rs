@@ -7,10 +7,10 @@ pub(super) mod delegation_token_requests;
 mod describe_client_quotas;
 mod describe_delegation_token;
 mod describe_user_scram_credentials;
-mod late_login;
 pub(super) mod quota_addresses;
 #[cfg(test)]
 mod tests;
+mod unexpected_sasl;
 
 pub(crate) use describe_client_quotas::describe_client_quotas;
 pub(crate) use describe_delegation_token::describe_delegation_token;

@@ -194,7 +194,11 @@ async fn tokens_are_visible_only_to_related_principals() {
     };
     fixture.apply(tokens());
     let carol = authenticated("carol", 3, false);
-    assert_eq!(describe(&fixture, &carol, None), (0, "12".to_owned()), "no authorizer is configured");
+    assert_eq!(
+        describe(&fixture, &carol, None),
+        (0, "12".to_owned()),
+        "no authorizer is configured"
+    );
     assert_eq!(describe(&fixture, &bob, Some(&["alice"])), (0, "1".to_owned()));
     assert_eq!(describe(&fixture, &bob, Some(&[])), (0, String::new()));
     assert_eq!(describe(&fixture, &context(3), None), (64, String::new()));
@@ -204,7 +208,10 @@ async fn tokens_are_visible_only_to_related_principals() {
     let account = accounts.delegation_token(ScramMechanism::Sha256, "1").expect("an account");
     assert_eq!((account.principal, account.is_token), (Principal::user("alice"), true));
     assert_eq!(account.expires_at_ms, Some(START_MS + 5000));
-    assert!(accounts.delegation_token(ScramMechanism::Sha256, "2").is_none(), "the token has expired");
+    assert!(
+        accounts.delegation_token(ScramMechanism::Sha256, "2").is_none(),
+        "the token has expired"
+    );
     assert!(accounts.delegation_token(ScramMechanism::Sha256, "3").is_none());
 
     let mut fixture = with_authorizer(Operation::DescribeTokens, ResourceType::User, "User:alice");

@@ -17,7 +17,7 @@ use ottla_wire::messages::api_versions_response::{
 use ottla_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use ottla_wire::{ApiKey, ErrorCode};
 
-use crate::api::{FORWARDED_APIS, BROKER_APIS, CONTROLLER_APIS, is_api_enabled};
+use crate::api::{BROKER_APIS, CONTROLLER_APIS, FORWARDED_APIS, is_api_enabled};
 use crate::broker::Broker;
 use crate::request::{ClientSoftware, RequestContext};
 
@@ -40,7 +40,8 @@ pub(crate) fn api_versions(
         let version = &request.client_software_version;
         context.connection.software.get_or_init(|| ClientSoftware::new(name, version));
     }
-    let apis: Vec<ApiKey> = BROKER_APIS.iter().copied().filter(|api| is_api_enabled(broker, *api)).collect();
+    let apis: Vec<ApiKey> =
+        BROKER_APIS.iter().copied().filter(|api| is_api_enabled(broker, *api)).collect();
     let mut ranges = api_ranges(&apis, |api| versions(broker, api));
     if let Some(controller) = broker.controller.remote_versions() {
         ranges.retain_mut(|api| intersect_versions(api, &controller.api_keys));
@@ -119,7 +120,10 @@ pub(crate) fn versions(broker: &Broker, api: ApiKey) -> RangeInclusive<i16> {
     if broker.settings().unstable_versions { api.versions() } else { api.stable_versions() }
 }
 
-fn api_ranges(apis: &[ApiKey], versions: impl Fn(ApiKey) -> RangeInclusive<i16>) -> Vec<ApiVersion> {
+fn api_ranges(
+    apis: &[ApiKey],
+    versions: impl Fn(ApiKey) -> RangeInclusive<i16>,
+) -> Vec<ApiVersion> {
     apis.iter()
         .map(|api| {
             let versions = advertised(*api, versions(*api));

@@ -35,7 +35,10 @@ pub(crate) fn matching_acls_response(
     request: &DescribeAclsRequest,
 ) -> DescribeAclsResponse {
     let Some(authorizer) = authorizer else {
-        return error_response(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker");
+        return error_response(
+            ErrorCode::SecurityDisabled,
+            "No Authorizer is configured on the broker",
+        );
     };
     let mut resources: BTreeMap<_, DescribeAclsResource> = BTreeMap::new();
     // A filter with an unrecognized code matches nothing.

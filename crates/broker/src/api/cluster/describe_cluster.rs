@@ -12,7 +12,7 @@ use ottla_wire::additions::{Addition as _, JobFailures, NodeActivity, NodeReport
 use ottla_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use ottla_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
-use super::metadata::{random_active_broker, listener};
+use super::metadata::{listener, random_active_broker};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -55,7 +55,9 @@ pub(crate) fn describe_cluster(
         response.cluster_authorized_operations = context.operations_on_cluster(broker);
     }
     let tagged_fields = &request.unknown_tagged_fields;
-    if !tagged_fields.is_empty() && context.is_allowed_on_cluster_quietly(broker, Operation::Describe) {
+    if !tagged_fields.is_empty()
+        && context.is_allowed_on_cluster_quietly(broker, Operation::Describe)
+    {
         // The fields must be in tag order. Their strings are short, so encoding cannot fail.
         if NodeReport::is_asked_for(tagged_fields) {
             response.unknown_tagged_fields.extend(broker.node_report().field().ok());

@@ -37,7 +37,8 @@ pub(crate) async fn describe_log_dirs(
             .flat_map(|topic| topic.partitions.iter().map(|index| name(&topic.topic, *index)))
             .collect()
     });
-    let mut sizes: Vec<PartitionsByTopic> = broker.replicas.directory_paths().map(|_| PartitionsByTopic::new()).collect();
+    let mut sizes: Vec<PartitionsByTopic> =
+        broker.replicas.directory_paths().map(|_| PartitionsByTopic::new()).collect();
     let absent: Vec<_> = broker
         .replicas
         .absent_directories()

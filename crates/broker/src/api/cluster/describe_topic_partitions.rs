@@ -43,7 +43,8 @@ pub(crate) fn describe_topic_partitions(
         names.retain(|name| *name >= cursor.topic_name);
     }
     let partitions_max = broker.settings().request_partitions_max;
-    let mut left = usize::try_from(request.response_partition_limit.min(partitions_max)).unwrap_or(0).max(1);
+    let mut left =
+        usize::try_from(request.response_partition_limit.min(partitions_max)).unwrap_or(0).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
     let mut denied = Vec::new();
     let may_describe = |name: &String| {
@@ -109,7 +110,9 @@ fn unauthorized(name: &str) -> DescribeTopicPartitionsResponseTopic {
 }
 
 /// Builds the response to an invalid cursor, with an error for every topic.
-fn invalid_cursor_response(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+fn invalid_cursor_response(
+    request: &DescribeTopicPartitionsRequest,
+) -> DescribeTopicPartitionsResponse {
     let topic = |topic: &TopicRequest| DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::InvalidRequest.code(),
         name: Some(topic.name.clone()),

@@ -94,7 +94,9 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
         .and_then(|partition| image.broker(partition.leader))
         .filter(|leader| leader.is_active())
         // Recovery can outlast startup, and the coordinator does not exist until its log is open.
-        .filter(|leader| leader.id != broker.node_id || is_local(broker, key_type, &coordinator_key))
+        .filter(|leader| {
+            leader.id != broker.node_id || is_local(broker, key_type, &coordinator_key)
+        })
         .and_then(|leader| Some((leader.id, listener(leader, context)?)));
     match endpoint {
         None => error_result(key, ErrorCode::CoordinatorNotAvailable),

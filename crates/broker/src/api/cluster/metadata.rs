@@ -75,7 +75,12 @@ pub(crate) async fn metadata(
         _ => {
             let image = broker.image();
             let visible = image.topics.iter().filter(|topic| {
-                context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, &topic.name)
+                context.is_allowed_quietly(
+                    broker,
+                    Operation::Describe,
+                    ResourceType::Topic,
+                    &topic.name,
+                )
             });
             visible.map(|topic| describe(&image, context, topic)).collect()
         }
@@ -253,7 +258,10 @@ fn describe(
 }
 
 /// Returns the replicas that are on fenced or unknown brokers, or in an offline directory.
-pub(in crate::api) fn offline_replicas(image: &MetadataImage, partition: &PartitionImage) -> Vec<i32> {
+pub(in crate::api) fn offline_replicas(
+    image: &MetadataImage,
+    partition: &PartitionImage,
+) -> Vec<i32> {
     let is_offline = |id: &NodeId| match image.broker(*id) {
         None => true,
         Some(broker) if broker.fenced => true,

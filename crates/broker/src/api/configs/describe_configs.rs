@@ -10,7 +10,9 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::group::{self, CLIENT_METRICS_KEYS, GroupKey};
 use ottla_metadata::config::resolve::{self, Layer, Values};
 use ottla_metadata::config::topic::{self, TopicKey, Unit};
-use ottla_metadata::config::{BrokerValues, Key, Kind, UpdateMode, broker as broker_keys, listener};
+use ottla_metadata::config::{
+    BrokerValues, Key, Kind, UpdateMode, broker as broker_keys, listener,
+};
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType, topic_name};
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
@@ -33,7 +35,11 @@ pub(crate) fn describe_configs(
     context: &RequestContext,
     request: &DescribeConfigsRequest,
 ) -> Result<DescribeConfigsResponse, String> {
-    if request.resources.iter().any(|resource| ResourceType::from_code(resource.resource_type).is_none()) {
+    if request
+        .resources
+        .iter()
+        .any(|resource| ResourceType::from_code(resource.resource_type).is_none())
+    {
         return Ok(unknown_type_response(request));
     }
     let include = OptionalParts {
@@ -75,7 +81,8 @@ pub(crate) fn describe_configs(
         let result = result(resource);
         // Any string is a valid group name and a broker ID has many spellings, so these resources
         // always count against the budget.
-        if !must_exist(resource) || !seen.insert((resource.resource_type, &resource.resource_name)) {
+        if !must_exist(resource) || !seen.insert((resource.resource_type, &resource.resource_name))
+        {
             budget.take(result.configs.iter().map(estimated_size).sum())?;
         }
         results.push(result);
@@ -235,7 +242,11 @@ fn client_metrics_configs(
     Ok(CLIENT_METRICS_KEYS.iter().map(entry).collect())
 }
 
-fn overrides_for<'a>(image: &'a MetadataImage, kind: ResourceType, name: &str) -> Option<&'a Values> {
+fn overrides_for<'a>(
+    image: &'a MetadataImage,
+    kind: ResourceType,
+    name: &str,
+) -> Option<&'a Values> {
     let resource = ConfigResource { kind, name: name.to_owned() };
     image.configs.get(&resource).map(AsRef::as_ref)
 }
@@ -267,10 +278,15 @@ fn broker_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfig
             let layers = resolve::broker(&entry.key, synonyms, settings.values.layers());
             let value = own_value(&entry.key, &layers);
             let read_only = entry.update == UpdateMode::ReadOnly;
-            DescribeConfigsResourceResult { value, ..describe(&entry.key, layers, read_only, include) }
+            DescribeConfigsResourceResult {
+                value,
+                ..describe(&entry.key, layers, read_only, include)
+            }
         });
     let names = settings.values.names().into_iter();
-    known_configs.chain(names.filter_map(|name| other_config(name, &settings.values, include))).collect()
+    known_configs
+        .chain(names.filter_map(|name| other_config(name, &settings.values, include)))
+        .collect()
 }
 
 /// Placeholder definition for an unknown setting.
@@ -284,7 +300,8 @@ fn other_config(
     include: OptionalParts,
 ) -> Option<DescribeConfigsResourceResult> {
     let is_plugin_setting = broker_keys::is_plugin_setting(name);
-    if (broker_keys::find(name).is_some() && !is_plugin_setting) || broker_keys::absent::contains(name)
+    if (broker_keys::find(name).is_some() && !is_plugin_setting)
+        || broker_keys::unsupported::contains(name)
     {
         return None;
     }
@@ -321,7 +338,8 @@ fn cluster_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfi
             value: Some(value.clone()),
             source: resolve::ConfigSource::DynamicDefaultBroker,
         };
-        let described = describe(&entry.key, vec![layer], entry.update == UpdateMode::ReadOnly, include);
+        let described =
+            describe(&entry.key, vec![layer], entry.update == UpdateMode::ReadOnly, include);
         Some(DescribeConfigsResourceResult { name: name.clone(), ..described })
     });
     set.collect()

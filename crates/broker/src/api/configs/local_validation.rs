@@ -44,7 +44,8 @@ pub(in crate::api) fn take_invalid(
     let mut results = Vec::new();
     let mut others = Vec::new();
     for (index, resource) in std::mem::take(&mut request.resources).into_iter().enumerate() {
-        let error = if needs_validation(&resource) { validation_error(broker, &resource) } else { None };
+        let error =
+            if needs_validation(&resource) { validation_error(broker, &resource) } else { None };
         let Some(reason) = error else {
             others.push(resource);
             continue;

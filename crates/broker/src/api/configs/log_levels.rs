@@ -61,7 +61,10 @@ pub(in crate::api) fn alter(
 }
 
 /// Checks that the resource is this broker.
-pub(in crate::api) fn require_this_broker(node_id: NodeId, name: &str) -> Result<(), ResourceError> {
+pub(in crate::api) fn require_this_broker(
+    node_id: NodeId,
+    name: &str,
+) -> Result<(), ResourceError> {
     let reject = |message: String| Err((ErrorCode::InvalidRequest, message));
     if name.is_empty() {
         return reject("Broker id must not be empty".to_owned());

@@ -9,8 +9,8 @@
 mod config_tests;
 mod describe_configs;
 mod list_config_resources;
+pub(super) mod local_validation;
 pub(super) mod log_levels;
-pub(super) mod own_values;
 
 pub(crate) use describe_configs::describe_configs;
 pub(crate) use list_config_resources::list_config_resources;

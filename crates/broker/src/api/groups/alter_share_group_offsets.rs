@@ -48,7 +48,10 @@ pub(crate) async fn alter_share_group_offsets(
         add_failures(&mut response, &results);
     }
     response.responses.extend(unauthorized);
-    broker.activity.record_changes(context.requester(), Changes::for_reset_share_offsets(&group_id, &response));
+    broker.activity.record_changes(
+        context.requester(),
+        Changes::for_reset_share_offsets(&group_id, &response),
+    );
     response
 }
 

@@ -50,9 +50,13 @@ pub(crate) async fn consumer_group_describe(
             group_ids: vec![group_id.clone()],
             ..ConsumerGroupDescribeRequest::default()
         };
-        match context.call_group(broker, &group_id, Body::ConsumerGroupDescribe(single_request)).await {
+        match context
+            .call_group(broker, &group_id, Body::ConsumerGroupDescribe(single_request))
+            .await
+        {
             Ok(Response::ConsumerGroupDescribe(mut partial)) => {
-                partial.groups
+                partial
+                    .groups
                     .iter_mut()
                     .for_each(|group| explained.add_to(&mut group.unknown_tagged_fields));
                 response.groups.extend(partial.groups);
@@ -71,7 +75,10 @@ pub(crate) async fn consumer_group_describe(
         if broker.permissions.has_authorizer() && has_unauthorized_topic(broker, context, group) {
             *group = DescribedGroup {
                 error_message: Some(UNAUTHORIZED_TOPIC_MESSAGE.to_owned()),
-                ..error_result(std::mem::take(&mut group.group_id), ErrorCode::TopicAuthorizationFailed)
+                ..error_result(
+                    std::mem::take(&mut group.group_id),
+                    ErrorCode::TopicAuthorizationFailed,
+                )
             };
         }
     }
@@ -80,7 +87,11 @@ pub(crate) async fn consumer_group_describe(
 
 /// Returns true if any member's current or target assignment includes a topic that the client may
 /// not describe.
-fn has_unauthorized_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
+fn has_unauthorized_topic(
+    broker: &Broker,
+    context: &RequestContext,
+    group: &DescribedGroup,
+) -> bool {
     let assignments =
         group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics: BTreeSet<&str> = assignments

@@ -48,8 +48,10 @@ async fn delete_group(
     if !context.is_allowed_on_group(broker, Operation::Delete, group_id) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
-    let single_request = DeleteGroupsRequest { groups_names: vec![group_id.to_owned()], ..Default::default() };
-    let mut reply = context.call_group(broker, group_id, Body::DeleteGroups(single_request.clone())).await?;
+    let single_request =
+        DeleteGroupsRequest { groups_names: vec![group_id.to_owned()], ..Default::default() };
+    let mut reply =
+        context.call_group(broker, group_id, Body::DeleteGroups(single_request.clone())).await?;
     if let Response::DeleteShareGroupState(state) = reply {
         let deleted = delete(&broker.persister, &broker.groups, state).await;
         let results = deleted.results.iter().flat_map(|topic| &topic.partitions);

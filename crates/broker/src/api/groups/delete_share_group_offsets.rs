@@ -27,7 +27,8 @@ pub(crate) async fn delete_share_group_offsets(
         let may_read =
             context.is_allowed(broker, Operation::Read, ResourceType::Topic, &topic.topic_name);
         if !may_read {
-            unauthorized.push(topic_result(topic.topic_name.clone(), ErrorCode::TopicAuthorizationFailed));
+            unauthorized
+                .push(topic_result(topic.topic_name.clone(), ErrorCode::TopicAuthorizationFailed));
         }
         may_read
     });
@@ -51,7 +52,8 @@ pub(crate) async fn delete_share_group_offsets(
             let name = image.topics.by_id(result.topic_id).map(|topic| topic.name.to_string());
             let errors = result.partitions.iter().map(|partition| partition.error_code);
             let code = errors.into_iter().find(|code| *code != ErrorCode::None.code());
-            let topic = topic_result(name.unwrap_or_default(), ErrorCode::from_code(code.unwrap_or(0)));
+            let topic =
+                topic_result(name.unwrap_or_default(), ErrorCode::from_code(code.unwrap_or(0)));
             topics
                 .push(DeleteShareGroupOffsetsResponseTopic { topic_id: result.topic_id, ..topic });
         }
@@ -61,7 +63,10 @@ pub(crate) async fn delete_share_group_offsets(
     topics.append(&mut response.responses);
     topics.extend(unauthorized);
     response.responses = topics;
-    broker.activity.record_changes(context.requester(), Changes::for_deleted_share_offsets(&group_id, &response));
+    broker.activity.record_changes(
+        context.requester(),
+        Changes::for_deleted_share_offsets(&group_id, &response),
+    );
     response
 }
 

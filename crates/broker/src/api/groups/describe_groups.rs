@@ -27,10 +27,12 @@ pub(crate) async fn describe_groups(
             continue;
         }
         let explained = explanations.explain(broker, context, &group_id).await;
-        let single_request = DescribeGroupsRequest { groups: vec![group_id.clone()], ..Default::default() };
+        let single_request =
+            DescribeGroupsRequest { groups: vec![group_id.clone()], ..Default::default() };
         match context.call_group(broker, &group_id, Body::DescribeGroups(single_request)).await {
             Ok(Response::DescribeGroups(mut partial)) => {
-                partial.groups
+                partial
+                    .groups
                     .iter_mut()
                     .for_each(|group| explained.add_to(&mut group.unknown_tagged_fields));
                 response.groups.extend(partial.groups);

@@ -166,7 +166,9 @@ async fn summary(
         let (topic_name, _) = requested.remove(&topic.topic_id).unwrap_or_default();
         let partitions = topic.partitions.into_iter();
         DescribeShareGroupOffsetsResponseTopic {
-            partitions: partitions.map(|result| describe_partition(&topic_name, &result, &ends)).collect(),
+            partitions: partitions
+                .map(|result| describe_partition(&topic_name, &result, &ends))
+                .collect(),
             topic_name,
             topic_id: topic.topic_id,
             ..DescribeShareGroupOffsetsResponseTopic::default()
@@ -212,7 +214,10 @@ fn describe_partition(
     }
 }
 
-fn error_result(partition_index: i32, code: ErrorCode) -> DescribeShareGroupOffsetsResponsePartition {
+fn error_result(
+    partition_index: i32,
+    code: ErrorCode,
+) -> DescribeShareGroupOffsetsResponsePartition {
     DescribeShareGroupOffsetsResponsePartition {
         partition_index,
         start_offset: UNKNOWN,

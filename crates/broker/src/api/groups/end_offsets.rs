@@ -68,7 +68,11 @@ fn local_end_offset(broker: &Broker, topic: &str, index: i32) -> Result<i64, Err
 }
 
 /// Sends ListOffsets to the partitions' leader. Returns `None` if there is no response.
-async fn list_remote_offsets(broker: &Broker, leader: NodeId, partitions: &[TopicPartition]) -> Option<EndOffsets> {
+async fn list_remote_offsets(
+    broker: &Broker,
+    leader: NodeId,
+    partitions: &[TopicPartition],
+) -> Option<EndOffsets> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for partition in partitions {
         topics.entry(&partition.topic).or_default().push(ListOffsetsPartition {

@@ -42,7 +42,12 @@ impl Explanations {
             return OptionalExplanation(None);
         };
         explanation.topics.retain(|topic| {
-            context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, &topic.name)
+            context.is_allowed_quietly(
+                broker,
+                Operation::Describe,
+                ResourceType::Topic,
+                &topic.name,
+            )
         });
         for topic in &mut explanation.topics {
             for offset in &mut topic.offsets {

@@ -33,7 +33,12 @@ pub(crate) async fn list_groups(
     }
     if !context.is_allowed_on_cluster_quietly(broker, Operation::Describe) {
         response.groups.retain(|group| {
-            context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Group, &group.group_id)
+            context.is_allowed_quietly(
+                broker,
+                Operation::Describe,
+                ResourceType::Group,
+                &group.group_id,
+            )
         });
     }
     response

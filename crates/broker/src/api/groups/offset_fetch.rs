@@ -94,7 +94,8 @@ async fn fetch_group(
     let wants_all = group.topics.is_none();
     let request =
         OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
-    let mut response = match context.call_group(broker, &group_id, Body::OffsetFetch(request)).await {
+    let mut response = match context.call_group(broker, &group_id, Body::OffsetFetch(request)).await
+    {
         Ok(Response::OffsetFetch(mut response)) => response.groups.pop().unwrap_or_default(),
         Ok(other) => unreachable!("unexpected coordinator response: {other:?}"),
         Err(code) => failed(code),
@@ -214,7 +215,10 @@ async fn fetch_single_group(
     }
 }
 
-fn legacy_topic_error(topic: &OffsetFetchRequestTopic, code: ErrorCode) -> OffsetFetchResponseTopic {
+fn legacy_topic_error(
+    topic: &OffsetFetchRequestTopic,
+    code: ErrorCode,
+) -> OffsetFetchResponseTopic {
     let partition = |index: &i32| OffsetFetchResponsePartition {
         partition_index: *index,
         committed_offset: -1,

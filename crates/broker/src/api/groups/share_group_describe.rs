@@ -38,7 +38,10 @@ pub(crate) async fn share_group_describe(
         if broker.permissions.has_authorizer() && has_unauthorized_topic(broker, context, group) {
             *group = DescribedGroup {
                 error_message: Some(UNAUTHORIZED_TOPIC_MESSAGE.to_owned()),
-                ..error_result(std::mem::take(&mut group.group_id), ErrorCode::TopicAuthorizationFailed)
+                ..error_result(
+                    std::mem::take(&mut group.group_id),
+                    ErrorCode::TopicAuthorizationFailed,
+                )
             };
         }
     }
@@ -70,7 +73,11 @@ fn error_result(group_id: String, code: ErrorCode) -> DescribedGroup {
 }
 
 /// Returns true if any member is assigned a topic that the client may not describe.
-fn has_unauthorized_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
+fn has_unauthorized_topic(
+    broker: &Broker,
+    context: &RequestContext,
+    group: &DescribedGroup,
+) -> bool {
     let topics: BTreeSet<&str> = group
         .members
         .iter()

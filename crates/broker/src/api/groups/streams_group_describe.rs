@@ -49,7 +49,8 @@ async fn describe(
     }
     let single_request =
         StreamsGroupDescribeRequest { group_ids: vec![group_id.to_owned()], ..request.clone() };
-    let response = context.call_group(broker, group_id, Body::StreamsGroupDescribe(single_request)).await;
+    let response =
+        context.call_group(broker, group_id, Body::StreamsGroupDescribe(single_request)).await;
     let mut group = match response {
         Ok(Response::StreamsGroupDescribe(mut partial)) => match partial.groups.pop() {
             Some(group) => group,
@@ -80,7 +81,11 @@ fn error_result(group_id: &str, code: ErrorCode) -> DescribedGroup {
 }
 
 /// Returns true if the topology uses a topic that the client may not describe.
-fn has_unauthorized_topic(broker: &Broker, context: &RequestContext, group: &DescribedGroup) -> bool {
+fn has_unauthorized_topic(
+    broker: &Broker,
+    context: &RequestContext,
+    group: &DescribedGroup,
+) -> bool {
     let subtopologies = group.topology.iter().flat_map(|topology| &topology.subtopologies);
     let mut topics = subtopologies.flatten().flat_map(|subtopology| {
         let plain = subtopology.source_topics.iter().chain(&subtopology.repartition_sink_topics);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_replicas::fixture::replication::{LeaderResponse, next_fetch, apply_response};
+use ottla_replicas::fixture::replication::{LeaderResponse, apply_response, next_fetch};
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -58,7 +58,9 @@ pub(super) fn response(output: ProduceOutcome) -> ProduceResponse {
 
 pub(super) fn only_partition(response: &ProduceResponse) -> &PartitionProduceResponse {
     let [topic] = &response.responses[..] else { panic!("expected one topic, got {response:?}") };
-    let [partition] = &topic.partition_responses[..] else { panic!("expected exactly one partition") };
+    let [partition] = &topic.partition_responses[..] else {
+        panic!("expected exactly one partition")
+    };
     partition
 }
 
@@ -98,7 +100,8 @@ pub(super) fn fetched_partitions(output: &FetchOutput) -> Vec<(String, Partition
             let records = match partition.records.as_ref().expect("records are never null") {
                 Records::Bytes(bytes) => bytes.clone(),
                 Records::Slot { index, len } => {
-                    let slice = &output.slices[usize::try_from(*index).expect("the value is in range")];
+                    let slice =
+                        &output.slices[usize::try_from(*index).expect("the value is in range")];
                     assert_eq!(slice.len(), usize::try_from(*len).expect("the value is in range"));
                     slice.read().expect("a readable slice")
                 }
@@ -123,14 +126,19 @@ async fn produced_records_are_fetched() {
         BatchOptions { compression: Compression::new(CompressionType::Lz4), ..Default::default() };
     let request = produce_request("a", 0, 1, Some(batch_with(compressed, &["z"])));
     let output = response(produce(&fixture, 9, request).await);
-    assert_eq!((only_partition(&output).base_offset, only_partition(&output).log_append_time_ms), (2, -1));
+    assert_eq!(
+        (only_partition(&output).base_offset, only_partition(&output).log_append_time_ms),
+        (2, -1)
+    );
     let mut by_id = produce_request("", 0, 1, Some(batch(&["w"])));
     by_id.topic_data[0].topic_id = id;
     let output = response(produce(&fixture, 13, by_id).await);
     assert_eq!((only_partition(&output).error_code, only_partition(&output).base_offset), (0, 3));
     let output = fetch(&fixture.broker, &context(12), fetch_request(&[("a", 1)])).await;
     let parts = fetched_partitions(&output);
-    let [(topic, data, records)] = &parts[..] else { panic!("expected one partition, got {parts:?}") };
+    let [(topic, data, records)] = &parts[..] else {
+        panic!("expected one partition, got {parts:?}")
+    };
     assert_eq!((topic.as_str(), data.error_code), ("a", 0));
     assert_eq!((data.high_watermark, data.last_stable_offset, data.log_start_offset), (4, 4, 0));
     assert_eq!(data.aborted_transactions, None);
@@ -375,7 +383,10 @@ async fn other_leaders_are_named_in_the_response() {
     let output = response(produce(&fixture, 10, request).await);
     assert_eq!(only_partition(&output).error_code, ErrorCode::NotLeaderOrFollower.code());
     assert_eq!(
-        (only_partition(&output).current_leader.leader_id, only_partition(&output).current_leader.leader_epoch),
+        (
+            only_partition(&output).current_leader.leader_id,
+            only_partition(&output).current_leader.leader_epoch
+        ),
         (2, 1)
     );
     let mut request = fetch_request(&[("", 0)]);
@@ -455,7 +466,8 @@ async fn fetches_exceed_limits_only_for_the_first_batch() {
         }
         request.max_bytes = i32::try_from(max_bytes).expect("the value is in range");
         let output = fetch(&fixture.broker, &context(12), request).await;
-        let counts: Vec<_> = fetched_partitions(&output).iter().map(|(_, _, records)| count(records)).collect();
+        let counts: Vec<_> =
+            fetched_partitions(&output).iter().map(|(_, _, records)| count(records)).collect();
         assert_eq!(counts, expected, "{partition_bytes} {max_bytes}");
     }
 }
@@ -527,8 +539,10 @@ async fn incremental_fetches_return_only_changes() {
     next.session_id = session_id;
     next.session_epoch = 1;
     let output = fetch(&fixture.broker, &context(12), next).await;
-    let partitions: Vec<_> =
-        fetched_partitions(&output).into_iter().map(|(topic, _, records)| (topic, records.len())).collect();
+    let partitions: Vec<_> = fetched_partitions(&output)
+        .into_iter()
+        .map(|(topic, _, records)| (topic, records.len()))
+        .collect();
     assert_eq!(partitions, [("b".to_owned(), batch(&["y"]).len())]);
     let wrong = FetchRequest { session_id, session_epoch: 7, ..FetchRequest::default() };
     let output = fetch(&fixture.broker, &context(12), wrong).await;
@@ -564,7 +578,10 @@ async fn sessions_detect_a_recreated_topic() {
     };
     fixture.delete(id);
     let gone = fetch(&fixture.broker, &context(13), next(1)).await;
-    assert_eq!(fetched_partitions(&gone)[0].1.error_code, ErrorCode::UnknownTopicOrPartition.code());
+    assert_eq!(
+        fetched_partitions(&gone)[0].1.error_code,
+        ErrorCode::UnknownTopicOrPartition.code()
+    );
     fixture.create("a", 1, &[]);
     let other = fetch(&fixture.broker, &context(13), next(2)).await;
     assert_eq!(fetched_partitions(&other)[0].1.error_code, ErrorCode::InconsistentTopicId.code());

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_replicas::{Partition, Registration, WakeCondition, Waiter};
+use ottla_replicas::{Partition, Registration, Waiter, WakeCondition};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -140,11 +140,17 @@ fn delete(
 }
 
 /// Waits until every replica has advanced its log start offset.
-async fn wait_for_replicas(mut pending: Vec<IncompleteDeletion>, response: &mut DeleteRecordsResponse) {
+async fn wait_for_replicas(
+    mut pending: Vec<IncompleteDeletion>,
+    response: &mut DeleteRecordsResponse,
+) {
     loop {
         let waiter = Waiter::for_commit();
         let join = |deletion: &IncompleteDeletion| {
-            deletion.partition.waiters().register(&waiter, WakeCondition::Deleted(deletion.requested))
+            deletion
+                .partition
+                .waiters()
+                .register(&waiter, WakeCondition::Deleted(deletion.requested))
         };
         let _registrations: Vec<Registration> = pending.iter().map(join).collect();
         pending.retain(|deletion| {

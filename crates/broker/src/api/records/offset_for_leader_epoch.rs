@@ -46,8 +46,8 @@ pub(crate) async fn offset_for_leader_epoch(
 }
 
 fn epoch_end(broker: &Broker, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let current =
-        (requested.current_leader_epoch != -1).then_some(LeaderEpoch(requested.current_leader_epoch));
+    let current = (requested.current_leader_epoch != -1)
+        .then_some(LeaderEpoch(requested.current_leader_epoch));
     let partition = requested.partition;
     let found = broker
         .replicas

@@ -15,8 +15,8 @@ use std::collections::hash_map::Entry::{Occupied, Vacant};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log::{AppendOrigin, AppendInfo, AppendRejection};
-use ottla_replicas::{AppendOptions, PartitionAppendError, Counters, Partition};
+use ottla_log::{AppendInfo, AppendOrigin, AppendRejection};
+use ottla_replicas::{AppendOptions, Counters, Partition, PartitionAppendError};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
@@ -64,7 +64,10 @@ pub(crate) async fn produce(
 /// Runs the request-level checks that Kafka performs before it looks at individual partitions.
 /// `may_use_id` returns whether the client is authorized to write with the request's transactional
 /// ID.
-fn check_request(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Result<(), AppendRejection> {
+fn check_request(
+    topics: &[IncomingTopic],
+    may_use_id: impl Fn() -> bool,
+) -> Result<(), AppendRejection> {
     let error = |code, message| AppendRejection { code, message, record_errors: Vec::new() };
     let mut has_null = false;
     for batch in topics.iter().flat_map(|topic| &topic.batches) {
@@ -90,7 +93,9 @@ fn check_request(topics: &[IncomingTopic], may_use_id: impl Fn() -> bool) -> Res
 /// Returns the request's partitions that the leader is not serving yet.
 fn withheld_partitions(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Partition>> {
     let batches = topics.iter().flat_map(|topic| &topic.batches);
-    batches.filter_map(|batch| batch.partition.as_ref().ok()).filter(|entry| entry.is_serving_blocked())
+    batches
+        .filter_map(|batch| batch.partition.as_ref().ok())
+        .filter(|entry| entry.is_serving_blocked())
 }
 
 /// Waits briefly for partitions that are being recovered from object storage. Otherwise a new
@@ -99,8 +104,9 @@ fn withheld_partitions(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Pa
 async fn wait_for_failovers(topics: &[IncomingTopic], timeout_ms: i32) {
     let started_at = Instant::now();
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-    let partitions: Vec<_> =
-        withheld_partitions(topics).map(|entry| (entry, entry.remaining_failover_wait().min(timeout))).collect();
+    let partitions: Vec<_> = withheld_partitions(topics)
+        .map(|entry| (entry, entry.remaining_failover_wait().min(timeout)))
+        .collect();
     for (partition, wait_limit) in partitions {
         let _ = timeout_at(started_at + wait_limit, partition.serving_unblocked()).await;
     }
@@ -195,7 +201,8 @@ fn split_valid(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Ve
                 earlier.batch = batch;
                 continue;
             }
-            let response_index = ResponseIndex { topic: response.responses.len(), partition: results.len() };
+            let response_index =
+                ResponseIndex { topic: response.responses.len(), partition: results.len() };
             entries.push(ValidBatch { response_index, topic: Arc::clone(&known.name), batch });
             results.push(error_result(index, ErrorCode::None));
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::AppendInfo;
-use ottla_replicas::{PartitionAppendError, Partition, Registration, WakeCondition, Waiter};
+use ottla_replicas::{Partition, PartitionAppendError, Registration, Waiter, WakeCondition};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ProduceResponse;
 use ottla_wire::messages::produce_response::{
@@ -113,8 +113,12 @@ impl PendingProduce {
         PendingProduce { response, ..self }
     }
 
-    fn partition_response_mut(&mut self, response_index: ResponseIndex) -> &mut PartitionProduceResponse {
-        &mut self.response.responses[response_index.topic].partition_responses[response_index.partition]
+    fn partition_response_mut(
+        &mut self,
+        response_index: ResponseIndex,
+    ) -> &mut PartitionProduceResponse {
+        &mut self.response.responses[response_index.topic].partition_responses
+            [response_index.partition]
     }
 
     /// Records the outcome of one partition's append.
@@ -137,8 +141,12 @@ impl PendingProduce {
                 if waits && partition.is_acknowledged(&appended, acks) != Ok(true) {
                     self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
                     let handover_deadline = None;
-                    let unacknowledged =
-                        UnacknowledgedAppend { response_index, partition, appended, handover_deadline };
+                    let unacknowledged = UnacknowledgedAppend {
+                        response_index,
+                        partition,
+                        appended,
+                        handover_deadline,
+                    };
                     self.unacknowledged.push(unacknowledged);
                 }
             }
@@ -227,7 +235,8 @@ impl PendingProduce {
     fn time_out(&mut self) {
         for entry in std::mem::take(&mut self.unacknowledged) {
             if self.acks != 0 {
-                self.partition_response_mut(entry.response_index).error_code = ErrorCode::RequestTimedOut.code();
+                self.partition_response_mut(entry.response_index).error_code =
+                    ErrorCode::RequestTimedOut.code();
             }
         }
     }
@@ -248,7 +257,8 @@ impl PendingProduce {
             return;
         }
         let not_leader = ErrorCode::NotLeaderOrFollower.code();
-        let mut results = self.response.responses.iter().flat_map(|entry| &entry.partition_responses);
+        let mut results =
+            self.response.responses.iter().flat_map(|entry| &entry.partition_responses);
         if !results.any(|response| response.error_code == not_leader) {
             return;
         }

@@ -70,7 +70,8 @@ pub(super) fn first_header(records: &[u8]) -> Result<Option<BatchHeader>, String
     if records.len() < len {
         return Ok(None);
     }
-    let attributes = if magic == 2 { records.get(ATTRIBUTES_OFFSET..ATTRIBUTES_OFFSET + 2) } else { None };
+    let attributes =
+        if magic == 2 { records.get(ATTRIBUTES_OFFSET..ATTRIBUTES_OFFSET + 2) } else { None };
     let attributes = attributes.map_or(0, |pair| i16::from_be_bytes([pair[0], pair[1]]));
     let is_transactional = attributes & 0x10 != 0;
     Ok(Some(BatchHeader {

@@ -44,7 +44,8 @@ pub(super) async fn verify_batches(
     let transactions = batches
         .flat_map(|topic| &topic.batches)
         .filter_map(|batch| batch.header.as_ref().ok()?.as_ref()?.transaction);
-    let producers: BTreeSet<ProducerIdAndEpoch> = transactions.map(|entry| entry.producer).collect();
+    let producers: BTreeSet<ProducerIdAndEpoch> =
+        transactions.map(|entry| entry.producer).collect();
     let Some(producer) = producers.first() else { return Ok(()) };
     if producers.len() > 1 {
         return Err(AppendRejection {
@@ -63,7 +64,8 @@ pub(super) async fn verify_batches(
         .flat_map(|topic| &mut topic.batches)
         .filter(|batch| to_verify(batch).is_some())
         .collect();
-    let targets: Vec<VerificationTarget<'_>> = batches.iter().filter_map(|batch| to_verify(batch)).collect();
+    let targets: Vec<VerificationTarget<'_>> =
+        batches.iter().filter_map(|batch| to_verify(batch)).collect();
     let outcomes = verify(broker, &producer, &targets, client_support(version)).await;
     for (batch, outcome) in batches.iter_mut().zip(outcomes) {
         batch.verification = outcome;
@@ -90,7 +92,9 @@ pub(super) fn verification_failure(version: i16, code: ErrorCode) -> PartitionAp
         ErrorCode::InvalidTxnState => {
             with_message(code, "Partition was not added to the transaction".to_owned())
         }
-        ErrorCode::ConcurrentTransactions if knows_concurrent => PartitionAppendError::from_code(code),
+        ErrorCode::ConcurrentTransactions if knows_concurrent => {
+            PartitionAppendError::from_code(code)
+        }
         ErrorCode::ConcurrentTransactions
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable

@@ -24,7 +24,8 @@ impl ReplicaSelector<'_> {
             return None;
         }
         let in_rack = followers.iter().filter(|follower| self.is_in_rack(follower.broker));
-        let best = in_rack.max_by_key(|follower| (follower.log_end, Reverse(follower.lag), follower.broker));
+        let best = in_rack
+            .max_by_key(|follower| (follower.log_end, Reverse(follower.lag), follower.broker));
         best.map(|follower| follower.broker)
     }
 
@@ -91,7 +92,10 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.create_replicated("a", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         fixture.apply([broker(BROKER, "a"), broker(2, "b")]);
-        fixture.partition("a", 0).append(batch(&["x"]), append(1)).expect("the replica is the leader");
+        fixture
+            .partition("a", 0)
+            .append(batch(&["x"]), append(1))
+            .expect("the replica is the leader");
         follow(&fixture.partition("a", 0), 2, 0, 1);
         assert_eq!(fetched(&fixture, "b").await, (-1, true), "no replica selector is configured");
         let selector = ConfigRecord {
@@ -120,7 +124,11 @@ mod tests {
             ReplicaSelector { image: &image, listener, rack }.choose(NodeId(1), &followers)
         };
         assert_eq!(choose("PLAINTEXT", "a"), None, "the leader is in that rack");
-        assert_eq!(choose("PLAINTEXT", "b"), Some(NodeId(3)), "broker 3 has the same log end offset as broker 2, but less lag");
+        assert_eq!(
+            choose("PLAINTEXT", "b"),
+            Some(NodeId(3)),
+            "broker 3 has the same log end offset as broker 2, but less lag"
+        );
         assert_eq!(choose("PLAINTEXT", "c"), None, "no replica is in that rack");
         assert_eq!(choose("INTERNAL", "b"), None, "the consumer cannot reach the followers");
     }

@@ -10,7 +10,7 @@ use ottla_wire::messages::{FetchRequest, ListOffsetsRequest};
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use tokio::time::Instant;
 
-use super::data_tests::{fetch_request, offsets, fetched_partitions};
+use super::data_tests::{fetch_request, fetched_partitions, offsets};
 use super::{fetch, list_offsets};
 use crate::fixture::{Fixture, START_MS, append, batch, context, metrics};
 
@@ -36,7 +36,10 @@ async fn tiered(bucket: &Bucket) -> (Fixture, i64) {
 async fn fetched(fixture: &Fixture, request: FetchRequest) -> Vec<(i16, Vec<i64>)> {
     let response = fetch(&fixture.broker, &context(12), request).await;
     let bases = |records: &[u8]| offsets(records).into_iter().map(|(base, _)| base).collect();
-    fetched_partitions(&response).iter().map(|(_, data, records)| (data.error_code, bases(records))).collect()
+    fetched_partitions(&response)
+        .iter()
+        .map(|(_, data, records)| (data.error_code, bases(records)))
+        .collect()
 }
 
 async fn listed(fixture: &Fixture, timestamp: i64) -> (ErrorCode, i64) {

@@ -14,7 +14,7 @@ use ottla_transaction_coordinator::{Body, Partitions, Producer, Response};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use super::transaction_call::{call_coordinator, is_allowed, downgrade_fenced_error};
+use super::transaction_call::{call_coordinator, downgrade_fenced_error, is_allowed};
 use crate::broker::Broker;
 use crate::internal_topics::OFFSETS_TOPIC;
 use crate::request::RequestContext;

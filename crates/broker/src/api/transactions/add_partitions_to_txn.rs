@@ -24,7 +24,7 @@ use ottla_wire::messages::add_partitions_to_txn_response::{
 use ottla_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use tokio::time::timeout;
 
-use super::transaction_call::{call_coordinator, is_allowed, partitions, downgrade_fenced_error};
+use super::transaction_call::{call_coordinator, downgrade_fenced_error, is_allowed, partitions};
 use crate::broker::Broker;
 use crate::internal_topics::is_internal;
 use crate::request::RequestContext;
@@ -66,9 +66,10 @@ pub(crate) async fn add_partitions_to_txn(
         return AddPartitionsToTxnResponse { error_code, ..AddPartitionsToTxnResponse::default() };
     }
     let outcomes = request.transactions.iter().map(async |transaction| {
-        let outcome = timeout(RESPONSE_TIMEOUT, handle_transaction(broker, Sender::Broker, transaction))
-            .await
-            .unwrap_or(TransactionResult::All(timeout_error(transaction.verify_only)));
+        let outcome =
+            timeout(RESPONSE_TIMEOUT, handle_transaction(broker, Sender::Broker, transaction))
+                .await
+                .unwrap_or(TransactionResult::All(timeout_error(transaction.verify_only)));
         AddPartitionsToTxnResult {
             transactional_id: transaction.transactional_id.clone(),
             topic_results: results(outcome, &transaction.topics, |code| code),
@@ -141,7 +142,11 @@ async fn handle_transaction(
 
 /// Returns per-partition errors if any partition cannot be added. No partition is added in that
 /// case.
-fn partition_errors(broker: &Broker, sender: Sender<'_>, partitions: &Partitions) -> Option<ErrorCodes> {
+fn partition_errors(
+    broker: &Broker,
+    sender: Sender<'_>,
+    partitions: &Partitions,
+) -> Option<ErrorCodes> {
     let image = broker.image();
     let may_write = |topic: &str, count| match sender {
         Sender::Client(context) => {

@@ -165,7 +165,8 @@ impl Client {
             committed,
             ..EndTxnRequest::default()
         };
-        let response = api::transactions::end_txn(&fixture.broker, &context(version), request).await;
+        let response =
+            api::transactions::end_txn(&fixture.broker, &context(version), request).await;
         if response.producer_epoch >= 0 {
             self.producer_id = response.producer_id;
             self.epoch = response.producer_epoch;
@@ -306,7 +307,8 @@ async fn older_clients_must_add_partitions_first() {
         group_id: "group".to_owned(),
         ..AddOffsetsToTxnRequest::default()
     };
-    let response = api::transactions::add_offsets_to_txn(&fixture.broker, &context(3), request).await;
+    let response =
+        api::transactions::add_offsets_to_txn(&fixture.broker, &context(3), request).await;
     assert_eq!(response.error_code, 0);
     assert_eq!(client.commit_offset(&fixture, 3, 5).await, ErrorCode::None);
     assert_eq!(client.end(&fixture, 3, true).await, ErrorCode::None);

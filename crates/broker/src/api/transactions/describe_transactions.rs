@@ -43,7 +43,12 @@ async fn describe(
     match described {
         Ok(Response::Described(mut state)) => {
             state.topics.retain(|topic| {
-                context.is_allowed_quietly(broker, Operation::Describe, ResourceType::Topic, &topic.topic)
+                context.is_allowed_quietly(
+                    broker,
+                    Operation::Describe,
+                    ResourceType::Topic,
+                    &topic.topic,
+                )
             });
             state
         }

@@ -12,7 +12,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{EndTxnRequest, EndTxnResponse};
 use ottla_wire::records::ProducerIdAndEpoch;
 
-use super::transaction_call::{call_coordinator, is_allowed, downgrade_fenced_error};
+use super::transaction_call::{call_coordinator, downgrade_fenced_error, is_allowed};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 

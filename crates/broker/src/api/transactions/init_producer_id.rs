@@ -14,7 +14,7 @@ use ottla_wire::ErrorCode;
 use ottla_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use ottla_wire::records::ProducerIdAndEpoch;
 
-use super::transaction_call::{call_coordinator, is_allowed, downgrade_fenced_error};
+use super::transaction_call::{call_coordinator, downgrade_fenced_error, is_allowed};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -108,7 +108,9 @@ async fn init_producer(
     });
     match call_coordinator(broker, &transactional_id, body).await? {
         Response::Producer(response) => response.map(InitializedProducer::from),
-        Response::KeptPrepared { producer, ongoing } => Ok(InitializedProducer { producer, ongoing }),
+        Response::KeptPrepared { producer, ongoing } => {
+            Ok(InitializedProducer { producer, ongoing })
+        }
         other => unreachable!("unexpected coordinator response: {other:?}"),
     }
 }

@@ -120,7 +120,10 @@ fn transaction(
 }
 
 /// Extracts a transaction's per-partition error codes. A top-level error applies to all partitions.
-fn parse_response(response: &AddPartitionsToTxnResponse, transactional_id: &str) -> CoordinatorResult {
+fn parse_response(
+    response: &AddPartitionsToTxnResponse,
+    transactional_id: &str,
+) -> CoordinatorResult {
     match ErrorCode::from_code(response.error_code) {
         ErrorCode::None => {}
         // The authorization failure is this broker's, so do not report it as the client's.
@@ -157,7 +160,7 @@ mod tests {
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
     };
 
-    use super::{PartitionAction, CoordinatorResult, parse_response, transaction};
+    use super::{CoordinatorResult, PartitionAction, parse_response, transaction};
 
     #[test]
     fn verify_only_is_set_only_for_verification() {
@@ -180,7 +183,9 @@ mod tests {
                 AddPartitionsToTxnResponse { error_code: code.code(), ..Default::default() };
             match parse_response(&response, "id") {
                 CoordinatorResult::All(code) => code,
-                CoordinatorResult::PerPartition(codes) => panic!("expected one code for all partitions, got {codes:?}"),
+                CoordinatorResult::PerPartition(codes) => {
+                    panic!("expected one code for all partitions, got {codes:?}")
+                }
             }
         };
         assert_eq!(error(ErrorCode::ClusterAuthorizationFailed), ErrorCode::InvalidTxnState);

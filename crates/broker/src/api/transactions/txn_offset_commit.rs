@@ -168,7 +168,10 @@ fn for_client_version(code: ErrorCode, version: i16) -> ErrorCode {
     }
 }
 
-fn error_result(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> TxnOffsetCommitResponseTopic {
+fn error_result(
+    topic: &TxnOffsetCommitRequestTopic,
+    code: ErrorCode,
+) -> TxnOffsetCommitResponseTopic {
     let partitions = topic.partitions.iter().map(|known| TxnOffsetCommitResponsePartition {
         partition_index: known.partition_index,
         error_code: code.code(),

@@ -166,7 +166,9 @@ async fn add(broker: &Broker, producer: &Producer, partitions: Partitions) -> Co
     let deadline = Instant::now() + Duration::from_millis(timeout);
     loop {
         let response = match remote_coordinator(broker, &producer.transactional_id) {
-            Some(coordinator) => coordinator.send(producer, &partitions, PartitionAction::Add).await,
+            Some(coordinator) => {
+                coordinator.send(producer, &partitions, PartitionAction::Add).await
+            }
             None => {
                 let body = Body::AddPartitions {
                     producer: producer.clone(),

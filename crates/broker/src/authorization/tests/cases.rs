@@ -177,7 +177,11 @@ fn records(id: Uuid) -> Vec<Case> {
             with!(ListOffsetsRequest { replica_id: -1, topics: vec![listed] }),
             &[topic(Describe)],
         ),
-        case(4, with!(OffsetForLeaderEpochRequest { topics: vec![epoch_topic] }), &[topic(Describe)]),
+        case(
+            4,
+            with!(OffsetForLeaderEpochRequest { topics: vec![epoch_topic] }),
+            &[topic(Describe)],
+        ),
         case(
             2,
             with!(DeleteRecordsRequest { topics: vec![deleted], timeout_ms: 1000 }),

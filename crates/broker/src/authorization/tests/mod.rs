@@ -119,7 +119,8 @@ async fn send_once(
     version: i16,
 ) -> ResponseBody {
     let api = request.api_key();
-    let connection = Arc::into_inner(context(version).connection).expect("the connection has a single owner");
+    let connection =
+        Arc::into_inner(context(version).connection).expect("the connection has a single owner");
     let connection = Arc::new(Connection { principal: Principal::user(user), ..connection });
     let mut writer = Writer::contiguous(256);
     encode_request_header(&mut writer, api, version, 0, None).expect("a small header");
@@ -128,7 +129,9 @@ async fn send_once(
         Completion::Ready(outcome) => outcome,
         Completion::Delayed(mut produced) => produced.complete(&fixture.broker).await,
     };
-    let RequestOutcome::Reply { chunks: pieces, .. } = outcome else { panic!("{api}: {outcome:?}") };
+    let RequestOutcome::Reply { chunks: pieces, .. } = outcome else {
+        panic!("{api}: {outcome:?}")
+    };
     let mut response = BytesMut::new();
     for piece in pieces {
         match piece {
@@ -156,9 +159,12 @@ fn codes(response: &ResponseBody, version: i16) -> BTreeSet<i16> {
 
 /// Returns ACLs that grant `user` all of a case's required permissions except `missing`.
 fn all_but(missing: Option<usize>, case: &Case, user: &str) -> Vec<MetadataRecord> {
-    let granted = case.requirements.iter().enumerate().filter(|(index, _)| Some(*index) != missing).map(
-        |(_, Requirement { operation, resource, name, .. })| allow(user, *operation, *resource, name),
-    );
+    let granted =
+        case.requirements.iter().enumerate().filter(|(index, _)| Some(*index) != missing).map(
+            |(_, Requirement { operation, resource, name, .. })| {
+                allow(user, *operation, *resource, name)
+            },
+        );
     granted.collect()
 }
 
@@ -166,7 +172,8 @@ fn all_but(missing: Option<usize>, case: &Case, user: &str) -> Vec<MetadataRecor
 async fn each_api_needs_each_of_its_permissions() {
     let cases = cases(TOPIC_ID);
     let user = |number: usize, missing: Option<usize>| format!("{number}-{missing:?}");
-    let without = |case: &Case| (0..case.requirements.len()).map(Some).chain([None]).collect::<Vec<_>>();
+    let without =
+        |case: &Case| (0..case.requirements.len()).map(Some).chain([None]).collect::<Vec<_>>();
     let mut acls = Vec::new();
     for (number, case) in cases.iter().enumerate() {
         for missing in without(case) {
@@ -179,10 +186,13 @@ async fn each_api_needs_each_of_its_permissions() {
             let user = user(number, missing);
             let response = send(&fixture, &user, &case.request, case.version).await;
             let found = codes(&response, case.version);
-            let found: Vec<ErrorCode> =
-                AUTHORIZATION_ERRORS.into_iter().filter(|code| found.contains(&code.code())).collect();
+            let found: Vec<ErrorCode> = AUTHORIZATION_ERRORS
+                .into_iter()
+                .filter(|code| found.contains(&code.code()))
+                .collect();
             let missing = missing.map(|index| case.requirements[index]);
-            let expected: Vec<ErrorCode> = missing.iter().map(|requirement| requirement.error).collect();
+            let expected: Vec<ErrorCode> =
+                missing.iter().map(|requirement| requirement.error).collect();
             assert_eq!(found, expected, "{:?} without {missing:?}: {response:?}", case.request);
         }
     }
@@ -220,7 +230,8 @@ async fn controllers_authorize_token_requesters() {
 fn cases_cover_every_supported_api() {
     let tested: BTreeSet<ApiKey> =
         cases(TOPIC_ID).iter().map(|case| case.request.api_key()).collect();
-    let missing = BROKER_APIS.iter().filter(|api| !tested.contains(api) && !UNRESTRICTED_APIS.contains(api));
+    let missing =
+        BROKER_APIS.iter().filter(|api| !tested.contains(api) && !UNRESTRICTED_APIS.contains(api));
     assert_eq!(missing.collect::<Vec<_>>(), Vec::<&ApiKey>::new());
     // APIs that only nodes and controller tools use.
     let others = ApiKey::ALL.iter().filter(|api| required_cluster_operation(**api).is_some());

@@ -219,7 +219,8 @@ impl Instance {
         if throttle.is_terminating {
             return Err(ErrorCode::InvalidRequest);
         }
-        if throttle.is_first_push || has_interval_elapsed(throttle.pushed_at, &self.requested, now) {
+        if throttle.is_first_push || has_interval_elapsed(throttle.pushed_at, &self.requested, now)
+        {
             throttle.pushed_at = Some(now);
             throttle.is_first_push = false;
         } else if !request.terminating {

@@ -61,7 +61,10 @@ pub(super) struct Point<'a> {
 }
 
 /// Visits the points of all gauges and sums.
-pub(super) fn read_points(data: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), ProtobufError> {
+pub(super) fn read_points(
+    data: &[u8],
+    visit: &mut dyn FnMut(&Point<'_>),
+) -> Result<(), ProtobufError> {
     for resource in repeated(data, DATA_RESOURCES) {
         for scope in repeated(resource?, RESOURCE_SCOPES) {
             for metric in repeated(scope?, SCOPE_METRICS) {
@@ -79,7 +82,9 @@ fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), P
     let mut sum_kind = MetricKind::default();
     for field in fields(sum) {
         match field? {
-            (SUM_TEMPORALITY, Value::Varint(temporality)) => sum_kind.is_delta = temporality == DELTA,
+            (SUM_TEMPORALITY, Value::Varint(temporality)) => {
+                sum_kind.is_delta = temporality == DELTA
+            }
             (SUM_IS_MONOTONIC, Value::Varint(flag)) => sum_kind.is_counter = flag != 0,
             _ => {}
         }
@@ -92,7 +97,11 @@ fn read_metric(metric: &[u8], visit: &mut dyn FnMut(&Point<'_>)) -> Result<(), P
     Ok(())
 }
 
-fn read_point<'a>(name: &'a str, kind: MetricKind, bytes: &'a [u8]) -> Result<Point<'a>, ProtobufError> {
+fn read_point<'a>(
+    name: &'a str,
+    kind: MetricKind,
+    bytes: &'a [u8],
+) -> Result<Point<'a>, ProtobufError> {
     let mut point = Point { name, kind, attributes: Vec::new(), value: f64::NAN };
     for field in fields(bytes) {
         match field? {

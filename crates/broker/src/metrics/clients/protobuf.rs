@@ -18,7 +18,9 @@ pub(super) enum Value<'a> {
 }
 
 /// Iterates over a message's field numbers and values, stopping after the first error.
-pub(super) fn fields(mut rest: &[u8]) -> impl Iterator<Item = Result<(u64, Value<'_>), ProtobufError>> {
+pub(super) fn fields(
+    mut rest: &[u8],
+) -> impl Iterator<Item = Result<(u64, Value<'_>), ProtobufError>> {
     std::iter::from_fn(move || {
         let field = (!rest.is_empty()).then(|| field(&mut rest))?;
         if field.is_err() {

@@ -33,10 +33,14 @@ impl Subscriptions {
     pub(super) fn requested_metrics(&self, client: &Client) -> RequestedMetrics {
         // A pattern that exceeds the backtracking limit is treated as not matching.
         let matches = |(selector, regex): &(String, Regex)| {
-            client.selector_value(selector).is_some_and(|text| regex.is_match(&*text).unwrap_or(false))
+            client
+                .selector_value(selector)
+                .is_some_and(|text| regex.is_match(&*text).unwrap_or(false))
         };
         let matching = self.0.iter().filter(|(_, patterns)| patterns.iter().all(matches));
-        RequestedMetrics::from_subscriptions(&matching.map(|(subscription, _)| subscription).collect::<Vec<_>>())
+        RequestedMetrics::from_subscriptions(
+            &matching.map(|(subscription, _)| subscription).collect::<Vec<_>>(),
+        )
     }
 }
 

@@ -171,7 +171,9 @@ fn requests_are_throttled_to_one_per_interval() {
     assert_eq!(harness.send(1, &push), Ok(()));
     harness.configure("other.", "");
     assert_eq!(harness.send(1, &push), Err(ErrorCode::UnknownSubscriptionId));
-    let subscription_id = harness.subscribe(1).expect("can resubscribe immediately after an unknown subscription error");
+    let subscription_id = harness
+        .subscribe(1)
+        .expect("can resubscribe immediately after an unknown subscription error");
     let last = PushTelemetryRequest { subscription_id, terminating: true, ..push };
     assert_eq!(harness.send(1, &last), Ok(()));
     assert_eq!(harness.send(1, &last), Err(ErrorCode::InvalidRequest));
@@ -319,7 +321,11 @@ fn series_are_bounded_for_each_client_and_for_all() {
     assert!((PAGE_BYTES_MAX - 2_000..=PAGE_BYTES_MAX).contains(&all), "{all}");
     harness.metrics.disconnected(1);
     harness.push(35, &points).expect("valid");
-    assert_eq!(sizes(&harness).len(), taken.len(), "space freed by one client is available to another");
+    assert_eq!(
+        sizes(&harness).len(),
+        taken.len(),
+        "space freed by one client is available to another"
+    );
 }
 
 #[test]
@@ -327,7 +333,11 @@ fn corrupted_pushes_are_parsed_or_rejected() {
     let mut harness = Harness::new("*");
     let valid = point("a.b", DELTA, &[("k", "v")], 1.0);
     for end in 1..valid.len() {
-        assert_eq!(harness.push(1, &valid[..end]), Err(ErrorCode::InvalidRecord), "truncated at {end}");
+        assert_eq!(
+            harness.push(1, &valid[..end]),
+            Err(ErrorCode::InvalidRecord),
+            "truncated at {end}"
+        );
     }
     for index in 0..valid.len() {
         for byte in [0x00, 0x0b, 0x7f, 0x80, 0xff] {

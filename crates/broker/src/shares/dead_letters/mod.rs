@@ -7,9 +7,9 @@
 //! - `batch`: builds the headers and batches
 //! - `source_records`: reads the original records for copying
 //! - `settings`: warns about misconfigured dead-letter topics
-mod letters;
-mod originals;
+mod batch;
 mod settings;
+mod source_records;
 mod topic;
 mod writer;
 

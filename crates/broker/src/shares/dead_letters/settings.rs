@@ -31,13 +31,14 @@ impl DeadLetterSettings {
             if topic.is_empty() {
                 return None;
             }
-            let problem =
-                match ShareGroupConfig::for_group(&group.name, image, broker.layers()).dead_letters {
-                    None => Some("dead-letter topics need share.version=2".to_owned()),
-                    Some(_) => {
-                        destination(topic, 0, image, broker).err().map(|error| error.to_string())
-                    }
-                };
+            let problem = match ShareGroupConfig::for_group(&group.name, image, broker.layers())
+                .dead_letters
+            {
+                None => Some("dead-letter topics need share.version=2".to_owned()),
+                Some(_) => {
+                    destination(topic, 0, image, broker).err().map(|error| error.to_string())
+                }
+            };
             Some((group.name.clone(), Setting { topic: topic.to_owned(), problem }))
         });
         Self(settings.collect())

@@ -13,7 +13,7 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, DeadLetterConfig};
-use ottla_replicas::{ReplicaManager, WakeCondition, Waiter};
+use ottla_replicas::{ReplicaManager, Waiter, WakeCondition};
 use ottla_share_partition::UndeliverableRange;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
@@ -22,11 +22,11 @@ use ottla_world::{Clock, Random};
 use parking_lot::Mutex;
 
 use super::batch::{AddResult, DeadLetterBatch, Origin};
-use super::source_records::SourceRecords;
 use super::settings::DeadLetterSettings;
-use super::topic::{Destination, ENABLE, DestinationError, destination};
+use super::source_records::SourceRecords;
+use super::topic::{Destination, DestinationError, ENABLE, destination};
 use crate::internal_topics::TopicCreator;
-use crate::producer::{OutgoingBatch, InternalProducer};
+use crate::producer::{InternalProducer, OutgoingBatch};
 use crate::shares::ShareLeader;
 use crate::shares::retries;
 
@@ -144,7 +144,8 @@ impl DeadLetterWriter {
                 continue;
             };
             let waiter = Waiter::for_commit();
-            let registration = leader.partition().waiters().register(&waiter, WakeCondition::Committed(i64::MAX));
+            let registration =
+                leader.partition().waiters().register(&waiter, WakeCondition::Committed(i64::MAX));
             match self.write_batch(leader, &undeliverable, config).await {
                 Ok(written) => {
                     self.written.fetch_add(count(&written), Ordering::Relaxed);
@@ -250,7 +251,9 @@ fn fill(
         for offset in range.first_offset..=range.last_offset {
             let is_first = taken.is_empty() && offset == range.first_offset;
             let added = match config.copies_records.then(|| originals.get(offset)) {
-                Some(Err(ErrorCode::OffsetMovedToTieredStorage)) if !is_first => AddResult::BatchFull,
+                Some(Err(ErrorCode::OffsetMovedToTieredStorage)) if !is_first => {
+                    AddResult::BatchFull
+                }
                 copy => {
                     let copy = copy.transpose().map_err(WriteError::Rejected)?.flatten();
                     dead_letters.add(range, offset, copy).map_err(WriteError::Build)?

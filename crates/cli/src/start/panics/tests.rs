@@ -175,5 +175,7 @@ fn panic_in_a_connection_ends_only_that_connection() {
     let mut page = String::new();
     scraper.read_to_string(&mut page).expect("a page");
     assert!(page.contains("ottla_panics_total{scope=\"connection\"} 1\n"), "{page}");
-    wait_for("the panic is logged", || node.log().contains("the log levels have a bug").then_some(()));
+    wait_for("the panic is logged", || {
+        node.log().contains("the log levels have a bug").then_some(())
+    });
 }

@@ -62,7 +62,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn shell_agrees_with_the_process_status() {
-        let status = std::fs::read_to_string("/proc/self/status").expect("the process status is readable");
+        let status =
+            std::fs::read_to_string("/proc/self/status").expect("the process status is readable");
         assert_eq!(survives_hangup(Command::new("/bin/sh")), is_ignored_in(&status));
     }
 }

@@ -13,7 +13,7 @@ use ottla_connect::api::{
 };
 use tempfile::TempDir;
 
-use super::in_process::{own_connector, in_process_worker};
+use super::in_process::{in_process_worker, own_connector};
 use super::worker::{request, wait};
 use crate::node::Node;
 
@@ -72,7 +72,8 @@ impl SinkTask for BufferingTask {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         for (record, position) in records.iter().zip(positions) {
             assert_eq!(record.topic, "renamed");
-            let key = SinkPartition { topic: Arc::clone(&position.topic), partition: position.partition };
+            let key =
+                SinkPartition { topic: Arc::clone(&position.topic), partition: position.partition };
             let texts = self.buffered.get_mut(&key).expect("the partition is assigned");
             texts.push((record.value.value.to_string(), position.offset + 1));
         }

@@ -99,7 +99,12 @@ fn committed_lines_arrive_once_across_crashes() {
             let found = runtime.block_on(committed(&node, topic));
             (found.len() >= expected.len()).then_some(found)
         });
-        assert!(found == expected, "{topic}: got {} records for {} lines", found.len(), expected.len());
+        assert!(
+            found == expected,
+            "{topic}: got {} records for {} lines",
+            found.len(),
+            expected.len()
+        );
     }
     let offsets = worker.send("GET", "/connectors/intervals/offsets", None).1;
     assert!(offsets.contains("a.log"), "{offsets}");

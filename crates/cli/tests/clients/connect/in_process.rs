@@ -54,7 +54,11 @@ impl LogLevels for NoLoggers {
 }
 
 /// Starts a standalone worker that stores its offsets in `directory` and uses string records.
-pub async fn in_process_worker(node: &Node, directory: &Path, plugins: Plugins) -> ottla_connect::Worker {
+pub async fn in_process_worker(
+    node: &Node,
+    directory: &Path,
+    plugins: Plugins,
+) -> ottla_connect::Worker {
     let converter = "org.apache.kafka.connect.storage.StringConverter";
     let offsets = directory.join("offsets").display().to_string();
     let properties = [

@@ -9,11 +9,11 @@
 //! - `exactly_once`: exactly-once sources
 //! - `plugins`: schema registry converters, and connectors that are external programs
 
-mod answers;
-mod gathering;
-mod once;
-mod own;
+mod buffering;
+mod exactly_once;
+mod in_process;
 mod plugins;
+mod responses;
 mod tasks;
 pub mod worker;
 

@@ -44,7 +44,8 @@ echo '{"class":"com.acme.HangingConnector","type":"source","version":"1","config
 "#;
 
 fn put(worker: &Worker, name: &str, config: &str) {
-    let (status, response) = worker.send("PUT", &format!("/connectors/{name}/config"), Some(config));
+    let (status, response) =
+        worker.send("PUT", &format!("/connectors/{name}/config"), Some(config));
     assert_eq!(status, 201, "{response}");
 }
 
@@ -112,7 +113,10 @@ fn program_that_times_out_generating_tasks_is_reported() {
     let worker = Worker::start(&node, directory.path(), &[&setting], &[]);
     let config = r#"{"connector.class":"Hanging"}"#;
     let (status, response) = worker.send("PUT", "/connectors/hanging/config", Some(config));
-    assert!(status == 500 && response.contains("did not respond to `tasks`"), "{status} {response}");
+    assert!(
+        status == 500 && response.contains("did not respond to `tasks`"),
+        "{status} {response}"
+    );
     assert!(response.contains("hint: run `"), "{response}");
     assert_eq!(worker.send("GET", "/connectors", None).1, "[]", "nothing has changed");
     worker.stop();

@@ -71,7 +71,9 @@ fn comparable(name: &str, json: Json) -> Json {
 /// Sends the requests in a file, and compares the responses with the Apache worker's.
 fn check(worker: &Worker, dir: &Path, cases: &[u8]) {
     let directory = dir.display().to_string();
-    let Json::Array(cases) = Json::parse(cases).expect("valid JSON") else { panic!("expected a list") };
+    let Json::Array(cases) = Json::parse(cases).expect("valid JSON") else {
+        panic!("expected a list")
+    };
     let mut differences = Vec::new();
     for case in &cases {
         let text = |name: &str| case.get(name).and_then(Json::as_str);
@@ -151,7 +153,8 @@ fn check(worker: &Worker, dir: &Path, cases: &[u8]) {
 
 fn directory() -> TempDir {
     let directory = TempDir::new().expect("temp dir is created");
-    std::fs::write(directory.path().join("in.txt"), "one\ntwo\nthree\n").expect("the write succeeds");
+    std::fs::write(directory.path().join("in.txt"), "one\ntwo\nthree\n")
+        .expect("the write succeeds");
     directory
 }
 
@@ -181,8 +184,7 @@ fn error_responses_match_apaches_worker() {
     let dir = directory();
     let once = ["exactly.once.source.support=enabled"];
     // The Apache worker was also started with this log level.
-    let worker =
-        Worker::join_with(&node, dir.path(), "worker", &once, &[("OTTLA_LOG", "error")]);
+    let worker = Worker::join_with(&node, dir.path(), "worker", &once, &[("OTTLA_LOG", "error")]);
     let cases = include_bytes!("../../../../../tests/golden/connect/mistakes.json");
     check(&worker, dir.path(), cases);
     worker.stop();

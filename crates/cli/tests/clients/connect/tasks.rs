@@ -10,7 +10,7 @@ use ottla_connect::api::{
 };
 use tempfile::TempDir;
 
-use super::in_process::{own_connector, in_process_worker};
+use super::in_process::{in_process_worker, own_connector};
 use super::worker::{Worker, request, states_in, wait};
 use crate::node::Node;
 

@@ -59,11 +59,18 @@ impl Worker {
     }
 
     /// Like `join`, for settings that make the worker listen on `address`.
-    pub fn join_at(node: &Node, directory: &Path, name: &str, extra: &[&str], address: &str) -> Worker {
+    pub fn join_at(
+        node: &Node,
+        directory: &Path,
+        name: &str,
+        extra: &[&str],
+        address: &str,
+    ) -> Worker {
         let directory = directory.join(name);
         std::fs::create_dir_all(&directory).expect("creation succeeds");
         let settings = [&GROUP[..], extra].concat();
-        let mut worker = Worker::spawn("connect-distributed", node, &directory, &settings, &[], &[]);
+        let mut worker =
+            Worker::spawn("connect-distributed", node, &directory, &settings, &[], &[]);
         address.clone_into(&mut worker.address);
         worker.wait_until_ready()
     }
@@ -79,7 +86,8 @@ impl Worker {
         let directory = directory.join(name);
         std::fs::create_dir_all(&directory).expect("creation succeeds");
         let settings = [&GROUP[..], extra].concat();
-        Worker::spawn("connect-distributed", node, &directory, &settings, &[], environment).wait_until_ready()
+        Worker::spawn("connect-distributed", node, &directory, &settings, &[], environment)
+            .wait_until_ready()
     }
 
     fn spawn(
@@ -115,7 +123,9 @@ impl Worker {
     }
 
     fn wait_until_ready(self) -> Worker {
-        wait(|| self.try_send("GET", "/health", None, &[]).filter(|response| response.status == 200));
+        wait(|| {
+            self.try_send("GET", "/health", None, &[]).filter(|response| response.status == 200)
+        });
         self
     }
 

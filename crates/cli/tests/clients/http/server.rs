@@ -104,7 +104,11 @@ impl Drop for HttpServer {
     }
 }
 
-fn handle_connection(mut stream: TcpStream, script: &Script, requests: &Mutex<Vec<RecordedRequest>>) -> Option<()> {
+fn handle_connection(
+    mut stream: TcpStream,
+    script: &Script,
+    requests: &Mutex<Vec<RecordedRequest>>,
+) -> Option<()> {
     let mut reader = BufReader::new(&stream);
     let lines = reader.by_ref().lines().map_while(Result::ok);
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();

@@ -32,7 +32,9 @@ fn bodies(seen: &[RecordedRequest]) -> Vec<&str> {
 }
 
 fn summarize(seen: &[RecordedRequest]) -> Vec<String> {
-    let line = |one: &RecordedRequest| format!("{} {} {} {}", one.method, one.target, one.body, one.status);
+    let line = |one: &RecordedRequest| {
+        format!("{} {} {} {}", one.method, one.target, one.body, one.status)
+    };
     seen.iter().map(line).collect()
 }
 
@@ -97,7 +99,10 @@ fn quick_starts_of_both_sinks_work_as_pasted() {
         (json!({"http.api.url": server.url("").replace("//", "//u:xyzzy@")}), "their own settings"),
     ] {
         let (status, response) = platform.try_create("refused", &with(&confluent_config, extra));
-        assert!(status == 400 && response.contains(words) && !response.contains("xyzzy"), "{response}");
+        assert!(
+            status == 400 && response.contains(words) && !response.contains("xyzzy"),
+            "{response}"
+        );
     }
     for (name, key) in [("JdbcSink", "pk.mode"), ("JdbcSourceConnector", "topic.prefix")] {
         let (status, keys) =

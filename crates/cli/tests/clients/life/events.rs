@@ -3,13 +3,13 @@
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use ottla_sim::{SimRng, SeedGuard};
+use ottla_sim::{SeedGuard, SimRng};
 use tempfile::TempDir;
 
 use super::changes::{Table, Writer};
-use super::verify;
 use super::kinds::ColumnType;
 use super::subject::{TestDatabase, sink};
+use super::verify;
 use crate::connect::{Worker, wait};
 use crate::node::Node;
 use crate::stores::json;
@@ -141,7 +141,8 @@ impl<S: TestDatabase> CrashTest<S> {
             "offset.flush.interval.ms=300",
         ];
         let name = format!("worker-{}", self.workers);
-        self.worker = Some(Worker::join(&self.node, self.changes.directory.path(), &name, &settings));
+        self.worker =
+            Some(Worker::join(&self.node, self.changes.directory.path(), &name, &settings));
     }
 
     fn inject(&mut self, event: Event) {

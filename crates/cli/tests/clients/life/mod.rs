@@ -15,13 +15,13 @@
 
 mod changes;
 mod events;
-mod judge;
 mod kinds;
 mod subject;
 mod topics;
+mod verify;
 
 pub use changes::Table;
 pub use events::{copies_are_equal, duration};
-pub use verify::every_kind_is_copied;
 pub use kinds::{ColumnType, kind};
 pub use subject::{Side, TestDatabase, sink};
+pub use verify::every_kind_is_copied;

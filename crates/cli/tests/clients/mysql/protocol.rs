@@ -123,7 +123,8 @@ async fn value(connection: &mut Connection, query: &str) -> Option<String> {
 }
 
 async fn sha2_logins(database: &Database) {
-    let error = open(database, "useSSL=false").await.expect_err("the server's public key is unavailable");
+    let error =
+        open(database, "useSSL=false").await.expect_err("the server's public key is unavailable");
     assert!(error.to_string().contains("allowPublicKeyRetrieval"), "{error}");
     let file = database.server.directory().join("data/public_key.pem");
     let by_file = format!("useSSL=false&serverRSAPublicKeyFile={}", file.display());
@@ -138,7 +139,9 @@ async fn sha2_logins(database: &Database) {
          GRANT SELECT ON inventory.* TO old",
     );
     open(database, "user=old&password=o").await.expect("the authentication plugin switch succeeds");
-    let error = open(database, "user=other&password=o").await.expect_err("the authentication plugin is unsupported");
+    let error = open(database, "user=other&password=o")
+        .await
+        .expect_err("the authentication plugin is unsupported");
     assert!(error.to_string().contains("with sha256_password"), "{error}");
 }
 
@@ -153,7 +156,11 @@ async fn logins(database: &Database) {
     for options in ["", &trusting, &with_card, &in_pem, "sslMode=DISABLED"] {
         let mut connection = open(database, options).await.expect(options);
         let cipher = value(&mut connection, "SHOW SESSION STATUS LIKE 'Ssl_cipher'").await;
-        assert_eq!(cipher.expect("a string").is_empty(), options.ends_with("DISABLED"), "{options}");
+        assert_eq!(
+            cipher.expect("a string").is_empty(),
+            options.ends_with("DISABLED"),
+            "{options}"
+        );
         connection.close().await;
     }
     for (options, code) in
@@ -197,7 +204,8 @@ async fn statements(database: &Database, modes: &[&str]) {
     assert!(
         columns[0].is_unsigned() && columns[0].original_name == "id" && columns[1].is_nullable()
     );
-    let first: Vec<_> = connection.next_row().await.expect("a row").expect("the first of two rows").collect();
+    let first: Vec<_> =
+        connection.next_row().await.expect("a row").expect("the first of two rows").collect();
     assert_eq!(first, [Some(&b"1"[..]), None]);
     assert_eq!(value(&mut connection, "SELECT 3").await.as_deref(), Some("3"));
     let waker = Waker::noop();

@@ -12,13 +12,13 @@
 //! - `values`: character sets, labels and JSON
 
 mod alterations;
-mod copies;
+mod crashes;
 mod failover;
+mod failures;
 mod golden;
-mod lasting;
 mod migrations;
+mod snapshots;
 mod transactions;
-mod troubles;
 mod values;
 
 use std::collections::BTreeSet;

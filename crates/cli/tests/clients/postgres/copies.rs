@@ -104,7 +104,8 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
     assert_eq!(records.iter().filter(|record| &*record.topic == "srv.public.o").count(), 2);
     worker.stop();
 
-    let worker = Worker::start(&node, directory.path(), &[], &[&source("public.a,public.b,public.o")]);
+    let worker =
+        Worker::start(&node, directory.path(), &[], &[&source("public.a,public.b,public.o")]);
     worker.wait_for_states("source", "RUNNING,RUNNING");
     let has_added = "SELECT count(*) FROM pg_publication_tables WHERE tablename = 'b'";
     wait(|| (database.query("postgres", has_added) == "1").then_some(()));
@@ -128,7 +129,8 @@ async fn gaps_and_tables_that_were_added_are_noticed() {
     });
     database.query("postgres", "INSERT INTO a VALUES (100)");
     database.query("postgres", "SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')");
-    let worker = Worker::start(&node, directory.path(), &[], &[&source("public.a,public.b,public.o")]);
+    let worker =
+        Worker::start(&node, directory.path(), &[], &[&source("public.a,public.b,public.o")]);
     let status = worker.wait_for_states("source", "RUNNING,FAILED");
     assert!(
         status.contains("was recreated") && status.contains("snapshot.mode=when_needed"),

@@ -178,7 +178,8 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
     );
     platform.configure("sink", &sink);
     let await_keys = |nodes: [&ClusterNode; 2], count: u32| {
-        let size = |node: &ClusterNode| node.redis.query("DBSIZE").parse::<u32>().expect("a number");
+        let size =
+            |node: &ClusterNode| node.redis.query("DBSIZE").parse::<u32>().expect("a number");
         until(|| nodes.map(size).iter().sum::<u32>().to_string(), |sum| sum == count.to_string());
     };
     // The tag `a` is in slot 15495, and the tag `b` in slot 3300.
@@ -216,8 +217,10 @@ fn writes_follow_the_slots_of_a_cluster_through_a_migration_and_a_failover() {
     platform.worker().wait_for_states("sink", "RUNNING,RUNNING");
 
     platform.write("plain", [("{c}", "text")]);
-    platform
-        .configure("plain", &format!("{}\nredis.type=STRING\n{STRING_CONVERTERS}", second.redis.sink("plain")));
+    platform.configure(
+        "plain",
+        &format!("{}\nredis.type=STRING\n{STRING_CONVERTERS}", second.redis.sink("plain")),
+    );
     let status = platform.worker().wait_for_states("plain", "RUNNING,FAILED");
     assert!(status.contains("redis.cluster=true"), "{status}");
 }

@@ -362,7 +362,9 @@ async fn rejected_records_become_dead_letters() {
         .expect("no timeout")
         .expect("the read succeeds");
     assert_eq!(dead_letter.value_str(), Some("bad"));
-    assert!(dead_letter.headers.iter().any(|header| header.key_text() == "__streams.errors.message"));
+    assert!(
+        dead_letter.headers.iter().any(|header| header.key_text() == "__streams.errors.message")
+    );
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
 

@@ -149,7 +149,9 @@ async fn copies_of_stores_can_be_read_and_followed() {
     let config = config(&node, &directories[1], &[("num.standby.replicas", "1")]);
     let second = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     let seen = RestoreCounter::default();
-    second.set_global_state_restore_listener(seen.clone()).expect("the instance has not started yet");
+    second
+        .set_global_state_restore_listener(seen.clone())
+        .expect("the instance has not started yet");
     second.set_standby_update_listener(seen.clone()).expect("the instance has not started yet");
     second.start().expect("startup succeeds");
     second.wait_for(State::Running).await.expect("it is running");

@@ -205,7 +205,11 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
                 rows.iter().filter_map(|(key, _)| key.get::<String>().cloned()).collect()
             };
             while keys() != [key] {
-                assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic}: {:?} instead of {key}", keys());
+                assert!(
+                    started_at.elapsed() < WAIT_TIMEOUT,
+                    "{topic}: {:?} instead of {key}",
+                    keys()
+                );
                 tokio::task::yield_now().await;
             }
         }
@@ -466,7 +470,8 @@ async fn first_offsets_are_waited_for_while_their_transaction_is_open() {
     owner.send_offsets_to_transaction(&offsets, &group).await.expect("the write is accepted");
 
     let config = config(&node, &state, &[("processing.guarantee", "exactly_once_v2")]);
-    let streams = KafkaStreams::new(&passthrough_topology(&config), config).expect("the config is valid");
+    let streams =
+        KafkaStreams::new(&passthrough_topology(&config), config).expect("the config is valid");
     streams.start().expect("startup succeeds");
     let mut counts = Counts::new(&node).await;
     for _ in 0..10 {

@@ -31,7 +31,9 @@ async fn a_state_directory_serves_one_instance() {
     let state = TempDir::new().expect("temp dir is created");
     let streams = running(&node, &state, &[]).await;
     let config = config(&node, &state, &[]);
-    let error = KafkaStreams::new(&word_count(&config), config).err().expect("the state directory is in use");
+    let error = KafkaStreams::new(&word_count(&config), config)
+        .err()
+        .expect("the state directory is in use");
     assert!(error.message().contains("multiple instances"), "{error}");
     assert!(streams.close(WAIT_TIMEOUT).await);
 }
@@ -351,6 +353,7 @@ async fn dead_letters_of_the_last_records_are_written() {
     assert_eq!(dead_letters.end_offsets(&partition).await.expect("the server responds")[0].1, 1);
     dead_letters.assign(&partition).await.expect("assign succeeds");
     dead_letters.seek_to_beginning(&partition).expect("assigned");
-    let dead_letter = tokio::time::timeout(WAIT_TIMEOUT, dead_letters.recv()).await.expect("no timeout");
+    let dead_letter =
+        tokio::time::timeout(WAIT_TIMEOUT, dead_letters.recv()).await.expect("no timeout");
     assert_eq!(dead_letter.expect("the read succeeds").value_str(), Some(&long[..]));
 }

@@ -197,12 +197,17 @@ impl Pusher {
             image.nodes.values().find(|node| node.address() == address).map(|node| node.id)
         };
         let mut meters = self.telemetry.recorder.meters.lock();
-        let mut points = meters.counts(&self.last_push.totals, self.last_push.at.elapsed(), is_delta);
+        let mut points =
+            meters.counts(&self.last_push.totals, self.last_push.at.elapsed(), is_delta);
         points.extend(meters.take_gauges(self.owner.kind, node_at));
-        self.last_push = LastPush { totals: meters.totals().clone(), at: Instant::now(), at_ms: end_ms };
+        self.last_push =
+            LastPush { totals: meters.totals().clone(), at: Instant::now(), at_ms: end_ms };
         drop(meters);
-        let matches_prefix = |point: &DataPoint, prefix: &str| prefix == "*" || point.name.starts_with(prefix);
-        points.retain(|point| subscription.requested_metrics.iter().any(|it| matches_prefix(point, it)));
+        let matches_prefix =
+            |point: &DataPoint, prefix: &str| prefix == "*" || point.name.starts_with(prefix);
+        points.retain(|point| {
+            subscription.requested_metrics.iter().any(|it| matches_prefix(point, it))
+        });
         Ok(metrics_data(&self.owner.attributes, &points, Period { start_ms, end_ms, is_delta }))
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::admin::{AclOperation, ResourceType};
 
 use crate::activity::{Event, EventKind};
-use crate::format::{count, pluralize, duration};
+use crate::format::{count, duration, pluralize};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::MINUTE_MS;
 use crate::transactions::{ALL_IDS, IdleTransaction};
@@ -22,7 +22,9 @@ pub(super) fn stuck_transactions(facts: &Facts) -> Vec<Finding> {
         let partition = &open.transaction.partition;
         let offset = open.transaction.start_offset;
         let (name, cause, next_step) = match &open.coordinator_view {
-            Some(transaction) if !transaction.is_overdue(facts.now_ms - ABORT_GRACE_MS) => return None,
+            Some(transaction) if !transaction.is_overdue(facts.now_ms - ABORT_GRACE_MS) => {
+                return None;
+            }
             Some(transaction) if transaction.is_ongoing() => (
                 transaction.transactional_id.clone(),
                 format!(
@@ -129,7 +131,8 @@ pub(super) fn denied(facts: &Facts) -> Vec<Finding> {
             EventKind::RefusedLogin => format!("the last was a login from {}", last.address),
             _ => format!("the last was {} on {}", last.request, last.resource),
         },
-        impact: "an application is failing, or someone is attempting unauthorized access".to_owned(),
+        impact: "an application is failing, or someone is attempting unauthorized access"
+            .to_owned(),
         next_step: "see Activity in the console, or the ottla_audit log lines".to_owned(),
         record: None,
     };
@@ -169,7 +172,11 @@ mod tests {
                 partitions: Vec::new(),
             };
             let open = IdleTransaction {
-                transaction: PartitionTransaction { partition: TopicPartition::new("t", 0), producer, start_offset: 5 },
+                transaction: PartitionTransaction {
+                    partition: TopicPartition::new("t", 0),
+                    producer,
+                    start_offset: 5,
+                },
                 end_offset: 9,
                 coordinator_view: coordinated.map(transaction).map(Arc::new),
             };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::wire::group_explanation::Cause;
 
 use super::format_names;
-use crate::format::{count, pluralize, duration, rate};
+use crate::format::{count, duration, pluralize, rate};
 use crate::groups::{Group, Position, Trend};
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::traffic::{DAY_MS, MINUTE_MS};
@@ -29,13 +29,16 @@ pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
         }
         let falling: Vec<&Position> =
             group.positions.iter().filter(|position| is_falling_behind(position)).collect();
-        let Trend::FallingBehind(growth) = Trend::from_positions(falling.iter().copied())? else { return None };
+        let Trend::FallingBehind(growth) = Trend::from_positions(falling.iter().copied())? else {
+            return None;
+        };
         let read: f64 = falling.iter().filter_map(|position| position.read_rate).sum();
         let mut members: Vec<&str> =
             falling.iter().filter_map(|item| Some(group.member_of(item)?.name())).collect();
         members.sort_unstable();
         members.dedup();
-        let readers = if members.is_empty() { "its consumers".to_owned() } else { format_names(members) };
+        let readers =
+            if members.is_empty() { "its consumers".to_owned() } else { format_names(members) };
         let partitions = format_names(falling.iter().map(|position| &position.partition));
         Some(Finding {
             urgency: Urgency::Lagging,
@@ -63,7 +66,9 @@ pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
 /// Returns whether a position is falling behind. Stale offsets for a topic that the group no longer
 /// consumes are ignored.
 fn is_falling_behind(position: &Position) -> bool {
-    let Some(Trend::FallingBehind(growth)) = Trend::from_positions([position]) else { return false };
+    let Some(Trend::FallingBehind(growth)) = Trend::from_positions([position]) else {
+        return false;
+    };
     let is_read = position.member.is_some() || position.read_rate > Some(0.0);
     let min = (growth * FALLING_SECONDS_MIN)
         .max(position.write_rate.unwrap_or_default() * WAITING_SECONDS_MIN);
@@ -128,7 +133,8 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
     let at_risk = |position: &Position| {
         let deletion =
             facts.deletions.get(&position.partition).filter(|_| position.member.is_some())?;
-        let expiring_records = deletion.before_offset - position.committed?.max(position.log.as_ref()?.start);
+        let expiring_records =
+            deletion.before_offset - position.committed?.max(position.log.as_ref()?.start);
         // Without a rate, a group that reads old records quickly is indistinguishable from a stuck
         // group.
         let read = position.read_rate? * deletion.within_ms as f64 / 1e3;
@@ -139,7 +145,8 @@ pub(super) fn overtaken_by_retention(facts: &Facts) -> Vec<Finding> {
     let finding = |group: &Group| {
         let risks: Vec<_> = group.positions.iter().filter_map(at_risk).collect();
         let (partition, _, deletion) = risks.first()?;
-        let expiring_records: i64 = risks.iter().map(|(_, expiring_records, _)| expiring_records).sum();
+        let expiring_records: i64 =
+            risks.iter().map(|(_, expiring_records, _)| expiring_records).sum();
         Some(Finding {
             urgency: Urgency::Soon,
             rule: "retention",
@@ -216,7 +223,9 @@ pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
 /// Returns whether a group has no members, ignoring throwaway groups created by command-line tools.
 fn is_inactive(group: &Group) -> bool {
     !group.is_active()
-        && !["console-consumer-", "perf-consumer-"].iter().any(|prefix| group.id.starts_with(prefix))
+        && !["console-consumer-", "perf-consumer-"]
+            .iter()
+            .any(|prefix| group.id.starts_with(prefix))
 }
 
 fn describe_lag(group: &Group) -> String {

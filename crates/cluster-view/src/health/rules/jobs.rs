@@ -3,7 +3,7 @@
 use ottla_client::wire::additions::JobFailure;
 
 use super::{JOB_RULE, NAMES_MAX};
-use crate::format::{count, pluralize, duration};
+use crate::format::{count, duration, pluralize};
 use crate::health::{Facts, Finding, Subject, Urgency};
 
 pub(super) fn failing(facts: &Facts) -> Vec<Finding> {

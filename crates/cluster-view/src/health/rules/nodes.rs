@@ -1,7 +1,7 @@
 //! Health rules for controllers, brokers and their disks. Performs no I/O.
 
 use super::format_names;
-use crate::format::{bytes, pluralize, duration};
+use crate::format::{bytes, duration, pluralize};
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
 use crate::traffic::{DAY_MS, time_until_full_ms};
 
@@ -194,7 +194,10 @@ pub(super) fn unused_settings(facts: &Facts) -> Vec<Finding> {
                 urgency: Urgency::Info,
                 rule: "idle-keys",
                 subject: Subject::Broker(*id),
-                summary: format!("ignores {} in its configuration", pluralize(keys.len(), "setting")),
+                summary: format!(
+                    "ignores {} in its configuration",
+                    pluralize(keys.len(), "setting")
+                ),
                 cause: format_names(keys),
                 impact: "the node may not do what the file suggests".to_owned(),
                 next_step:
@@ -276,7 +279,10 @@ mod tests {
             with_free_bytes(2_000_000_000, 4_000_000_000)[0]
                 .starts_with("soon broker 1 will fill its disk in 12 h")
         );
-        assert_eq!(with_free_bytes(5000, 0), ["now broker 1 has a full disk: 5.0 KB of 1.0 TB are free"]);
+        assert_eq!(
+            with_free_bytes(5000, 0),
+            ["now broker 1 has a full disk: 5.0 KB of 1.0 TB are free"]
+        );
         let mut facts = cluster(1);
         node(&mut facts, 1).directories =
             vec![("/b".into(), Err(ErrorCode::KafkaStorageError.into()))];

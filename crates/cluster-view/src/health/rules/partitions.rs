@@ -77,7 +77,8 @@ pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
                 pluralize(partitions.len(), "partition")
             ),
             cause: format!("broker {} is not in sync", format_names(&missing)),
-            impact: "writes with acks=all are rejected, and consumers see no new records".to_owned(),
+            impact: "writes with acks=all are rejected, and consumers see no new records"
+                .to_owned(),
             next_step: format!("bring back broker {}", format_names(&missing)),
             record: None,
         }

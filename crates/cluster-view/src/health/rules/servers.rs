@@ -120,7 +120,8 @@ mod tests {
         let failed = Query { cause: Some("no topic\ntrace".to_owned()), ..query("A", "ERROR") };
         let skipped = SkippedRecords { count: 2, reason: "no JSON".to_owned(), record: None };
         let queries = vec![failed, query("B", "RUNNING"), query("C", "PAUSED")];
-        let facts = Facts { queries, skipped_records: [("B".to_owned(), skipped)].into(), ..cluster(1) };
+        let facts =
+            Facts { queries, skipped_records: [("B".to_owned(), skipped)].into(), ..cluster(1) };
         let look = "look query B has skipped 2 records within the last hour: no JSON";
         assert_eq!(lines(&facts), ["failed query A has failed: no topic", look]);
     }

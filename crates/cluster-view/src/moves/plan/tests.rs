@@ -1,5 +1,7 @@
 use super::*;
-use crate::moves::fixture::{LOG_BYTES, start_reassignment, broker, cluster, directory, key, partition};
+use crate::moves::fixture::{
+    LOG_BYTES, broker, cluster, directory, key, partition, start_reassignment,
+};
 
 fn targets(plan: &Plan) -> Vec<(i32, &[i32])> {
     plan.moves.iter().map(|item| (item.partition.partition, &item.to[..])).collect()

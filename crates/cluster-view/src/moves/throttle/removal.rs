@@ -29,17 +29,24 @@ pub(super) struct Removal {
 
 impl Removal {
     /// Removes the partitions that match `should_remove` from `lists`, which must be grouped by topic.
-    pub(super) fn new(lists: &[ThrottledReplicas], should_remove: impl Fn(&TopicPartition) -> bool) -> Self {
+    pub(super) fn new(
+        lists: &[ThrottledReplicas],
+        should_remove: impl Fn(&TopicPartition) -> bool,
+    ) -> Self {
         let mut removal = Self::default();
         for ThrottledReplicas { topic, key, value } in lists {
             let entries: Vec<&str> = value.split(',').map(str::trim).collect();
             let is_removed = |entry: &str| {
-                replica(entry)
-                    .is_some_and(|(index, _)| should_remove(&TopicPartition::new(topic.as_str(), index)))
+                replica(entry).is_some_and(|(index, _)| {
+                    should_remove(&TopicPartition::new(topic.as_str(), index))
+                })
             };
-            let kept: Vec<&str> = entries.iter().copied().filter(|entry| !is_removed(entry)).collect();
+            let kept: Vec<&str> =
+                entries.iter().copied().filter(|entry| !is_removed(entry)).collect();
             removal.has_wildcard |= kept.contains(&"*");
-            removal.remaining_brokers.extend(kept.iter().filter_map(|entry| Some(replica(entry)?.1)));
+            removal
+                .remaining_brokers
+                .extend(kept.iter().filter_map(|entry| Some(replica(entry)?.1)));
             let change = match kept.len() {
                 left if left == entries.len() => continue,
                 0 => AlterConfigOp::Delete,

@@ -43,7 +43,10 @@ pub async fn plugins(service: &Service) -> Result<Vec<Plugin>, ServiceError> {
 ///
 /// # Errors
 /// Same as [`plugins`].
-pub async fn setting_definitions(service: &Service, class: &str) -> Result<Vec<SettingDefinition>, ServiceError> {
+pub async fn setting_definitions(
+    service: &Service,
+    class: &str,
+) -> Result<Vec<SettingDefinition>, ServiceError> {
     let key = |key: &Value| SettingDefinition {
         name: text(&key["name"]),
         is_required: key["required"] == true,

@@ -165,7 +165,8 @@ fn has_secret_member(value: &str) -> bool {
 
 /// Returns the identifier at the end of `text`.
 fn last_name(text: &str) -> &str {
-    let is_name_character = |character: char| character.is_alphanumeric() || "._-".contains(character);
+    let is_name_character =
+        |character: char| character.is_alphanumeric() || "._-".contains(character);
     text.trim_end().rsplit(|character| !is_name_character(character)).next().unwrap_or_default()
 }
 

@@ -13,7 +13,7 @@ use crate::Properties;
 use crate::records::RecordReader;
 use crate::services::text;
 use crate::timeouts::with_timeout;
-use crate::topics::{online_partitions, offsets};
+use crate::topics::{offsets, online_partitions};
 
 /// Number of entries read from the end of the log, across all queries.
 pub const ENTRIES_MAX: i64 = 1000;
@@ -63,7 +63,9 @@ async fn read(
         settings.insert(key.to_owned(), value.to_owned());
     }
     // `Reader` closes its fetch sessions even if this future is canceled.
-    let mut reader = RecordReader::from_consumer(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?);
+    let mut reader = RecordReader::from_consumer(Consumer::new(
+        ConsumerConfig::from_properties(&settings)?.config,
+    )?);
     let consumer = reader.consumer();
     let partitions: Vec<_> = unread.keys().cloned().collect();
     consumer.assign(&partitions).await?;

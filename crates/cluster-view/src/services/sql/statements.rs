@@ -15,7 +15,7 @@ use ottla_sql::parser::{parse_script, statement_ranges};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::results::{StatementResult, ROWS_MAX, Table, cell};
+use super::results::{ROWS_MAX, StatementResult, Table, cell};
 use crate::Properties;
 use crate::format::{bytes, duration};
 use crate::services::{Service, ServiceError};
@@ -87,8 +87,10 @@ pub async fn run(
     }
     let mut outcomes = Vec::new();
     for (start, end) in ranges {
-        let mut outcome =
-            StatementResult { statement: text[start..end].trim().to_owned(), ..StatementResult::default() };
+        let mut outcome = StatementResult {
+            statement: text[start..end].trim().to_owned(),
+            ..StatementResult::default()
+        };
         let result = session.statement(&mut outcome).await;
         if outcome.tables.len() + outcome.notes.len() > 0 {
             outcomes.push(outcome);
@@ -137,7 +139,11 @@ impl Session<'_> {
         Ok(())
     }
 
-    async fn send(&mut self, text: &str, outcome: &mut StatementResult) -> Result<(), ServiceError> {
+    async fn send(
+        &mut self,
+        text: &str,
+        outcome: &mut StatementResult,
+    ) -> Result<(), ServiceError> {
         let mut lines = self.open_with_ksql("/ksql", text, TIMEOUT).await?;
         let mut response = String::new();
         loop {
@@ -148,7 +154,8 @@ impl Session<'_> {
                 Line::TooLarge => return Err(self.service.invalid_response("it is too large")),
             }
         }
-        let response = Json::parse_exact(response).map_err(|error| self.service.invalid_response(error))?;
+        let response =
+            Json::parse_exact(response).map_err(|error| self.service.invalid_response(error))?;
         for entity in response.elements() {
             let command = entity.get("commandSequenceNumber").and_then(Json::as_i64);
             self.command = command.filter(|number| *number >= 0).or(self.command);
@@ -180,7 +187,8 @@ impl Session<'_> {
         let mut failure = None;
         let mut warning = None;
         while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
-            let json = Json::parse_exact(&line).map_err(|error| self.service.invalid_response(error))?;
+            let json =
+                Json::parse_exact(&line).map_err(|error| self.service.invalid_response(error))?;
             match (&json, json.get("columnNames"), json.get("message")) {
                 (Json::Array(row), ..) => table.rows.push(row.iter().map(cell).collect()),
                 (_, Some(names), _) => table.columns = names.elements().iter().map(cell).collect(),
@@ -196,7 +204,11 @@ impl Session<'_> {
         failure.map_or(Ok(()), Err)
     }
 
-    async fn print(&mut self, text: &str, outcome: &mut StatementResult) -> Result<(), ServiceError> {
+    async fn print(
+        &mut self,
+        text: &str,
+        outcome: &mut StatementResult,
+    ) -> Result<(), ServiceError> {
         let time = self.options.push_duration;
         let mut lines = self.open_with_ksql("/query", text, time).await?;
         let mut table = Table { columns: vec!["Line".to_owned()], ..Table::default() };

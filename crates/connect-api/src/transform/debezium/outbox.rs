@@ -256,8 +256,10 @@ impl Outbox {
                 }
             }
         }
-        let has_envelope =
-            self.additional_fields.iter().any(|(_, placement)| matches!(placement, Placement::Envelope(_)));
+        let has_envelope = self
+            .additional_fields
+            .iter()
+            .any(|(_, placement)| matches!(placement, Placement::Envelope(_)));
         record.value = if is_empty && self.has_tombstones {
             SchemaAndValue::NULL
         } else if has_envelope {

@@ -3,7 +3,7 @@
 //! Clauses refer to columns by the names they had before the statement, so two columns can swap
 //! names. `AFTER` and new keys use the new names.
 
-use super::column::{DeclaredColumn, ColumnPosition, default};
+use super::column::{ColumnPosition, DeclaredColumn, default};
 use super::table::{Clause, DeclaredKey};
 use super::tokens::Cursor;
 use crate::source::definition::{Column, DataType, Definition, Key, PRIMARY, is_same};
@@ -121,8 +121,7 @@ impl Columns {
             Clause::Add { declared, is_lenient } => {
                 let name = &declared.column.name;
                 let exists = self.by_new_name(name).is_some();
-                if *is_lenient
-                    && (exists || before.and_then(|table| table.column(name)).is_some())
+                if *is_lenient && (exists || before.and_then(|table| table.column(name)).is_some())
                 {
                     return Ok(None);
                 }
@@ -157,7 +156,9 @@ impl Columns {
             let moved = self.0.remove(index);
             let index = match position {
                 ColumnPosition::First => 0,
-                ColumnPosition::After(name) => self.by_new_name(name).ok_or_else(|| unknown(name))? + 1,
+                ColumnPosition::After(name) => {
+                    self.by_new_name(name).ok_or_else(|| unknown(name))? + 1
+                }
             };
             self.0.insert(index, moved);
         }

@@ -31,7 +31,8 @@ pub fn parse_column(mut cursor: Cursor<'_>) -> Result<DeclaredColumn, String> {
     let is_serial = cursor.is_at(&["SERIAL"]);
     let column = parse_type(name, &mut cursor)
         .ok_or_else(|| format!("the type of column {name} is not known"))?;
-    let mut declared = DeclaredColumn { column, is_primary: false, is_unique: false, position: None };
+    let mut declared =
+        DeclaredColumn { column, is_primary: false, is_unique: false, position: None };
     if is_serial {
         declared.make_serial();
     }

@@ -169,7 +169,7 @@ impl Parser<'_> {
             return Some(Statement::CreateDatabase {
                 name,
                 charset: cursor.charset_option(),
-                keeps: if_not_exists,
+                if_not_exists,
             });
         }
         let index = *cursor;
@@ -193,7 +193,7 @@ impl Parser<'_> {
         } else {
             self.body()?
         };
-        Some(Statement::CreateTable { name, keeps: if_not_exists, body })
+        Some(Statement::CreateTable { name, if_not_exists, body })
     }
 
     fn body(&mut self) -> Option<Body> {

@@ -66,7 +66,9 @@ pub fn tokens(sql: &str, dialect: Dialect) -> Vec<Token> {
                     tokens.push(Token::Group(group));
                 }
             }
-            _ if is_word_character(character) => tokens.push(Token::Word(word(character, &mut characters))),
+            _ if is_word_character(character) => {
+                tokens.push(Token::Word(word(character, &mut characters)))
+            }
             _ => tokens.push(Token::Symbol(character)),
         }
     }

@@ -61,7 +61,8 @@ fn transaction_that_a_crash_cut_off_is_dropped() {
 
 #[test]
 fn outcomes_of_xa_transactions_name_the_xid_as_the_prepare_event_does() {
-    let ended = assemble(&["XA COMMIT X'6A',X'',1", "XA ROLLBACK X'61',X'62',7"], BUFFERED_BYTES_MAX);
+    let ended =
+        assemble(&["XA COMMIT X'6A',X'',1", "XA ROLLBACK X'61',X'62',7"], BUFFERED_BYTES_MAX);
     assert_eq!(ended[0].outcome, TransactionOutcome::CommitPrepared("X'6a',X'',1".to_owned()));
     assert_eq!(ended[1].outcome, TransactionOutcome::RollBackPrepared("X'61',X'62',7".to_owned()));
 }
@@ -73,8 +74,8 @@ fn prepared_transactions_share_one_memory_bound() {
     for xid in ["a", "b", "c"] {
         prepared.insert(xid.to_owned(), half());
     }
-    let is_held =
-        ["a", "b", "c"].map(|xid| prepared.remove(xid).expect("a known XID").take_items().is_some());
+    let is_held = ["a", "b", "c"]
+        .map(|xid| prepared.remove(xid).expect("a known XID").take_items().is_some());
     assert_eq!(is_held, [true, true, false]);
     assert_eq!(prepared.buffered_bytes, 0);
 }

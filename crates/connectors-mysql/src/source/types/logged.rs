@@ -8,7 +8,7 @@ use ottla_connect_api::data::calendar::DateTime;
 use ottla_connect_api::data::{Decimal, SchemaType, Struct, Value, long_decimal};
 use ottla_connectors_cdc::representations::DecimalMode;
 
-use super::{Conversion, ColumnConverter};
+use super::{ColumnConverter, Conversion};
 use crate::binlog::{Value as Cell, json_text, patched_json_text};
 
 impl ColumnConverter {
@@ -17,7 +17,9 @@ impl ColumnConverter {
         let string = |text: String| Some(Value::String(text));
         match (&self.form, cell) {
             (_, Cell::Null) => Some(Value::Null),
-            (Conversion::Boolean, Cell::Integer { signed, .. }) => Some(Value::Boolean(signed != 0)),
+            (Conversion::Boolean, Cell::Integer { signed, .. }) => {
+                Some(Value::Boolean(signed != 0))
+            }
             (Conversion::Integer { is_unsigned }, Cell::Integer { signed, unsigned }) => {
                 self.integer(if *is_unsigned { unsigned.cast_signed() } else { signed })
             }
@@ -48,7 +50,9 @@ impl ColumnConverter {
                 None if self.schema.optional => Some(Value::Null),
                 us => Some(unit.timestamp(us.unwrap_or(0))),
             },
-            (Conversion::Timestamp(_), Cell::Timestamp(0)) if self.schema.optional => Some(Value::Null),
+            (Conversion::Timestamp(_), Cell::Timestamp(0)) if self.schema.optional => {
+                Some(Value::Null)
+            }
             (Conversion::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
             (Conversion::Enum(_), Cell::Enum(0)) => string(String::new()),
             (Conversion::Enum(labels), Cell::Enum(index)) => {

@@ -5,7 +5,7 @@ use std::str::{FromStr, from_utf8};
 use ottla_connect_api::data::{Decimal, Value, long_decimal};
 use ottla_connectors_cdc::representations::DecimalMode;
 
-use super::{Conversion, ColumnConverter};
+use super::{ColumnConverter, Conversion};
 use crate::binlog::{Date, DateTime, Value as Cell};
 
 impl ColumnConverter {
@@ -14,7 +14,9 @@ impl ColumnConverter {
         match self.form {
             // Otherwise the server rounds to six digits or to the declared precision.
             Conversion::Float => format!("{column} + 0e0"),
-            Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => format!("UNHEX(HEX({column}))"),
+            Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => {
+                format!("UNHEX(HEX({column}))")
+            }
             _ => column.to_owned(),
         }
     }
@@ -22,7 +24,9 @@ impl ColumnConverter {
     /// Parses a result of that expression. Returns `None` if it is invalid for this type.
     pub fn convert_text(&self, text: &[u8]) -> Option<Value> {
         let cell = match &self.form {
-            Conversion::Json => return Some(Value::String(compact(&String::from_utf8_lossy(text)))),
+            Conversion::Json => {
+                return Some(Value::String(compact(&String::from_utf8_lossy(text))));
+            }
             Conversion::Text(_) | Conversion::Enum(_) | Conversion::Set(_) => {
                 let whole = from_utf8(text).map(str::to_owned);
                 let text = whole.unwrap_or_else(|_| String::from_utf8_lossy(text).into_owned());
@@ -32,21 +36,27 @@ impl ColumnConverter {
             Conversion::Integer { is_unsigned: false } => return self.integer(number(text)?),
             Conversion::Integer { .. } => return self.integer(number::<u64>(text)?.cast_signed()),
             Conversion::Float => return Some(self.float(number(text)?)),
-            Conversion::Decimal(mode, scale) => return decimal(from_utf8(text).ok()?, *mode, *scale),
+            Conversion::Decimal(mode, scale) => {
+                return decimal(from_utf8(text).ok()?, *mode, *scale);
+            }
             Conversion::Bits(_) => {
                 Cell::Bits(text.iter().fold(0, |bits, byte| (bits << 8) | u64::from(*byte)))
             }
             Conversion::Date(_) => Cell::Date(Date::parse(text)?),
             Conversion::Time(_) => Cell::Time(time_us(from_utf8(text).ok()?)?),
             Conversion::DateTime(_) => Cell::DateTime(DateTime::parse(text)?),
-            Conversion::Timestamp(_) => Cell::Timestamp(DateTime::parse(text)?.epoch_us().unwrap_or(0)),
+            Conversion::Timestamp(_) => {
+                Cell::Timestamp(DateTime::parse(text)?.epoch_us().unwrap_or(0))
+            }
             Conversion::Geometry { .. } => {
                 let (srid, wkb) = text.split_first_chunk()?;
                 Cell::Geometry { srid: u32::from_le_bytes(*srid), wkb }
             }
-            Conversion::Binary(..) | Conversion::Vector | Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => {
-                Cell::Bytes(text)
-            }
+            Conversion::Binary(..)
+            | Conversion::Vector
+            | Conversion::Uuid
+            | Conversion::Inet4
+            | Conversion::Inet6 => Cell::Bytes(text),
         };
         self.convert_cell(cell)
     }
@@ -59,12 +69,15 @@ impl ColumnConverter {
             _ => text.trim(),
         };
         let value = match self.form {
-            Conversion::Text(_) | Conversion::Enum(_) | Conversion::Set(_) | Conversion::Binary(..) => {
-                self.convert_text(text.as_bytes())
-            }
+            Conversion::Text(_)
+            | Conversion::Enum(_)
+            | Conversion::Set(_)
+            | Conversion::Binary(..) => self.convert_text(text.as_bytes()),
             Conversion::Json | Conversion::Geometry { .. } | Conversion::Vector => None,
             Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => None,
-            Conversion::Bits(_) => self.convert_cell(Cell::Bits(u64::from_str_radix(digits, 2).ok()?)),
+            Conversion::Bits(_) => {
+                self.convert_cell(Cell::Bits(u64::from_str_radix(digits, 2).ok()?))
+            }
             Conversion::DateTime(_) | Conversion::Timestamp(_) if !digits.contains(' ') => {
                 self.convert_text(format!("{digits} 00:00:00").as_bytes())
             }

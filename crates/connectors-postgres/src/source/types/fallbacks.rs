@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Value};
 use ottla_connectors_common::placeholders::Placeholders;
 
-use super::{BinaryMode, Conversion, ColumnConverter};
+use super::{BinaryMode, ColumnConverter, Conversion};
 use crate::source::geometry;
 
 impl ColumnConverter {
@@ -31,11 +31,14 @@ impl ColumnConverter {
             Conversion::Timestamp(_) => self.parse("1970-01-01 00:00:00").unwrap_or(Value::Null),
             Conversion::IntervalText => self.parse("00:00:00").unwrap_or(Value::Null),
             Conversion::Geometry | Conversion::Vector => {
-                let texts = ["(0,0)", "(0,0,0)", "(0,0),(0,0)", geometry::EMPTY_COLLECTION, "[]", "{}/0"];
+                let texts =
+                    ["(0,0)", "(0,0,0)", "(0,0),(0,0)", geometry::EMPTY_COLLECTION, "[]", "{}/0"];
                 texts.into_iter().find_map(|text| self.parse(text)).unwrap_or(Value::Null)
             }
             Conversion::HstoreMap => Value::Map(Vec::new()),
-            Conversion::Text | Conversion::Binary(_) | Conversion::Hstore => Value::String(String::new()),
+            Conversion::Text | Conversion::Binary(_) | Conversion::Hstore => {
+                Value::String(String::new())
+            }
         }
     }
 
@@ -43,7 +46,9 @@ impl ColumnConverter {
     pub fn unavailable(&self, placeholder: &str) -> Value {
         match &self.form {
             Conversion::Binary(mode) => mode.value(placeholder.as_bytes()),
-            _ => Placeholders::new(placeholder).for_schema(&self.schema).unwrap_or_else(|| self.filler()),
+            _ => Placeholders::new(placeholder)
+                .for_schema(&self.schema)
+                .unwrap_or_else(|| self.filler()),
         }
     }
 

@@ -8,7 +8,7 @@ use ottla_connect_api::json::Json;
 use ottla_connectors_common::hex::from_hex;
 use ottla_connectors_common::time::{self, Interval};
 
-use super::{DecimalMode, Conversion, ColumnConverter};
+use super::{ColumnConverter, Conversion, DecimalMode};
 use crate::source::{arrays, geometry, vectors};
 
 impl ColumnConverter {
@@ -23,7 +23,8 @@ impl ColumnConverter {
     /// Returns true for NaN or infinity in an exact decimal column. Such values need another mode,
     /// such as `decimal.handling.mode=string`.
     pub fn is_non_finite(&self, text: &str) -> bool {
-        matches!(self.form, Conversion::Decimal(_) | Conversion::VariableDecimal) && !has_digits(text)
+        matches!(self.form, Conversion::Decimal(_) | Conversion::VariableDecimal)
+            && !has_digits(text)
     }
 
     pub(super) fn parse(&self, text: &str) -> Option<Value> {
@@ -41,7 +42,9 @@ impl ColumnConverter {
             Conversion::Text => Value::String(text.to_owned()),
             Conversion::Binary(mode) => mode.value(&from_hex(text.strip_prefix("\\x")?)?),
             // Debezium also emits null for NaN and infinity.
-            Conversion::Decimal(_) | Conversion::VariableDecimal if !has_digits(text) => Value::Null,
+            Conversion::Decimal(_) | Conversion::VariableDecimal if !has_digits(text) => {
+                Value::Null
+            }
             Conversion::Decimal(scale) => long_decimal::value(text, *scale)?,
             Conversion::VariableDecimal => self.variable_decimal(text)?,
             Conversion::Money(mode, digits) => {
@@ -58,7 +61,9 @@ impl ColumnConverter {
             Conversion::Date(unit) => unit.date(time::days(text)?)?,
             Conversion::Time(unit) => unit.time(time::time_us(text)?)?,
             Conversion::Timestamp(unit) => unit.timestamp(time::timestamp_us(text)?),
-            Conversion::ZonedTimestamp(digits) => return string(time::zoned_timestamp(text, *digits)?),
+            Conversion::ZonedTimestamp(digits) => {
+                return string(time::zoned_timestamp(text, *digits)?);
+            }
             Conversion::ZonedTime => return string(time::zoned_time(text)?),
             Conversion::Interval => Value::Int64(Interval::parse(text)?.to_us()?),
             Conversion::IntervalText => return string(Interval::parse(text)?.iso_text()),
@@ -75,12 +80,12 @@ impl ColumnConverter {
                 Value::Map(entries.map(|(key, text)| (Value::String(key), value(text))).collect())
             }
             Conversion::Array(element) => {
-                let items = arrays::parse(text, geometry::separator(&element.name))?.into_iter().map(
-                    |item| match item {
+                let items = arrays::parse(text, geometry::separator(&element.name))?
+                    .into_iter()
+                    .map(|item| match item {
                         Some(item) => element.parse(&item),
                         None => Some(Value::Null),
-                    },
-                );
+                    });
                 Value::Array(items.collect::<Option<_>>()?)
             }
         })

@@ -92,7 +92,8 @@ fn hstore_becomes_json() {
     assert_eq!(hstore("a"), None);
     let hstore = PgType { name: "hstore".to_owned(), ..PgType::default() };
     let modes = Modes { maps_hstore: true, ..MODES };
-    let kind = ColumnConverter::new(&PgTypes::from([(1, hstore)]), 1, -1, modes).expect("a known type");
+    let kind =
+        ColumnConverter::new(&PgTypes::from([(1, hstore)]), 1, -1, modes).expect("a known type");
     let map = kind.read(text).expect("a map");
     assert_eq!(map.entry("a").and_then(Value::as_str), Some("1"));
     assert_eq!(map.entry("b"), Some(&Value::Null));

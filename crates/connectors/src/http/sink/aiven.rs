@@ -7,7 +7,8 @@ use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Properties, Se
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
 use ottla_connectors_common::keys::{
-    self, flag, non_empty_text, is_set_to, invalid_setting, required_text, number, required, text, unsupported,
+    self, flag, invalid_setting, is_set_to, non_empty_text, number, required, required_text, text,
+    unsupported,
 };
 use ottla_connectors_common::outbound::{TlsKeys, client_tls};
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
@@ -130,10 +131,11 @@ fn own_keys() -> Vec<ConfigKey> {
 
 fn api(settings: &Settings) -> Result<Api, ConnectError> {
     const ADDITIONAL: &str = "http.headers.additional";
-    let mut headers =
-        headers(settings.list(ADDITIONAL)).map_err(|reason| invalid_setting(ADDITIONAL, &reason))?;
-    let lookup =
-        |key: &str| header_value(required_text(settings, key)?).map_err(|reason| invalid_setting(key, &reason));
+    let mut headers = headers(settings.list(ADDITIONAL))
+        .map_err(|reason| invalid_setting(ADDITIONAL, &reason))?;
+    let lookup = |key: &str| {
+        header_value(required_text(settings, key)?).map_err(|reason| invalid_setting(key, &reason))
+    };
     if non_empty_text(settings, "http.headers.content.type").is_some() {
         headers.insert(CONTENT_TYPE, lookup("http.headers.content.type")?);
     }
@@ -141,7 +143,8 @@ fn api(settings: &Settings) -> Result<Api, ConnectError> {
         headers.insert(AUTHORIZATION, lookup("http.headers.authorization")?);
     }
     let has_tokens = is_set_to(settings, "http.authorization.type", "oauth2");
-    let tls_setting = |key: &str| non_empty_text(settings, &format!("http.{key}")).map(str::to_owned);
+    let tls_setting =
+        |key: &str| non_empty_text(settings, &format!("http.{key}")).map(str::to_owned);
     let tls = if settings.flag("http.ssl.trust.all.certs") {
         client_tls(TLS.0, &tls_setting, false)?
     } else {
@@ -157,14 +160,17 @@ fn api(settings: &Settings) -> Result<Api, ConnectError> {
 
 fn tokens(settings: &Settings) -> Result<TokenSource, ConnectError> {
     let setting = |name: &str| required_text(settings, name);
-    let credential_fields =
-        (setting("oauth2.request.client.id.property")?, setting("oauth2.request.client.secret.property")?);
+    let credential_fields = (
+        setting("oauth2.request.client.id.property")?,
+        setting("oauth2.request.client.secret.property")?,
+    );
     let renew_on = StatusCodes::parse(&settings.list(RENEW_ON).join(","));
     let grant = Grant {
         url: setting("oauth2.access.token.url")?,
         headers: HeaderMap::new(),
         grant_type: (setting("oauth2.request.grant.type.property")?, setting("oauth2.grant.type")?),
-        credential_fields: is_set_to(settings, "oauth2.client.authorization.mode", "URL").then_some(credential_fields),
+        credential_fields: is_set_to(settings, "oauth2.client.authorization.mode", "URL")
+            .then_some(credential_fields),
         token_name: setting("oauth2.response.token.property")?,
         renew_on: renew_on.map_err(|reason| invalid_setting(RENEW_ON, &reason))?,
     };

@@ -13,7 +13,7 @@ use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderVa
 use ottla_http_client::{HttpClient, Method, Response, authorization};
 use tokio::time::Instant;
 
-use crate::http::text::{StatusCodes, percent_encode, header_value, request, server};
+use crate::http::text::{StatusCodes, header_value, percent_encode, request, server};
 
 /// The fraction of a token's lifetime after which it is refreshed.
 const TOKEN_REFRESH_FRACTION: f64 = 0.9;
@@ -106,7 +106,9 @@ impl TokenSource {
         }
         let kind = HeaderValue::from_static("application/x-www-form-urlencoded");
         headers.entry(CONTENT_TYPE).or_insert(kind);
-        let pair = |(name, value): (&str, &str)| format!("{}={}", percent_encode(name), percent_encode(value));
+        let pair = |(name, value): (&str, &str)| {
+            format!("{}={}", percent_encode(name), percent_encode(value))
+        };
         Ok(TokenSource {
             url: grant.url.to_owned(),
             headers,
@@ -147,7 +149,8 @@ impl TokenSource {
             .map_err(ConnectError::connect)?;
         let seconds = member("expires_in").and_then(|seconds| seconds.parse::<u32>().ok());
         let lifetime = seconds.map(|seconds| Duration::from_secs(seconds.into()));
-        let end = lifetime.map(|lifetime| Instant::now() + lifetime.mul_f64(TOKEN_REFRESH_FRACTION));
+        let end =
+            lifetime.map(|lifetime| Instant::now() + lifetime.mul_f64(TOKEN_REFRESH_FRACTION));
         self.current = Some((token.clone(), end));
         Ok(token)
     }

@@ -5,7 +5,8 @@ use ottla_connect_api::config::{ConfigDef, ConfigKey, Properties, Settings, chec
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
 use ottla_connectors_common::keys::{
-    self, flag, non_empty_text, is_set_to, invalid_setting, required_text, number, required, text, unsupported,
+    self, flag, invalid_setting, is_set_to, non_empty_text, number, required, required_text, text,
+    unsupported,
 };
 use ottla_connectors_common::outbound::TlsKeys;
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};

@@ -10,7 +10,7 @@ use ottla_connect_api::convert::{self, Converter};
 use ottla_connect_api::data::SchemaAndValue;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition};
-use ottla_connectors_common::keys::{non_empty_text, is_set_to, number, text};
+use ottla_connectors_common::keys::{is_set_to, non_empty_text, number, text};
 use ottla_connectors_common::topics;
 use ottla_http_client::Response;
 
@@ -229,7 +229,9 @@ impl ReportTopic {
         settings: &Settings,
         properties: &Properties,
     ) -> Result<Option<ReportTopic>, ConnectError> {
-        let Some(name) = non_empty_text(settings, &format!("{prefix}.name")) else { return Ok(None) };
+        let Some(name) = non_empty_text(settings, &format!("{prefix}.name")) else {
+            return Ok(None);
+        };
         let number = |end: &str| settings.number(&format!("{prefix}.{end}"));
         let converter = |side: &str| {
             let key = format!("{prefix}.{side}.format");

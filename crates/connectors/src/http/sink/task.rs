@@ -10,7 +10,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, RecordPosition, SinkOffsets, SinkPartition, SinkTask,
 };
-use ottla_connectors_common::outbound::{Backoff, AttemptError, is_transient_status};
+use ottla_connectors_common::outbound::{AttemptError, Backoff, is_transient_status};
 use ottla_http_client::{Response, StatusCode};
 use tokio::time::Instant;
 
@@ -135,7 +135,10 @@ impl HttpTask {
 
     /// Sends the first record along with any that can share its request. Returns the number of
     /// records completed.
-    async fn send_first(&mut self, pending: &[PositionedRecord<'_>]) -> Result<usize, ConnectError> {
+    async fn send_first(
+        &mut self,
+        pending: &[PositionedRecord<'_>],
+    ) -> Result<usize, ConnectError> {
         let (record, position) = pending[0];
         let mut parts = match self.config.format.part(record) {
             Ok(Some(part)) => vec![part],
@@ -160,7 +163,13 @@ impl HttpTask {
                 for &(record, position) in &pending[..parts.len()] {
                     let response = Some(&response);
                     reporter
-                        .report(RecordOutcome { record, position, payload: None, response, error: None })
+                        .report(RecordOutcome {
+                            record,
+                            position,
+                            payload: None,
+                            response,
+                            error: None,
+                        })
                         .await?;
                 }
             }
@@ -196,9 +205,11 @@ impl HttpTask {
             self.backoff.succeeded();
             return Ok(RequestOutcome::Accepted(response));
         }
-        let AttemptError { error, retry_after } = AttemptError::from_response(server(url), &response);
+        let AttemptError { error, retry_after } =
+            AttemptError::from_response(server(url), &response);
         let retry_on = self.config.retry_on.as_ref();
-        let error = if retry_on.map_or(is_transient_status(status), |codes| codes.contains(status)) {
+        let error = if retry_on.map_or(is_transient_status(status), |codes| codes.contains(status))
+        {
             ConnectError::retriable(error.message)
         } else {
             ConnectError::connect(error.message)

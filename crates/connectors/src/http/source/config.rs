@@ -7,7 +7,7 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigValue, Importance, Properties, Settings, checks, invalid,
 };
 use ottla_connectors_common::keys::{
-    self, duration, non_empty_text, is_set_to, invalid_setting, number, required, text, unsupported,
+    self, duration, invalid_setting, is_set_to, non_empty_text, number, required, text, unsupported,
 };
 use ottla_connectors_common::outbound::client_tls;
 use ottla_http_client::{HttpClient, Method, authorization};
@@ -230,7 +230,8 @@ impl SourceConfig {
     pub fn new(properties: &Properties) -> Result<SourceConfig, ConnectError> {
         let settings = definition().parse(properties)?;
         let codes = |name: &str| {
-            StatusCodes::parse(&settings.string(name)).map_err(|reason| invalid_setting(name, &reason))
+            StatusCodes::parse(&settings.string(name))
+                .map_err(|reason| invalid_setting(name, &reason))
         };
         let delay = |end: &str| {
             let name = format!("http.timer.{end}");
@@ -290,7 +291,8 @@ fn request_format(settings: &Settings) -> Result<RequestFormat, ConnectError> {
         parameters: template("http.request.params")?,
         headers: template("http.request.headers")?,
         body: template("http.request.body")?,
-        authorization: has_credentials.then(|| authorization(&format!("{user}:{}", password.reveal()))),
+        authorization: has_credentials
+            .then(|| authorization(&format!("{user}:{}", password.reveal()))),
     })
 }
 

@@ -103,7 +103,9 @@ impl PageFormat {
 
     fn element(&self, json: &Json) -> Result<Element, String> {
         let text_at = |pointer: &str| {
-            resolve_pointer(json, pointer).map(text_of).ok_or_else(|| format!("has nothing at {pointer}"))
+            resolve_pointer(json, pointer)
+                .map(text_of)
+                .ok_or_else(|| format!("has nothing at {pointer}"))
         };
         let value = text_at(&self.value_pointer)?;
         let mut offset = Offset::default();

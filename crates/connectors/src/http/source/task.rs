@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use ottla_connect_api::{BoxFuture, ConnectError, SourceRecord, SourceTask};
-use ottla_connectors_common::outbound::{Backoff, AttemptError};
+use ottla_connectors_common::outbound::{AttemptError, Backoff};
 use ottla_http_client::Response;
 use ottla_http_client::header::LOCATION;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -69,7 +69,9 @@ impl HttpTask {
                 ConnectError::retriable(format!("{server} did not finish its response in time"))
             };
             let mut read = BytesMut::new();
-            while let Some(bytes) = timeout(read_timeout, body.next()).await.map_err(timed_out)?? {
+            while let Some(bytes) =
+                timeout(read_timeout, body.next()).await.map_err(timed_out)??
+            {
                 if read.len() + bytes.len() > RESPONSE_BYTES_MAX {
                     let message = format!(
                         "the response from {server} has more than {RESPONSE_BYTES_MAX} bytes"
@@ -84,7 +86,10 @@ impl HttpTask {
 
     /// Extracts the new records from a response, advances the offset, and schedules the next
     /// request.
-    fn handle_response(&mut self, response: Response<Bytes>) -> Result<Vec<SourceRecord>, AttemptError> {
+    fn handle_response(
+        &mut self,
+        response: Response<Bytes>,
+    ) -> Result<Vec<SourceRecord>, AttemptError> {
         let body = self.body(response)?;
         let SourceConfig { page, server, interval, catch_up_interval, tolerates_errors, .. } =
             &self.config;
@@ -92,7 +97,9 @@ impl HttpTask {
         for element in page.elements(&body)? {
             match element {
                 Ok(element) => elements.push(element),
-                Err(error) if *tolerates_errors => tracing::warn!(%server, %error, "element skipped"),
+                Err(error) if *tolerates_errors => {
+                    tracing::warn!(%server, %error, "element skipped")
+                }
                 Err(error) => return Err(error.into()),
             }
         }

@@ -136,7 +136,8 @@ mod tests {
     fn expressions_are_rendered_or_rejected() {
         let members = [("key", "a+b"), ("timestamp", "2020-05-08T07:55:44Z")];
         let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
-        let render = |text: &str| Template::parse(text).and_then(|template| template.render(&offset));
+        let render =
+            |text: &str| Template::parse(text).and_then(|template| template.render(&offset));
         for (template, expected) in [
             ("{\"a\":[${offset.timestamp?datetime.iso?long}]}", "{\"a\":[1588924544000]}"),
             ("${timestamp?datetime.iso?string['yyyy/MM/dd HH:mm']}", "2020/05/08 07:55"),

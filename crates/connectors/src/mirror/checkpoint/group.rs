@@ -322,9 +322,15 @@ mod tests {
         let previous = checkpoint(100, 50);
         assert!(supersedes(&checkpoint(100, 50), None));
         assert!(!supersedes(&checkpoint(100, 50), Some(&previous)));
-        assert!(!supersedes(&checkpoint(110, 49), Some(&previous)), "a worse translation should not supersede the checkpoint");
+        assert!(
+            !supersedes(&checkpoint(110, 49), Some(&previous)),
+            "a worse translation should not supersede the checkpoint"
+        );
         assert!(supersedes(&checkpoint(110, 51), Some(&previous)));
-        assert!(supersedes(&checkpoint(90, 40), Some(&previous)), "a rewind should supersede the checkpoint");
+        assert!(
+            supersedes(&checkpoint(90, 40), Some(&previous)),
+            "a rewind should supersede the checkpoint"
+        );
     }
 
     #[test]

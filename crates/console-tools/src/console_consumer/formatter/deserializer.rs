@@ -160,8 +160,8 @@ impl Encoding {
             "UTF-8" | "UTF8" => Self::Utf8,
             "ISO-8859-1" | "ISO8859_1" | "LATIN1" => Self::Latin1,
             "US-ASCII" | "ASCII" => Self::Ascii,
-            "UTF-16" | "UTF-16BE" => Self::Utf16 { is_little: false },
-            "UTF-16LE" => Self::Utf16 { is_little: true },
+            "UTF-16" | "UTF-16BE" => Self::Utf16 { is_little_endian: false },
+            "UTF-16LE" => Self::Utf16 { is_little_endian: true },
             _ => return None,
         })
     }
@@ -195,7 +195,11 @@ fn serialization_error(message: &str) -> FormatError {
 fn fixed_size<const N: usize>(bytes: &[u8], name: &str) -> Result<[u8; N], FormatError> {
     bytes.try_into().map_err(|_| {
         let subject = if name == "Float" || name == "Double" { "Deserializer" } else { name };
-        let name = if subject == "Deserializer" { subject.to_owned() } else { format!("{name}Deserializer") };
+        let name = if subject == "Deserializer" {
+            subject.to_owned()
+        } else {
+            format!("{name}Deserializer")
+        };
         serialization_error(&format!("Size of data received by {name} is not {N}"))
     })
 }
@@ -241,7 +245,8 @@ mod tests {
     use super::*;
 
     fn format_value(class: &str, bytes: &[u8]) -> Result<String, String> {
-        let deserializer = Deserializer::from_class_name(&format!("{PACKAGE}{class}"), Encoding::Utf8);
+        let deserializer =
+            Deserializer::from_class_name(&format!("{PACKAGE}{class}"), Encoding::Utf8);
         let mut out = Vec::new();
         let result = deserializer.expect("a known class").write(bytes, &mut out);
         let convert_error = |FormatError(text): FormatError| {
@@ -283,7 +288,11 @@ mod tests {
             ("UTF-16LE", b"a\x00", "a"),
         ];
         for (name, bytes, expected) in cases {
-            assert_eq!(Encoding::from_name(name).expect("a known name").decode(bytes), expected, "{name}");
+            assert_eq!(
+                Encoding::from_name(name).expect("a known name").decode(bytes),
+                expected,
+                "{name}"
+            );
         }
         assert_eq!(Encoding::from_name("klingon"), None);
     }

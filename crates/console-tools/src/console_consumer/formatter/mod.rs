@@ -15,4 +15,4 @@ mod plain;
 mod schema;
 mod windowed;
 
-pub(super) use classes::{DEFAULT_FORMATTER, Formatter, FormatError};
+pub(super) use classes::{DEFAULT_FORMATTER, FormatError, Formatter};

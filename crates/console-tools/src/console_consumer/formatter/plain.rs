@@ -178,7 +178,9 @@ mod tests {
         ];
         for (settings, expected) in cases {
             let mut out = Vec::new();
-            DefaultFormatter::new(&properties(settings)).write(&record(), None, &mut out).expect("formatting should succeed");
+            DefaultFormatter::new(&properties(settings))
+                .write(&record(), None, &mut out)
+                .expect("formatting should succeed");
             assert_eq!(String::from_utf8_lossy(&out), expected, "{settings}");
         }
         let mut out = Vec::new();

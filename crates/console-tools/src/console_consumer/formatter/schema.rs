@@ -86,7 +86,11 @@ impl SchemaFormatter {
         Ok(())
     }
 
-    fn write_position(&self, record: &ConsumerRecord, out: &mut Vec<u8>) -> Result<(), FormatError> {
+    fn write_position(
+        &self,
+        record: &ConsumerRecord,
+        out: &mut Vec<u8>,
+    ) -> Result<(), FormatError> {
         let timestamp = match record.timestamp_type {
             TimestampType::CreateTime => "CreateTime",
             TimestampType::LogAppendTime => "LogAppendTime",

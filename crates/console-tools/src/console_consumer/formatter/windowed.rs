@@ -159,7 +159,10 @@ mod tests {
             let class = format!("{CLASSES}{class}WindowedDeserializer");
             let created = Windowed::from_class_name(&class, "key.deserializer", &properties);
             let mut out = Vec::new();
-            let written = created.expect("a known class").expect("the settings are complete").write(&bytes, &mut out);
+            let written = created
+                .expect("a known class")
+                .expect("the settings are complete")
+                .write(&bytes, &mut out);
             let formatted = written
                 .map(|()| String::from_utf8_lossy(&out).into_owned())
                 .unwrap_or_else(|FormatError(error)| error);
@@ -172,7 +175,10 @@ mod tests {
         let class = format!("{CLASSES}TimeWindowedDeserializer");
         let mut properties = Properties::new();
         let created = |properties: &Properties| Windowed::from_class_name(&class, "p", properties);
-        assert!(matches!(created(&properties), Some(Err(_))), "expected an error when no inner class is configured");
+        assert!(
+            matches!(created(&properties), Some(Err(_))),
+            "expected an error when no inner class is configured"
+        );
         properties.insert(format!("p.{}", INNER[0]), "x.Y".to_owned());
         let error = created(&properties).expect("a known name").expect_err("no such class");
         assert!(error.ends_with("Serde class x.Y could not be found."), "{error}");

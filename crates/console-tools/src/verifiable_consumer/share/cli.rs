@@ -110,8 +110,10 @@ impl Args {
             verifiable_options::read(&command, arguments, "consumer.config")?;
         let specified = |name| parsed.value(name).filter(|text| !text.is_empty());
         let class = "tools.VerifiableShareConsumer.AcknowledgementMode";
-        let commit = constant(class, &COMMITS, specified("acknowledgement-mode").unwrap_or("auto"))?;
-        let names = specified("ack-pattern").into_iter().flat_map(|text| text.split_terminator(','));
+        let commit =
+            constant(class, &COMMITS, specified("acknowledgement-mode").unwrap_or("auto"))?;
+        let names =
+            specified("ack-pattern").into_iter().flat_map(|text| text.split_terminator(','));
         let pattern: Vec<AcknowledgeType> = names
             .map(|name| constant("clients.consumer.AcknowledgeType", &TYPES, name))
             .collect::<Result<_, _>>()?;
@@ -154,5 +156,7 @@ fn check_pattern(pattern: &[AcknowledgeType], commit: CommitMode) -> Result<(), 
 fn constant<T: Copy>(class: &str, constants: &[(&str, T)], text: &str) -> Result<T, EarlyExit> {
     let name = text.trim().to_uppercase();
     let found = constants.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
-    found.ok_or_else(|| EarlyExit::error(format!("No enum constant org.apache.kafka.{class}.{name}")))
+    found.ok_or_else(|| {
+        EarlyExit::error(format!("No enum constant org.apache.kafka.{class}.{name}"))
+    })
 }

@@ -16,7 +16,7 @@ use ottla_tool_options::message_json::json_string;
 use ottla_tool_options::options::EarlyExit;
 use ottla_tool_options::output;
 
-use super::cli::{CommitMode, Args, TYPES};
+use super::cli::{Args, CommitMode, TYPES};
 use crate::interrupt::Interrupt;
 use crate::verifiable_consumer::reading::{report_record, shut_down};
 use crate::verifiable_events::{event, fields};
@@ -42,10 +42,7 @@ struct ConsumeLoop {
 }
 
 /// Consumes the requested records and returns the exit code.
-pub(super) async fn read_records(
-    config: ShareConsumerConfig,
-    args: Args,
-) -> Result<u8, EarlyExit> {
+pub(super) async fn read_records(config: ShareConsumerConfig, args: Args) -> Result<u8, EarlyExit> {
     let mut interrupt = Interrupt::new()?;
     let group = config.group_id.clone();
     let consumer = ShareConsumer::new(config)

@@ -48,7 +48,9 @@ fn describe(assignment: &Assignment) -> Vec<String> {
 fn mismatches(members: &[Member], topics: &Topics, assignment: &Assignment) -> usize {
     let count = |member: &Member| {
         let is_outside_racks = |key: &&TopicPartition| {
-            member.is_outside_racks(&topics[&*key.topic][usize::try_from(key.partition).expect("an index")])
+            member.is_outside_racks(
+                &topics[&*key.topic][usize::try_from(key.partition).expect("an index")],
+            )
         };
         assignment[&member.id].iter().filter(is_outside_racks).count()
     };

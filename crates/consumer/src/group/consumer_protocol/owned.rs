@@ -59,8 +59,9 @@ impl OwnedPartitions {
     fn difference(&self, other: &Self) -> Vec<TopicPartition> {
         let mut missing = Vec::new();
         for (id, (name, partitions)) in &self.0 {
-            let has =
-                |partition: &i32| other.0.get(id).is_some_and(|(_, indexes)| indexes.contains(partition));
+            let has = |partition: &i32| {
+                other.0.get(id).is_some_and(|(_, indexes)| indexes.contains(partition))
+            };
             let partitions = partitions.iter().filter(|partition| !has(partition));
             missing.extend(partitions.map(|one| TopicPartition::new(Arc::clone(name), *one)));
         }

@@ -77,9 +77,11 @@ impl StreamsMember {
         Ok(Self { sender: Sender { cluster, config, membership }, joined: None, has_joined: false })
     }
 
-/// The former name of [`Self::new`].
-#[deprecated(note = "use `new`")]
-pub fn of(consumer: &Consumer) -> Result<Self, Error> { Self::new(consumer) }
+    /// The former name of [`Self::new`].
+    #[deprecated(note = "use `new`")]
+    pub fn of(consumer: &Consumer) -> Result<Self, Error> {
+        Self::new(consumer)
+    }
 
     /// Starts joining the group with no tasks. [`poll`](Self::poll) returns the result. A static
     /// member that has joined before must call [`suspend`](Self::suspend) first.

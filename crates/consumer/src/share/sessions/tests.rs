@@ -9,7 +9,10 @@ use crate::fetched::samples::{batch, compressed};
 const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 
 fn sessions(acquire_mode: AcquireMode) -> ShareSessions {
-    ShareSessions::new(&ShareConsumerConfig { acquire_mode, ..ShareConsumerConfig::new("a:1", "g") })
+    ShareSessions::new(&ShareConsumerConfig {
+        acquire_mode,
+        ..ShareConsumerConfig::new("a:1", "g")
+    })
 }
 
 /// Builds the leader map from pairs of broker ID and partition index.
@@ -25,7 +28,12 @@ fn leaders(pairs: &[(i32, i32)]) -> BTreeMap<i32, Partitions> {
 }
 
 /// Builds an acknowledgement for one offset acquired in the first session with broker 1.
-fn decided(index: i32, offset: i64, kind: AcknowledgeType, trigger: AckTrigger) -> Acknowledgements {
+fn decided(
+    index: i32,
+    offset: i64,
+    kind: AcknowledgeType,
+    trigger: AckTrigger,
+) -> Acknowledgements {
     let partition = TopicPartition::new("t", index);
     let origin = RecordOrigin { partition, topic_id: TOPIC_ID, node: 1, session: 0 };
     let acks = vec![AckRange { first_offset: offset, last_offset: offset, kind: Some(kind) }];
@@ -99,7 +107,8 @@ fn lost_session_fails_its_acknowledgements_and_is_opened_after_a_backoff() {
     assert_eq!(poll(&mut sessions, &[(1, 0)], later), "1@0 wait=500 +0");
     sessions.queue(decided(0, 3, Accept, AckTrigger::Commit));
     let completed = sessions.take_completed().into_iter();
-    let codes: Vec<_> = completed.map(|(_, result)| result.expect_err("the session was lost").code()).collect();
+    let codes: Vec<_> =
+        completed.map(|(_, result)| result.expect_err("the session was lost").code()).collect();
     let lost = Some(ErrorCode::ShareSessionNotFound);
     assert_eq!(codes, [Some(ErrorCode::InvalidShareSessionEpoch), lost, lost]);
 }
@@ -160,7 +169,10 @@ fn records_that_waited_are_renewed_once_before_a_poll_returns_them() {
     assert_eq!(take(&mut sessions, later), None);
     assert_eq!(poll(&mut sessions, &[(1, 1), (2, 2)], later), "2@1 2:[0]");
     assert_eq!(take(&mut sessions, later + LOCK * 2 / 3), Some(2));
-    assert!(sessions.take_completed().is_empty(), "the application did not request this acknowledgement");
+    assert!(
+        sessions.take_completed().is_empty(),
+        "the application did not request this acknowledgement"
+    );
 }
 
 #[test]
@@ -191,7 +203,11 @@ fn records_beyond_the_budget_of_a_poll_are_renewed_and_released_on_close() {
     assert_eq!(sessions.fetches(leaders(&[(1, 0)]), start).len(), 1);
     sessions.handle_response(1, 0, Ok(response(0, compressed(&[1 << 20; 10]), 9)), start);
     assert_eq!(offsets(&mut sessions, start), [0, 1, 2, 3]);
-    assert_eq!(poll(&mut sessions, &[(1, 0)], start), "", "nothing should be fetched while records are buffered");
+    assert_eq!(
+        poll(&mut sessions, &[(1, 0)], start),
+        "",
+        "nothing should be fetched while records are buffered"
+    );
 
     let later = start + LOCK / 2;
     assert!(offsets(&mut sessions, later).is_empty());

@@ -18,7 +18,12 @@ fn error_message(code: i16, message: Option<&String>) -> String {
 }
 
 /// Creates a topic and returns the error message.
-fn create(fixture: &mut TestController, name: &str, factor: i16, values: &[(&str, &str)]) -> String {
+fn create(
+    fixture: &mut TestController,
+    name: &str,
+    factor: i16,
+    values: &[(&str, &str)],
+) -> String {
     let configs = values.iter().map(|(name, value)| CreatableTopicConfig {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
@@ -75,10 +80,14 @@ fn keys_are_rejected_where_they_would_not_work() {
     for name in INTERNAL_TOPICS {
         assert!(create(&mut fixture, name, 1, &[ON]).contains("writes to internal topics"));
     }
-    assert!(create(&mut fixture, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the setting unset"));
+    assert!(
+        create(&mut fixture, SEGMENTS_TOPIC, 1, &[SNAPSHOTS]).contains("Leave the setting unset")
+    );
     assert_eq!(create(&mut fixture, "__consumer_offsets", 1, &[SNAPSHOTS]), "");
     assert_eq!(create(&mut fixture, "t", 1, &[ON, ("cleanup.policy", "compact")]), "");
-    assert!(replace(&mut fixture, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined"));
+    assert!(
+        replace(&mut fixture, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined")
+    );
 }
 
 #[test]

@@ -6,7 +6,7 @@ use ottla_wire::messages::{BrokerHeartbeatRequest, ResponseBody, alter_partition
 
 use super::*;
 use crate::fixture::TestController;
-use crate::partitions::tests::{alter, reassign, expire_session, isr_request};
+use crate::partitions::tests::{alter, expire_session, isr_request, reassign};
 
 /// Sets up brokers with object storage and the diskless topic `t`.
 fn fixture_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> TestController {
@@ -111,7 +111,10 @@ fn every_loss_of_a_leader_leaves_its_claim_valid() {
                 "the partition has a leader"
             );
             lose(&mut fixture);
-            assert!(is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch(0)), "{case} {has_elr}");
+            assert!(
+                is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch(0)),
+                "{case} {has_elr}"
+            );
             let partition = fail_over(&mut fixture);
             assert_eq!(partition.replicas, [NodeId(2)], "{case} {has_elr}");
             assert_eq!(partition.directories, [directory_of(2)]);
@@ -171,7 +174,9 @@ fn brokers_that_cannot_serve_get_nothing() {
     fail_directory(&mut fixture);
     change_broker(&mut fixture, 2, |broker| broker.fenced = true);
     change_broker(&mut fixture, 3, |broker| broker.in_controlled_shutdown = true);
-    change_broker(&mut fixture, 4, |broker| broker.cordoned_directories = Some(vec![directory_of(4)]));
+    change_broker(&mut fixture, 4, |broker| {
+        broker.cordoned_directories = Some(vec![directory_of(4)])
+    });
     assert_eq!(send(&mut fixture, &[0], 1), [Err(ErrorCode::EligibleLeadersNotAvailable.code())]);
     assert_eq!(fixture.partition("t", 0).leader, NO_LEADER);
 }
@@ -245,7 +250,10 @@ fn follower_that_never_served_passes_the_claim_on_unless_the_topic_was_switched(
         }
         expire_session(&mut fixture, 1, &[2, 3]);
         expire_session(&mut fixture, 2, &[3]);
-        assert_eq!(is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch(0)), !is_switched);
+        assert_eq!(
+            is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch(0)),
+            !is_switched
+        );
     }
 }
 

@@ -6,7 +6,7 @@ use ottla_diskless::{Error, JournalId};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::{Faults, ObjectStore};
 
-use super::{PRODUCER, acknowledged, broker, damage, journal_one, lead, produce, fail_over};
+use super::{PRODUCER, acknowledged, broker, damage, fail_over, journal_one, lead, produce};
 use crate::history::batches_of;
 use crate::node::{Kind, Node, World, partition};
 use crate::topic::advance_time;

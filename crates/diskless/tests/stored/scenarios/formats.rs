@@ -4,7 +4,7 @@ use ottla_diskless::Error;
 use ottla_object_store::ObjectStore;
 use ottla_wire::records::crc32c;
 
-use super::{broker, journal_one, lead, fail_over};
+use super::{broker, fail_over, journal_one, lead};
 use crate::node::{Kind, World, partition};
 
 /// Returns an object's length and a checksum that excludes the trailing CRC. Including it would

@@ -7,7 +7,7 @@ use ottla_diskless::{Error, SWEEP_GRACE};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::{Faults, ObjectStore};
 
-use super::{acknowledged, broker, journal_one, produce, rebuilt, fail_over};
+use super::{acknowledged, broker, fail_over, journal_one, produce, rebuilt};
 use crate::node::{HOUR, Handle, Kind, View, World, partition};
 use crate::topic::advance_time;
 

@@ -6,11 +6,11 @@
 //! - `fail_over`: fencing and corruption
 //! - `journal`: uploads
 //! - `sweep`: garbage collection
+mod failover;
 mod formats;
 mod journal;
 mod snapshots;
 mod sweep;
-mod take_over;
 
 use std::sync::Arc;
 

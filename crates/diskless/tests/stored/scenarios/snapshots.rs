@@ -2,7 +2,7 @@
 use ottla_diskless::Error;
 use ottla_ids::{BrokerEpoch, LeaderEpoch};
 
-use super::{PRODUCER, broker, damage, journal_one, lead, produce, rebuilt, fail_over};
+use super::{PRODUCER, broker, damage, fail_over, journal_one, lead, produce, rebuilt};
 use crate::node::{Kind, World, partition};
 
 #[tokio::test(start_paused = true)]

@@ -6,13 +6,14 @@ use ottla_diskless::{LogStore, LogStoreDependencies, SWEEP_GRACE};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::ObjectStore;
 
-use super::{broker, journal_one, lead, produce, rebuilt, fail_over};
+use super::{broker, fail_over, journal_one, lead, produce, rebuilt};
 use crate::node::{HOUR, Kind, View, World, partition};
 use crate::topic::advance_time;
 
 /// Returns an image without brokers. Leaders in these tests use the image at offset 10.
 fn view(offset: i64, snapshots_enabled: Option<bool>) -> View {
-    let topics = snapshots_enabled.map(|wants| (partition(0).topic_id, wants)).into_iter().collect();
+    let topics =
+        snapshots_enabled.map(|wants| (partition(0).topic_id, wants)).into_iter().collect();
     View { offset, topics, ..View::default() }
 }
 
@@ -29,8 +30,10 @@ async fn deleted_topic_is_swept_immediately_unless_the_image_is_stale_or_foreign
     leader.snapshot().await.unwrap();
     assert_eq!(swept(&world, view(11, Some(false))).await, 0, "the grace period has not elapsed");
     assert_eq!(swept(&world, view(9, None)).await, 0);
-    let foreign =
-        LogStore::simulated(LogStoreDependencies { cluster_id: "theirs".to_owned(), ..world.parts() }, 1000);
+    let foreign = LogStore::simulated(
+        LogStoreDependencies { cluster_id: "theirs".to_owned(), ..world.parts() },
+        1000,
+    );
     assert_eq!(foreign.sweep(&view(11, None), Duration::ZERO).await.unwrap().objects, 0);
     assert_eq!(swept(&world, view(11, None)).await, 2);
     assert_eq!(world.store.keys(), [""; 0]);

@@ -102,7 +102,11 @@ impl Cluster<'_> {
         let segments = self.world.log_store().remote_segments(&partition(index)).await.unwrap();
         self.coverage.remote_segments += segments.len() as u64;
         let covered_end = |covered_end: i64, it: &ottla_tiered::RemoteSegment| {
-            if it.start_offset <= covered_end { covered_end.max(it.next_offset()) } else { covered_end }
+            if it.start_offset <= covered_end {
+                covered_end.max(it.next_offset())
+            } else {
+                covered_end
+            }
         };
         // A crash may have undone an advance of the log start offset.
         let start = stored.log_start.max(self.world.histories[index].lock().floor);
@@ -121,7 +125,10 @@ impl Cluster<'_> {
             let is_in = |id: ottla_diskless::JournalId| {
                 key.starts_with(&format!("wal/{}/{}/", id.node_id, id.broker_epoch))
             };
-            assert!(self.processes.iter().any(|process| is_in(process.node.id)), "{key} was left behind");
+            assert!(
+                self.processes.iter().any(|process| is_in(process.node.id)),
+                "{key} was left behind"
+            );
         }
         for index in 0..self.assignments.len() {
             self.rebuild(index).await.unwrap().unwrap();

@@ -9,7 +9,7 @@
 //! - `cluster`: the controller and the simulation steps
 //! - `final_checks`: the final checks
 mod cluster;
-mod ending;
+mod final_checks;
 mod process;
 
 use ottla_sim::{SeedGuard, seeds};
@@ -50,6 +50,7 @@ fn no_acknowledged_record_is_lost_duplicated_or_reordered_and_no_object_is_left(
     println!("{} seeds: {coverage:?}", seeds(SEEDS).count());
     let Coverage { moves, fenced_leaders, crashes, lost_disks, switches, rebuilds, .. } = coverage;
     let counts = [moves, fenced_leaders, crashes, lost_disks, switches, rebuilds];
-    let covers_all_cases = counts.iter().chain([&coverage.records, &coverage.remote_segments]).all(|it| *it > 20);
+    let covers_all_cases =
+        counts.iter().chain([&coverage.records, &coverage.remote_segments]).all(|it| *it > 20);
     assert!(seeds(SEEDS).count() < SEEDS as usize || covers_all_cases, "too tame: {coverage:?}");
 }

@@ -39,7 +39,7 @@ pub async fn stop(task: JoinHandle<()>) {
 
 /// Fails on any error that the simulated faults cannot explain.
 pub fn assert_expected_error(error: &Error, disk: Option<&MemoryDisk>) {
-    use Error::{Conflict, NotLoaded, Cancelled, Store, Superseded};
+    use Error::{Cancelled, Conflict, NotLoaded, Store, Superseded};
     let is_usual = matches!(error, Cancelled | Superseded { .. } | Store(_) | Conflict | NotLoaded);
     assert!(is_usual || disk.is_some_and(MemoryDisk::is_stopped), "{error}");
 }
@@ -52,7 +52,8 @@ impl Process {
                 journal.wait().await;
                 let outcome =
                     journal.upload().await.inspect_err(|error| assert_expected_error(error, None));
-                advance_time(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF }).await;
+                advance_time(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF })
+                    .await;
             }
         });
         Self { leaders: node.replicas.iter().map(|_| None).collect(), node, uploads, trim: None }

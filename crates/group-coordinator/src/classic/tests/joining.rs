@@ -88,7 +88,8 @@ fn member_id_is_the_client_id_and_a_random_uuid() {
     let mut harness = Harness::new(Config::default());
     let (error, member_id) = join_error(&mut harness, 4, join_request(""));
     assert_eq!(error, ErrorCode::MemberIdRequired);
-    let uuid = member_id.strip_prefix("client-").expect("the member ID should start with the client ID");
+    let uuid =
+        member_id.strip_prefix("client-").expect("the member ID should start with the client ID");
     let lengths: Vec<usize> = uuid.split('-').map(str::len).collect();
     assert_eq!(lengths, [8, 4, 4, 4, 12]);
     assert_eq!(&uuid[14..15], "4", "version");

@@ -281,7 +281,9 @@ impl Draft<'_> {
     }
 
     fn classic_session(&self, member: &Member) -> MonotonicMillis {
-        self.deadline_after(member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms))
+        self.deadline_after(
+            member.details.classic.as_ref().map_or(0, |classic| classic.session_timeout_ms),
+        )
     }
 }
 

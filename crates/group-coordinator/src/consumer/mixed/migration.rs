@@ -16,7 +16,9 @@ use ottla_wire::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscript
 
 use super::embedded;
 use crate::classic::{self, ClassicGroup};
-use crate::consumer::state::{Consumer, ConsumerDetails, ConsumerGroup, Draft, Member, ConsumerGroupState};
+use crate::consumer::state::{
+    Consumer, ConsumerDetails, ConsumerGroup, ConsumerGroupState, Draft, Member,
+};
 use crate::coordinator::GroupCoordinator;
 use crate::group::CauseKind;
 use crate::modern::{Assignment, GroupEpoch, GroupError, TopicProtocol};

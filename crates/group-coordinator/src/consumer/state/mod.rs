@@ -3,8 +3,8 @@ mod group;
 mod member;
 mod protocol;
 
-pub(in crate::consumer) use group::ResolvedRegex;
 pub use group::ConsumerGroupState;
+pub(in crate::consumer) use group::ResolvedRegex;
 pub(crate) use group::{Consumer, ConsumerGroup};
 pub(crate) use member::ConsumerDetails;
 pub(in crate::consumer) use member::{Member, OwnedPartitions};

@@ -14,7 +14,9 @@ use ottla_wire::messages::{
     ConsumerGroupTargetAssignmentMemberValue,
 };
 
-use super::group::{Consumer, ConsumerGroup, ConsumerSoftState, Counts, ResolvedRegex, ConsumerGroupState};
+use super::group::{
+    Consumer, ConsumerGroup, ConsumerGroupState, ConsumerSoftState, Counts, ResolvedRegex,
+};
 use super::member::{ConsumerDetails, Member};
 use crate::config::Config;
 use crate::coordinator::SoftStateUpdate;

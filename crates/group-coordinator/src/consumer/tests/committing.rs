@@ -77,10 +77,18 @@ fn older_epoch_is_valid_for_partitions_of_that_epoch() {
     assert_eq!((one.epoch, one.owns("a")[0]), (3, 0));
     assert_eq!(commit(&mut harness, 9, "one", 2, "a"), ErrorCode::None);
     assert_eq!(commit(&mut harness, 9, "one", 1, "a"), ErrorCode::StaleMemberEpoch);
-    assert_eq!(commit(&mut harness, 9, "two", 2, "a"), ErrorCode::StaleMemberEpoch, "the member does not own the partition");
+    assert_eq!(
+        commit(&mut harness, 9, "two", 2, "a"),
+        ErrorCode::StaleMemberEpoch,
+        "the member does not own the partition"
+    );
     let mut request = commit_request("two", 2, "a", 7);
     request.topics[0].partitions[0].committed_metadata = Some("m".repeat(5_000));
-    assert_eq!(send(&mut harness, 9, request), ErrorCode::OffsetMetadataTooLarge, "this error takes precedence");
+    assert_eq!(
+        send(&mut harness, 9, request),
+        ErrorCode::OffsetMetadataTooLarge,
+        "this error takes precedence"
+    );
 }
 
 #[test]

@@ -168,7 +168,10 @@ fn heartbeat_interval_is_shorter_until_the_group_is_stable() {
     assert_eq!(response.heartbeat_interval_ms, 3_000, "the rebalance has taken six seconds");
     let done = harness.consumer_heartbeat(one.full());
     one.take(&done);
-    assert_eq!(done.heartbeat_interval_ms, 3_000, "the other member has not received its partitions yet");
+    assert_eq!(
+        done.heartbeat_interval_ms, 3_000,
+        "the other member has not received its partitions yet"
+    );
     let last = harness.consumer_heartbeat(two.short());
     two.take(&last);
     assert_eq!((two.owns("a").len(), last.heartbeat_interval_ms), (3, 5_000));
@@ -222,7 +225,10 @@ fn member_is_removed_when_its_session_expires() {
     assert_eq!(one.owns("a").len(), 6);
     harness.check_reload();
     harness.advance(600_000);
-    assert!(harness.runner.machine().group(GROUP).is_none(), "a group with no members or offsets should be deleted");
+    assert!(
+        harness.runner.machine().group(GROUP).is_none(),
+        "a group with no members or offsets should be deleted"
+    );
     let is_tombstone = |record: &&Record| record.is_tombstone();
     assert!(harness.log.iter().filter(is_tombstone).count() > 5);
 }
@@ -325,7 +331,11 @@ fn full_group_rejects_new_members() {
         response.error_message.as_deref(),
         Some("The consumer group has reached its maximum capacity of 1 members.")
     );
-    assert_eq!(harness.consumer_heartbeat(join("one")).error_code, 0, "existing members may rejoin");
+    assert_eq!(
+        harness.consumer_heartbeat(join("one")).error_code,
+        0,
+        "existing members may rejoin"
+    );
 }
 
 /// KAFKA-20434: all static members may rejoin with a different assignor and no other change.
@@ -374,5 +384,9 @@ fn assignment_epoch_follows_when_the_last_member_leaves() {
     harness.check_reload();
     let mut next = Consumer::new("next", &["a"]);
     harness.join(&mut next);
-    assert_eq!(next.owns("a").len(), 6, "the new member should not wait for the assignment interval");
+    assert_eq!(
+        next.owns("a").len(),
+        6,
+        "the new member should not wait for the assignment interval"
+    );
 }

@@ -36,7 +36,8 @@ fn assigned(partitions: &[i32]) -> Bytes {
 }
 
 fn owned(bytes: &Bytes) -> Vec<i32> {
-    let assignment: ConsumerProtocolAssignment = decode_numbered(bytes).expect("the value should decode");
+    let assignment: ConsumerProtocolAssignment =
+        decode_numbered(bytes).expect("the value should decode");
     assignment.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
 }
 

@@ -31,7 +31,11 @@ fn static_member_returns_under_another_member_id() {
     harness.advance(20_000);
     let mut second = static_consumer("second");
     harness.join(&mut second);
-    assert_eq!(second.owns("a"), owned, "the new member should inherit the old member's partitions");
+    assert_eq!(
+        second.owns("a"),
+        owned,
+        "the new member should inherit the old member's partitions"
+    );
     assert_eq!(harness.describe().group_epoch, epoch, "expected no rebalance");
     harness.check_reload();
     let response = harness.consumer_heartbeat(at(&first, epoch));
@@ -71,7 +75,11 @@ fn instance_id_in_use_is_rejected() {
     let response = harness.consumer_heartbeat(at(&unknown, 2));
     assert_eq!(code(response.error_code), ErrorCode::UnknownMemberId);
     assert_eq!(response.error_message.as_deref(), Some("Instance id absent is unknown."));
-    assert_eq!(harness.consumer_heartbeat(at(&first, -1)).error_code, 0, "the member may leave permanently");
+    assert_eq!(
+        harness.consumer_heartbeat(at(&first, -1)).error_code,
+        0,
+        "the member may leave permanently"
+    );
     assert_eq!(harness.describe().group_state, "Empty");
 }
 

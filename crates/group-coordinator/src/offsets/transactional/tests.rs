@@ -91,14 +91,22 @@ fn offsets_take_effect_with_the_marker() {
         harness.reload();
         assert_eq!((fetch(&mut harness, false), fetch(&mut harness, true)), (Ok(-1), unstable));
         end(&mut harness, 2, !is_commit);
-        assert_eq!(fetch(&mut harness, true), unstable, "another producer's marker should have no effect");
+        assert_eq!(
+            fetch(&mut harness, true),
+            unstable,
+            "another producer's marker should have no effect"
+        );
         end(&mut harness, 1, is_commit);
         assert_eq!(
             (fetch(&mut harness, false), fetch(&mut harness, true)),
             (Ok(expected), Ok(expected))
         );
         end(&mut harness, 1, !is_commit);
-        assert_eq!(fetch(&mut harness, true), Ok(expected), "a marker with no pending offsets should have no effect");
+        assert_eq!(
+            fetch(&mut harness, true),
+            Ok(expected),
+            "a marker with no pending offsets should have no effect"
+        );
     }
 }
 

@@ -193,8 +193,7 @@ impl Cluster {
 
     /// Crashes a broker at an upcoming append, or moves a partition's leadership immediately.
     fn fail_somewhere(&mut self) {
-        let crash =
-            Crash { after: self.rng.below(4), kept: self.rng.pick(&[0, 1, 2, usize::MAX]) };
+        let crash = Crash { after: self.rng.below(4), kept: self.rng.pick(&[0, 1, 2, usize::MAX]) };
         let is_now = self.rng.one_in(3);
         match self.rng.below(1 + TARGETS as u64) as usize {
             0 if is_now => self.coordinator.change_leader(crash.kept),
@@ -273,7 +272,9 @@ impl Cluster {
         let producer = &mut self.producers[index];
         producer.took_over = false;
         let Some(id) = producer.id else { return };
-        let others = self.incarnations_by_id[&id].iter().filter(|incarnation| **incarnation != producer.incarnation);
+        let others = self.incarnations_by_id[&id]
+            .iter()
+            .filter(|incarnation| **incarnation != producer.incarnation);
         self.superseded.extend(others);
         self.superseded.remove(&producer.incarnation);
     }

@@ -54,7 +54,8 @@ impl DerefMut for CoordinatorHarness {
 
 impl CoordinatorHarness {
     pub(super) fn new(config: Config) -> Self {
-        let harness = ottla_sim::MachineHarness::new(Transactions(config), MonotonicMillis(START_MS));
+        let harness =
+            ottla_sim::MachineHarness::new(Transactions(config), MonotonicMillis(START_MS));
         Self { harness, next_producer_id: 1_000, dispatched: 0, term: 0 }
     }
 

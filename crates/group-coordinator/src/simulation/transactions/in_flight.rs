@@ -72,7 +72,9 @@ impl Cluster {
         let producer = named(id, batch.sent.producer);
         if !adds {
             let body = Body::VerifyPartitions { producer, partitions };
-            let Some(Response::Verified(codes)) = self.send_request(body, faults) else { return None };
+            let Some(Response::Verified(codes)) = self.send_request(body, faults) else {
+                return None;
+            };
             return Some(match single(&codes) {
                 ErrorCode::None => Ok(Verification::Required(guard)),
                 code => Err(code),

@@ -40,9 +40,14 @@ impl Cluster {
             let outcomes = &self.outcomes;
             for found in partition.committed() {
                 let tag = self.messages[found.message as usize].tag;
-                let outcome = tag.map_or(TransactionOutcome::Committed, |tag| outcomes[tag as usize]);
-                let may_be = matches!(outcome, TransactionOutcome::Committed | TransactionOutcome::Unknown);
-                assert!(may_be, "{found:?} from {tag:?} is visible, but the outcome is {outcome:?}");
+                let outcome =
+                    tag.map_or(TransactionOutcome::Committed, |tag| outcomes[tag as usize]);
+                let may_be =
+                    matches!(outcome, TransactionOutcome::Committed | TransactionOutcome::Unknown);
+                assert!(
+                    may_be,
+                    "{found:?} from {tag:?} is visible, but the outcome is {outcome:?}"
+                );
             }
         }
     }
@@ -56,7 +61,10 @@ impl Cluster {
             self.partitions.iter().map(|each| numbers(&each.all())).collect();
         for (number, message) in (0..).zip(&self.messages) {
             let is_present = present[message.partition].contains(&number);
-            assert!(is_present || !message.is_acknowledged, "message {number} was lost: {message:?}");
+            assert!(
+                is_present || !message.is_acknowledged,
+                "message {number} was lost: {message:?}"
+            );
             let is_read = read[message.partition].contains(&number);
             let is_free = message.tag.is_none();
             assert!(
@@ -91,7 +99,10 @@ impl Cluster {
             let is_acknowledged =
                 self.written_groups.get(&tag).is_some_and(|all| all.contains(&group));
             let is_lost = outcome == TransactionOutcome::Committed && is_acknowledged;
-            assert!(!is_lost || ledger.committed.contains(&tag), "transaction {tag} was lost in group {group}");
+            assert!(
+                !is_lost || ledger.committed.contains(&tag),
+                "transaction {tag} was lost in group {group}"
+            );
         }
         for (number, message) in (0..).zip(&self.messages) {
             if message.tag == Some(tag) && present[message.partition].contains(&number) {
@@ -103,9 +114,15 @@ impl Cluster {
         let is_whole = committed.is_empty() || aborted.is_empty();
         assert!(is_whole, "transaction {tag}: {committed:?} are committed, {aborted:?} are not");
         match outcome {
-            TransactionOutcome::Committed => assert!(aborted.is_empty(), "{tag} was committed, but these were aborted: {aborted:?}"),
+            TransactionOutcome::Committed => assert!(
+                aborted.is_empty(),
+                "{tag} was committed, but these were aborted: {aborted:?}"
+            ),
             TransactionOutcome::Aborted | TransactionOutcome::NotCommitted => {
-                assert!(committed.is_empty(), "{tag} was not committed, but these were: {committed:?}");
+                assert!(
+                    committed.is_empty(),
+                    "{tag} was not committed, but these were: {committed:?}"
+                );
             }
             TransactionOutcome::Unknown => {}
         }

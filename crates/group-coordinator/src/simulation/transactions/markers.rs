@@ -100,7 +100,9 @@ impl Cluster {
         };
         let marked = match marker.target {
             group @ 0..GROUPS => self.groups[group].write_marker(ended),
-            target => self.partitions[target - GROUPS].write_marker(ended).map(|appended| appended.is_committed),
+            target => self.partitions[target - GROUPS]
+                .write_marker(ended)
+                .map(|appended| appended.is_committed),
         };
         match marked {
             Ok(is_committed) => is_committed,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_log::{
-    AppendError, AppendOrigin, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions, ReadOptions,
-    Verification, VerificationGuard, VerificationRequest,
+    AppendError, AppendOrigin, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions,
+    ReadOptions, Verification, VerificationGuard, VerificationRequest,
 };
 use ottla_state_machine::Millis;
 use ottla_wire::ErrorCode;
@@ -102,11 +102,17 @@ impl PartitionLog {
         self.take(batch(sent, self.now), AppendOrigin::Client, options)
     }
 
-    pub(super) fn append_for_coordinator(&mut self, sent: &ProducerBatch) -> Result<AppendResult, ErrorCode> {
+    pub(super) fn append_for_coordinator(
+        &mut self,
+        sent: &ProducerBatch,
+    ) -> Result<AppendResult, ErrorCode> {
         self.take(batch(sent, self.now), AppendOrigin::Coordinator, self.options(0))
     }
 
-    pub(super) fn write_marker(&mut self, ended: EndedTransaction) -> Result<AppendResult, ErrorCode> {
+    pub(super) fn write_marker(
+        &mut self,
+        ended: EndedTransaction,
+    ) -> Result<AppendResult, ErrorCode> {
         let options = self.options(ended.transaction_version);
         self.take(marker(ended, self.now), AppendOrigin::Coordinator, options)
     }

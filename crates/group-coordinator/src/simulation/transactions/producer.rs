@@ -48,7 +48,8 @@ impl Sender {
         message: u64,
         is_transactional: bool,
     ) -> ProducerBatch {
-        let sent = ProducerBatch { producer, sequence: self.next_sequence, is_transactional, message };
+        let sent =
+            ProducerBatch { producer, sequence: self.next_sequence, is_transactional, message };
         self.next_sequence += 1;
         self.unacknowledged.push_back(sent);
         sent

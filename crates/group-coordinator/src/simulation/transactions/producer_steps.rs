@@ -34,7 +34,8 @@ impl Cluster {
         let Some(open) = &self.producers[index].open else {
             let tag = self.outcomes.len() as Tag;
             self.outcomes.push(TransactionOutcome::NotCommitted);
-            self.producers[index].open = Some(OpenTransaction { tag, added: BTreeSet::new(), ending: None });
+            self.producers[index].open =
+                Some(OpenTransaction { tag, added: BTreeSet::new(), ending: None });
             return;
         };
         match open.ending {
@@ -85,7 +86,8 @@ impl Cluster {
                 self.superseded.remove(&incarnation);
                 // The application has decided the transaction's outcome externally.
                 let ending = Some(self.rng.one_in(2));
-                let open = OpenTransaction { tag: self.tags[&ongoing], added: BTreeSet::new(), ending };
+                let open =
+                    OpenTransaction { tag: self.tags[&ongoing], added: BTreeSet::new(), ending };
                 self.producers[index].open = Some(open);
             }
             Some(Response::Producer(Ok(producer))) => {
@@ -177,7 +179,10 @@ impl Cluster {
         }
         match self.groups[group].write(producer, (id, tag), guard) {
             WriteOutcome::Done => {
-                assert!(!self.superseded.contains(&incarnation), "a fenced producer committed offsets");
+                assert!(
+                    !self.superseded.contains(&incarnation),
+                    "a fenced producer committed offsets"
+                );
                 self.written_groups.entry(tag).or_default().insert(group);
             }
             WriteOutcome::Unknown => {}
@@ -203,7 +208,14 @@ impl Cluster {
         };
         let id = own.id;
         let incarnation = own.incarnation;
-        self.batches.push(InFlightBatch { index, incarnation, id, partition, sent, verification: None });
+        self.batches.push(InFlightBatch {
+            index,
+            incarnation,
+            id,
+            partition,
+            sent,
+            verification: None,
+        });
     }
 
     fn end(&mut self, index: usize, producer: ProducerIdAndEpoch, is_commit: bool, faults: bool) {
@@ -219,7 +231,11 @@ impl Cluster {
         match self.send_request(body, faults) {
             Some(Response::Producer(Ok(next))) => {
                 self.commits += usize::from(is_commit);
-                self.outcomes[tag] = if is_commit { TransactionOutcome::Committed } else { TransactionOutcome::Aborted };
+                self.outcomes[tag] = if is_commit {
+                    TransactionOutcome::Committed
+                } else {
+                    TransactionOutcome::Aborted
+                };
                 let own = &mut self.producers[index];
                 own.open = None;
                 if client_version >= 2 {

@@ -14,13 +14,13 @@ use ottla_wire::messages::{
     StreamsGroupTopologyValue,
 };
 
-use super::group::{Holders, StreamsGroupState, Streams, StreamsGroup, StreamsSoftState};
+use super::group::{Holders, Streams, StreamsGroup, StreamsGroupState, StreamsSoftState};
 use super::member::{Member, StreamsDetails};
 use crate::config::Config;
 use crate::coordinator::SoftStateUpdate;
 use crate::group::{Group, Metadata};
 use crate::modern::{self, GroupEpoch, Protocol, SoftState};
-use crate::record::{KeyedRecord, GroupRecord, Record, StreamsRecord};
+use crate::record::{GroupRecord, KeyedRecord, Record, StreamsRecord};
 use crate::streams::settings::StreamsSettings;
 use crate::streams::tasks::{TaskId, Tasks, by_subtopology, task_ids};
 use crate::streams::topology::Topology;

@@ -91,7 +91,10 @@ fn the_first_assignment_waits_for_more_members() {
     assert_eq!((harness.send_heartbeat(&mut two), two.active.len()), (vec![5], 0));
     harness.advance(1);
     assert_eq!(harness.describe_streams().group_state, "Reconciling");
-    assert_eq!((harness.send_heartbeat(&mut one), harness.send_heartbeat(&mut two)), (vec![], vec![]));
+    assert_eq!(
+        (harness.send_heartbeat(&mut one), harness.send_heartbeat(&mut two)),
+        (vec![], vec![])
+    );
     assert_eq!((one.active.len(), two.active.len()), (4, 4));
 }
 

@@ -55,5 +55,9 @@ fn offsets_of_source_topics_stay_while_there_are_members() {
     harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed(), []);
     let (running, _) = harness.running_and_replayed();
-    assert_eq!(running.groups().count(), 0, "the group should be deleted along with its last offset");
+    assert_eq!(
+        running.groups().count(),
+        0,
+        "the group should be deleted along with its last offset"
+    );
 }

@@ -15,7 +15,9 @@ use super::partition_counts::PartitionCounts;
 use super::stored::Topology;
 use crate::group::Metadata;
 use crate::modern::GroupError;
-use crate::streams::status::{MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, TopologyError, status};
+use crate::streams::status::{
+    MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, TopologyError, status,
+};
 
 /// Maximum number of topics listed in a status.
 const LISTED_MAX: usize = 3;
@@ -81,7 +83,10 @@ pub(in crate::streams) fn configure(
     }
 }
 
-fn try_configure(topology: &Topology, metadata: &Metadata) -> Result<ConfiguredTopology, TopologyError> {
+fn try_configure(
+    topology: &Topology,
+    metadata: &Metadata,
+) -> Result<ConfiguredTopology, TopologyError> {
     require_sources(topology, metadata)?;
     let counts = PartitionCounts::decide(topology, metadata)?;
     let mut subtopologies = BTreeMap::new();
@@ -159,7 +164,10 @@ fn describe_topic(
     if partitions < 1 {
         // Kafka also fails in this case.
         let message = "Number of partitions must be at least 1.";
-        return Err(TopologyError::Invalid(GroupError::new(ErrorCode::UnknownServerError, message)));
+        return Err(TopologyError::Invalid(GroupError::new(
+            ErrorCode::UnknownServerError,
+            message,
+        )));
     }
     let mut configs: Vec<KeyValue> = topic
         .topic_configs

@@ -11,7 +11,9 @@ use crate::modern::GroupError;
 use crate::streams::status::TopologyError;
 
 /// Returns the topic names in each copartition group.
-pub(super) fn copartition_groups(topology: &Topology) -> Result<Vec<BTreeSet<&str>>, TopologyError> {
+pub(super) fn copartition_groups(
+    topology: &Topology,
+) -> Result<Vec<BTreeSet<&str>>, TopologyError> {
     let groups = topology.subtopologies.iter().flat_map(|subtopology| {
         subtopology.copartition_groups.iter().map(move |group| names(subtopology, group))
     });

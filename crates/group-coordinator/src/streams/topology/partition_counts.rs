@@ -23,7 +23,10 @@ pub(super) struct PartitionCounts<'a> {
 
 impl<'a> PartitionCounts<'a> {
     /// Computes the partition counts of all internal topics.
-    pub(super) fn decide(topology: &Topology, metadata: &'a Metadata) -> Result<Self, TopologyError> {
+    pub(super) fn decide(
+        topology: &Topology,
+        metadata: &'a Metadata,
+    ) -> Result<Self, TopologyError> {
         let groups = copartition_groups(topology)?;
         let mut counts = Self { metadata, decided: BTreeMap::new() };
         counts.decided = counts.repartition_topics(topology)?;
@@ -59,7 +62,10 @@ impl<'a> PartitionCounts<'a> {
         })
     }
 
-    fn repartition_topics(&self, topology: &Topology) -> Result<BTreeMap<String, i32>, TopologyError> {
+    fn repartition_topics(
+        &self,
+        topology: &Topology,
+    ) -> Result<BTreeMap<String, i32>, TopologyError> {
         let provided = topology.repartition_topics().filter(|topic| topic.partitions != 0);
         let mut counts: BTreeMap<String, i32> =
             provided.map(|topic| (topic.name.clone(), topic.partitions)).collect();

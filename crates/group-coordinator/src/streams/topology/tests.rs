@@ -54,8 +54,9 @@ fn read(case: &str) -> (Metadata, Topology) {
                 last.state_changelog_topics.push(topic(name, partitions, replicas, configs));
             }
             ["copartition", sources, repartitioned] => {
-                let indexes =
-                    |text| items(text).map(|index: &str| index.parse().expect("an index")).collect();
+                let indexes = |text| {
+                    items(text).map(|index: &str| index.parse().expect("an index")).collect()
+                };
                 last.copartition_groups.push(CopartitionGroup {
                     source_topics: indexes(sources),
                     repartition_source_topics: indexes(repartitioned),

@@ -6,7 +6,7 @@ use ottla_registry::json::Json;
 use ottla_registry::schema::avro::{Kind, TypeId};
 use serde_json::Number;
 
-use super::{Decoder, DecodeError};
+use super::{DecodeError, Decoder};
 
 impl Decoder<'_, '_> {
     pub(super) fn json(&mut self, id: TypeId) -> Result<Json, DecodeError> {

@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use indexmap::IndexMap;
 use ottla_registry::model::{Kind, Model, Record, Type, TypeId};
 
-use super::{DEPTH_MAX, PlannedType, Planner, Primitive, DecodeStep, is_string_or_null};
+use super::{DEPTH_MAX, DecodeStep, PlannedType, Planner, Primitive, is_string_or_null};
 
 impl Planner<'_> {
     /// Plans a union. It is stored as JSON text if a legacy column already holds it in that form.
@@ -48,7 +48,8 @@ impl Planner<'_> {
         let has_fields = records.iter().any(|record| !record.fields.is_empty());
         let is_recursive = self.ancestors.contains(&id)
             || types.iter().any(|branch| self.ancestors.contains(&model.origin(*branch)));
-        if !self.merges_objects || !has_fields || is_recursive || self.ancestors.len() >= DEPTH_MAX {
+        if !self.merges_objects || !has_fields || is_recursive || self.ancestors.len() >= DEPTH_MAX
+        {
             return Ok(PlannedType::json(id));
         }
         let was_merged = std::mem::replace(&mut self.is_merged, true);

@@ -3,7 +3,7 @@
 use ottla_registry::schema::SchemaType;
 use serde_json::{Value as Json, json};
 
-use super::{schema_fixture, json_decimal};
+use super::{json_decimal, schema_fixture};
 use crate::metadata::{Field, Primitive};
 use crate::tests::fixture::Fixture;
 
@@ -94,7 +94,11 @@ fn conditional_member_that_cannot_be_converted_is_kept_as_an_additional_member()
     let zoned = json!({"type": "string", "title": "io.debezium.time.ZonedTimestamp"});
     let mut schema = object(json!({"id": {"type": "integer"}}));
     schema["if"] = object(json!({"at": {"type": "array", "items": zoned}}));
-    write(&mut fixture, &schema, &[json!({"at": ["1970-01-01T00:00:01Z"]}), json!({"at": ["soon"]})]);
+    write(
+        &mut fixture,
+        &schema,
+        &[json!({"at": ["1970-01-01T00:00:01Z"]}), json!({"at": ["soon"]})],
+    );
     let rows = json!([{"at": [1_000_000]}, {"additional_properties": r#"{"at":["soon"]}"#}]);
     assert_eq!(fixture.values(), rows);
 }

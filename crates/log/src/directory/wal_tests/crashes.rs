@@ -30,8 +30,10 @@ fn run_workload(fixture: &mut TestDirectory, model: &mut Model, random: &SeededR
         fixture.apply_commit(&commit);
         let idle = random.below(2) as usize;
         for (number, log) in fixture.logs.iter_mut().enumerate() {
-            let needs_flush = commit.logs_to_flush.contains(&log.wal_key().expect("the log has a topic ID"));
-            if (needs_flush || (random.below(6) == 0 && number == idle)) && log.flush(NOW).is_err() {
+            let needs_flush =
+                commit.logs_to_flush.contains(&log.wal_key().expect("the log has a topic ID"));
+            if (needs_flush || (random.below(6) == 0 && number == idle)) && log.flush(NOW).is_err()
+            {
                 return;
             }
             if random.below(9) == 0 && log.roll(NOW).is_err() {

@@ -198,7 +198,8 @@ fn unopened_log_keeps_the_wal() {
     let faults = Faults { read_error_one_in: 1, ..Faults::default() };
     disk.set_faults_under(Path::new("/data/topic-0"), faults);
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-    let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
+    let mut directory =
+        LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
     let wal = directory.open_wal(DIRECTORY_ID, SMALL).expect("no disk error");
     let options = LoadOptions { config_for: &|_| config(), threads: 1, now_ms: NOW };
     let loaded = directory.load(&options).expect("a readable directory");

@@ -29,12 +29,18 @@ fn logs_are_flushed_without_space_for_a_wal() {
         exhaust_space(&fixture.disk, slot);
         fixture.put(log, 0..5);
         let commit = fixture.commit();
-        assert_eq!(commit.rejected_logs, [fixture.logs[log].wal_key().expect("the log has a topic ID")]);
+        assert_eq!(
+            commit.rejected_logs,
+            [fixture.logs[log].wal_key().expect("the log has a topic ID")]
+        );
         assert_eq!((commit.entries, commit.logs.len()), (0, 0));
         fixture.logs[log].on_wal_rejected();
         assert!(fixture.logs[log].waits_for_flush());
         assert_eq!(fixture.logs[log].durable_end(), 0, "the segment could still lose the data");
-        assert!(!has_file(&fixture, 0) && !has_file(&fixture, 1), "partially allocated files are removed");
+        assert!(
+            !has_file(&fixture, 0) && !has_file(&fixture, 1),
+            "partially allocated files are removed"
+        );
         fixture.logs[log].flush(NOW).expect("no disk error");
         assert_eq!(fixture.logs[log].durable_end(), 5);
         // Without disk space, the WAL accepts no entries.
@@ -105,10 +111,7 @@ fn oversized_wal_is_restored_from_and_removed() {
 fn wal_starts_once_there_is_space() {
     let mut fixture = TestDirectory::open(&new_disk(1));
     let log = fixture.create(0);
-    assert!(
-        !fixture.wal.resume_if_space_available().expect("no disk error"),
-        "nothing to resume"
-    );
+    assert!(!fixture.wal.resume_if_space_available().expect("no disk error"), "nothing to resume");
     exhaust_space(&fixture.disk, 1);
     fixture.put(log, 0..5);
     assert_eq!(fixture.commit().rejected_logs.len(), 1);

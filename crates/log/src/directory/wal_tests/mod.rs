@@ -1,7 +1,7 @@
 //! Tests a directory's write-ahead log (WAL) and the logs that rely on it, on an in-memory disk.
 mod crashes;
 mod damage;
-mod room;
+mod full_disk;
 mod tiering;
 
 use std::path::Path;
@@ -17,8 +17,8 @@ use ottla_world::memory::MemoryDisk;
 use crate::directory::LoadOptions;
 use crate::fixture::{NOW, disk as new_disk, everything, in_transaction, leader, marker};
 use crate::{
-    AppendOrigin, CleanupPolicy, CommitOutcome, Durability, Wal, WalSize, Log, LogConfig,
-    LogDirectory,
+    AppendOrigin, CleanupPolicy, CommitOutcome, Durability, Log, LogConfig, LogDirectory, Wal,
+    WalSize,
 };
 
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
@@ -53,7 +53,8 @@ impl TestDirectory {
 
     fn open_with(disk: &MemoryDisk, id: Uuid, config: Arc<LogConfig>) -> TestDirectory {
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-        let mut directory = LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
+        let mut directory =
+            LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
         let wal = directory.open_wal(id, SMALL).expect("no disk error");
         let config_for = |_: &TopicPartition| Arc::clone(&config);
         let options = LoadOptions { config_for: &config_for, threads: 1, now_ms: NOW };
@@ -170,7 +171,11 @@ fn committed_records_are_restored_into_torn_segment() {
         fixture.put(log, 0..10);
         assert_eq!(fixture.logs[log].durable_end(), 0, "nothing has been synced yet");
         let commit = fixture.commit();
-        assert_eq!((commit.entries, fixture.wal.stats().commits), (10, 1), "a single sync covers all entries");
+        assert_eq!(
+            (commit.entries, fixture.wal.stats().commits),
+            (10, 1),
+            "a single sync covers all entries"
+        );
         assert_eq!(fixture.logs[log].durable_end(), 10);
         let disk = fixture.into_disk();
         disk.crash();
@@ -287,9 +292,13 @@ fn truncated_and_deleted_records_are_not_restored() {
         fixture.directory.remove(&gone).expect("no disk error");
         fixture.create(0);
     };
-    for (change, left) in
-        [(truncate, 0..6), (raise, 7..10), (truncate_fully, 20..20), (recreate, 0..0), (again, 0..0)]
-    {
+    for (change, left) in [
+        (truncate, 0..6),
+        (raise, 7..10),
+        (truncate_fully, 20..20),
+        (recreate, 0..0),
+        (again, 0..0),
+    ] {
         for seed in 0..20 {
             let mut fixture = TestDirectory::open(&new_disk(seed));
             let log = fixture.create(0);
@@ -348,7 +357,8 @@ fn records_after_truncation_within_a_gap_are_restored() {
         fixture.commit();
         assert_eq!(fixture.logs[log].durable_end(), 11);
         let fixture = fixture.crash();
-        let offsets: Vec<i64> = values(&fixture.logs[0]).iter().map(|(offset, _)| *offset).collect();
+        let offsets: Vec<i64> =
+            values(&fixture.logs[0]).iter().map(|(offset, _)| *offset).collect();
         assert_eq!(offsets, [0, 10], "seed {seed}");
     }
 }

@@ -99,7 +99,8 @@ impl RecoveryMarker {
         if recovery_point < lowest {
             self.write(recovery_point)?;
         } else if !self.is_set {
-            create_empty(self.disk.as_ref(), &self.path).map_err(Error::io("create", &self.path))?;
+            create_empty(self.disk.as_ref(), &self.path)
+                .map_err(Error::io("create", &self.path))?;
         }
         self.is_set = true;
         Ok(())
@@ -125,7 +126,9 @@ impl RecoveryMarker {
 
     /// Records that the full truncation is complete and the new first segment is synced.
     pub(in crate::log) fn finish_full_truncation(&mut self) -> Result<()> {
-        let (Some(offset), Some(synced_end)) = (self.full_truncation_offset.take(), self.synced_end) else {
+        let (Some(offset), Some(synced_end)) =
+            (self.full_truncation_offset.take(), self.synced_end)
+        else {
             return Ok(());
         };
         let written = self.write(synced_end);
@@ -137,7 +140,8 @@ impl RecoveryMarker {
     }
 
     fn write(&mut self, synced_end: i64) -> Result<()> {
-        let offsets: Vec<i64> = [Some(synced_end), self.full_truncation_offset].into_iter().flatten().collect();
+        let offsets: Vec<i64> =
+            [Some(synced_end), self.full_truncation_offset].into_iter().flatten().collect();
         let lines = offsets.iter().map(i64::to_string);
         write_lines(self.disk.as_ref(), &self.path, lines, Durability::Synced)?;
         self.synced_end = Some(synced_end);

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use ottla_ids::LeaderEpoch;
-use ottla_wal::{WalAppend, DurablePosition, WalEvent, Wal};
+use ottla_wal::{DurablePosition, Wal, WalAppend, WalEvent};
 use ottla_wire::TopicIdPartition;
 
 use crate::config::Durability;
@@ -117,8 +117,14 @@ impl Log {
             wal_state.run = None;
             return Ok(());
         };
-        let append =
-            WalAppend { previous_end_offset, base_offset, last_offset, leader_epoch, truncations, records };
+        let append = WalAppend {
+            previous_end_offset,
+            base_offset,
+            last_offset,
+            leader_epoch,
+            truncations,
+            records,
+        };
         if !wal_state.wal.append(key, &append)? {
             wal_state.run = None;
             return Ok(());
@@ -203,7 +209,11 @@ impl Log {
     /// Protects the acknowledged records of a log that is going offline, either with a final flush
     /// or by stopping the WAL, which preserves them for the next startup. `is_unsynced` is true if
     /// an earlier sync failed.
-    pub(in crate::log) fn preserve_acknowledged_records(&mut self, error: &Error, is_unsynced: bool) {
+    pub(in crate::log) fn preserve_acknowledged_records(
+        &mut self,
+        error: &Error,
+        is_unsynced: bool,
+    ) {
         let Some(wal_state) = &self.wal_state else { return };
         let Some(key) = wal_state.key else { return };
         let wal = Arc::clone(&wal_state.wal);

@@ -54,7 +54,8 @@ impl UnopenedLog {
         let listed = list_files(&location)?;
         let has_marker = listed.iter().flatten().any(|name| name == RECOVERY_MARKER_FILE);
         let checkpointed = options.recovery_point;
-        let recovery_marker = RecoveryMarker::load(&location.disk, &location.directory, has_marker, checkpointed)?;
+        let recovery_marker =
+            RecoveryMarker::load(&location.disk, &location.directory, has_marker, checkpointed)?;
         options.recovery_point = recovery_marker.cap_recovery_point(checkpointed);
         let is_new = listed.is_none();
         let mut names = listed.unwrap_or_default();
@@ -96,7 +97,8 @@ impl UnopenedLog {
                         segment.mark_no_aborts();
                         false
                     };
-                    if has_partial_entry || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex) {
+                    if has_partial_entry || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex)
+                    {
                         self.unindexed.insert(*base_offset);
                     }
                     segments.push((*base_offset, Box::new(segment)));

@@ -10,9 +10,9 @@ use super::{OpenLogOptions, RecoveryProgress, UnopenedLog};
 use crate::epochs::LeaderEpochs;
 use crate::error::{Error, Result};
 use crate::log::TablePosition;
-use crate::log::status::LogStatus;
 use crate::log::durability::{UnsyncedChanges, create_recovery_marker};
 use crate::log::recent::RecentBatches;
+use crate::log::status::LogStatus;
 use crate::log::tiering::RemoteState;
 use crate::log::{Log, replay};
 use crate::producers::Producers;
@@ -40,8 +40,16 @@ impl UnopenedLog {
     pub fn open(self, progress: &RecoveryProgress) -> Result<Log> {
         let remaining = self.segments_to_recover();
         let torn_from = self.torn_from();
-        let UnopenedLog { options, partition, location, is_new, segments, unindexed, snapshots, recovery_marker } =
-            self;
+        let UnopenedLog {
+            options,
+            partition,
+            location,
+            is_new,
+            segments,
+            unindexed,
+            snapshots,
+            recovery_marker,
+        } = self;
         let disk = Arc::clone(&location.disk);
         let directory = options.directory.clone();
         let (epochs, epochs_are_lost) = open_epochs(&disk, &directory, &segments)?;
@@ -143,7 +151,10 @@ impl Log {
             let taken = self.producers.take_snapshot();
             self.tolerate_full_disk(taken)?;
         }
-        if was_truncated || scope.sync_may_have_failed || self.recovery_marker.full_truncation_offset().is_some() {
+        if was_truncated
+            || scope.sync_may_have_failed
+            || self.recovery_marker.full_truncation_offset().is_some()
+        {
             // Otherwise, another crash could bring back the truncated records in place of newer
             // records.
             let flushed = self.sync_everything();
@@ -253,7 +264,10 @@ impl Log {
             }
             self.producers.set_end_offset(base_offset);
         }
-        let segment = self.segments.get_mut(&base_offset).expect("the base offset came from this segment map");
+        let segment = self
+            .segments
+            .get_mut(&base_offset)
+            .expect("the base offset came from this segment map");
         let mut recovery = Recovery {
             epochs: &mut self.epochs,
             producers: &mut self.producers,
@@ -274,7 +288,10 @@ impl Log {
 
     /// Syncs a segment below the recovery point, which a flush would skip.
     fn sync_segment(&mut self, base_offset: i64) -> Result<()> {
-        let segment = self.segments.get_mut(&base_offset).expect("the base offset came from this segment map");
+        let segment = self
+            .segments
+            .get_mut(&base_offset)
+            .expect("the base offset came from this segment map");
         let was_set = self.recovery_marker.is_set();
         let in_progress = self.recovery_marker.set_for_sync();
         let mut synced = Ok(());
@@ -291,7 +308,10 @@ impl Log {
     }
 
     fn rewrite(&mut self, base_offset: i64) -> Result<()> {
-        let segment = self.segments.get_mut(&base_offset).expect("the base offset came from this segment map");
+        let segment = self
+            .segments
+            .get_mut(&base_offset)
+            .expect("the base offset came from this segment map");
         segment.rewrite()
     }
 

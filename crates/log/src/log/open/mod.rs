@@ -7,10 +7,10 @@
 //! - `wal_replay`: restores records from the write-ahead log (WAL)
 //! - `progress`: recovery progress and cancellation
 mod files;
-mod lacking;
 mod load;
+mod progress;
 mod recover;
-mod watch;
+mod wal_replay;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,7 +45,11 @@ pub struct OpenLogOptions {
 
 impl OpenLogOptions {
     /// Creates options for a log in `directory` that has no checkpoints.
-    pub fn new(directory: impl Into<PathBuf>, config: Arc<LogConfig>, now_ms: i64) -> OpenLogOptions {
+    pub fn new(
+        directory: impl Into<PathBuf>,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+    ) -> OpenLogOptions {
         OpenLogOptions {
             directory: directory.into(),
             config,

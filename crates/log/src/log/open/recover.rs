@@ -9,7 +9,7 @@ use crate::epochs::LeaderEpochs;
 use crate::error::Result;
 use crate::log::durability::RecoveryMarker;
 use crate::producers::Producers;
-use crate::segment::{AppendedBatch, ScanResult, LazyFile, LocatedBatch, Scan, Segment};
+use crate::segment::{AppendedBatch, LazyFile, LocatedBatch, Scan, ScanResult, Segment};
 
 /// State rebuilt by scanning a segment.
 pub(super) struct Recovery<'a> {

@@ -34,7 +34,9 @@ impl Log {
         }
         // The first restored batch may begin below the log start offset.
         if self.log_start < log_start.min(self.log_end) {
-            self.mutate(Requirement::DirectoryEntries, |log| log.move_log_start(log_start.min(log.log_end)))?;
+            self.mutate(Requirement::DirectoryEntries, |log| {
+                log.move_log_start(log_start.min(log.log_end))
+            })?;
         }
         if restored > 0 {
             let batches = restored;
@@ -83,7 +85,9 @@ impl Log {
                 batch.map_err(|error| Error::corrupt(&self.directory, error.to_string()))?;
             let range = position..position + batch.size();
             position = range.end;
-            if batch.base_offset >= append.truncated_at || !self.is_batch_missing(&batch, synced_to, now_ms)? {
+            if batch.base_offset >= append.truncated_at
+                || !self.is_batch_missing(&batch, synced_to, now_ms)?
+            {
                 continue;
             }
             let policy = self.append_policy();
@@ -101,7 +105,12 @@ impl Log {
     /// offset and leader epoch. If the log has a different batch or a gap there, a segment lost its
     /// tail while the next segment survived. The log is then truncated, since the WAL has all later
     /// records.
-    fn is_batch_missing(&mut self, batch: &BatchView<'_>, synced_to: i64, now_ms: i64) -> Result<bool> {
+    fn is_batch_missing(
+        &mut self,
+        batch: &BatchView<'_>,
+        synced_to: i64,
+        now_ms: i64,
+    ) -> Result<bool> {
         let offset = batch.base_offset;
         let epoch = LeaderEpoch(batch.partition_leader_epoch);
         if batch.last_offset() < self.first_base() {

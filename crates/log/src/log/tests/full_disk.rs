@@ -3,7 +3,7 @@ use ottla_wire::Uuid;
 use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::*;
-use crate::{CleanupPolicy, RECOVERY_MARKER_FILE, Error};
+use crate::{CleanupPolicy, Error, RECOVERY_MARKER_FILE};
 
 fn used_bytes(disk: &MemoryDisk) -> u64 {
     let space = disk.space(Path::new("/")).unwrap();
@@ -156,11 +156,18 @@ fn failed_sync_on_full_disk_is_repaired_before_the_log_resumes() {
     for seed in 0..40 {
         let disk = crate::fixture::disk(seed);
         let mut log = segments_of(&disk, 300, 10);
-        disk.set_faults(Faults { sync_error_one_in: 1, sync_reports_full: true, ..Faults::default() });
+        disk.set_faults(Faults {
+            sync_error_one_in: 1,
+            sync_reports_full: true,
+            ..Faults::default()
+        });
         assert!(log.flush(NOW).is_err());
         assert_eq!((log.is_disk_full(), log.is_offline()), (true, true), "reads may find gaps");
         disk.set_faults(Faults::default());
-        assert!(log.prepare_flush().is_err(), "a retried flush would succeed without persisting anything");
+        assert!(
+            log.prepare_flush().is_err(),
+            "a retried flush would succeed without persisting anything"
+        );
         match log.try_resume(NOW) {
             Ok(true) => {
                 resumed += 1;

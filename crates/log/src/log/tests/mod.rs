@@ -2,14 +2,14 @@
 mod append;
 mod crash;
 mod descriptors;
-mod recovery_marker;
 mod full_disk;
 mod golden;
+mod padding;
 mod producers;
 mod read;
 mod recovery;
+mod recovery_marker;
 mod retention;
-mod padding;
 mod simulated;
 mod table_hold;
 mod tiering;
@@ -25,8 +25,8 @@ use ottla_world::memory::MemoryDisk;
 
 pub(super) use crate::fixture::{NOW, everything, in_transaction, leader, marker};
 use crate::{
-    AppendError, AppendOrigin, AppendInfo, Isolation, LeaderAppendOptions, Log, LogConfig, OpenLogOptions,
-    ReadOptions, AppendRejection, Verification,
+    AppendError, AppendInfo, AppendOrigin, AppendRejection, Isolation, LeaderAppendOptions, Log,
+    LogConfig, OpenLogOptions, ReadOptions, Verification,
 };
 
 pub(super) const DIRECTORY: &str = "/data/topic-0";
@@ -110,7 +110,11 @@ pub(super) fn ranges(log: &Log, start: i64) -> Vec<(i64, i64)> {
             found.push((batch.base_offset, batch.last_offset()));
         }
         let end = found.last().expect("a read below the log end offset returns a batch").1 + 1;
-        assert!(end > next, "nothing at offset {next} (log end {}): {found:?}", log.log_end_offset());
+        assert!(
+            end > next,
+            "nothing at offset {next} (log end {}): {found:?}",
+            log.log_end_offset()
+        );
         next = end;
     }
     found

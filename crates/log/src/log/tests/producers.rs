@@ -120,7 +120,10 @@ fn non_contiguous_batches_are_not_duplicates() {
     log.expire_producers(i64::MAX);
     append(&mut log, produced(9, 0, 7, 1));
     let mut log = reopen(log, 0);
-    assert_eq!(expect_rejection(&mut log, produced(9, 0, 2, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(
+        expect_rejection(&mut log, produced(9, 0, 2, 1)).code,
+        ErrorCode::OutOfOrderSequenceNumber
+    );
     // No producer state is rebuilt from deleted records.
     append(&mut log, produced(9, 0, 8, 1));
     append(&mut log, produced(9, 0, 9, 1));
@@ -129,7 +132,10 @@ fn non_contiguous_batches_are_not_duplicates() {
     log.increment_log_start_offset(start).unwrap();
     let mut log = reopen(log, start);
     assert_eq!(append(&mut log, produced(9, 0, 8, 1)).base_offset, start);
-    assert_eq!(expect_rejection(&mut log, produced(9, 0, 7, 1)).code, ErrorCode::OutOfOrderSequenceNumber);
+    assert_eq!(
+        expect_rejection(&mut log, produced(9, 0, 7, 1)).code,
+        ErrorCode::OutOfOrderSequenceNumber
+    );
 }
 
 #[test]
@@ -171,7 +177,10 @@ fn producer_read_back_is_bounded() {
         let bytes = bytes_from(&log, start, end);
         assert!(bytes <= bytes_max, "{bytes} bytes before offset {end}, limit {bytes_max}");
         // The index has an entry for every few of these batches.
-        assert!(start == 0 || bytes + 500 > bytes_max, "{bytes} bytes before offset {end}, limit {bytes_max}");
+        assert!(
+            start == 0 || bytes + 500 > bytes_max,
+            "{bytes} bytes before offset {end}, limit {bytes_max}"
+        );
     }
     assert_eq!(log.read_back_from(60, 1 << 20).unwrap(), 0);
     log.update_high_watermark(60).unwrap();

@@ -216,8 +216,9 @@ fn log_start_comes_from_the_checkpoint() {
     let disk = MemoryDisk::new(1);
     closed(&disk);
     for (checkpointed, expected) in [(0, 0), (7, 7), (60, 60), (61, 61)] {
-        let log =
-            open_with(&disk, |options, _| (options.clean, options.log_start_offset) = (true, checkpointed));
+        let log = open_with(&disk, |options, _| {
+            (options.clean, options.log_start_offset) = (true, checkpointed)
+        });
         assert_eq!(
             (log.log_start_offset(), log.log_end_offset()),
             (expected, expected.max(60)),

@@ -81,7 +81,10 @@ fn records_of_failed_sync_are_written_again_after_kill() {
         disk.kill();
         assert!(has_recovery_marker(&disk), "seed {seed}");
         let mut log = small_segments(&disk, recovery_point);
-        assert!(!has_recovery_marker(&disk), "seed {seed}: the doubt marker should be removed after a sync");
+        assert!(
+            !has_recovery_marker(&disk),
+            "seed {seed}: the doubt marker should be removed after a sync"
+        );
         append_in(&mut log, 9);
         log.flush(NOW).unwrap();
         let expected = batches(&log);
@@ -155,7 +158,10 @@ fn checkpoint_from_before_a_truncation_is_ignored() {
         let mut log = small_segments(&disk, checkpoint);
         let found = batches(&log);
         found_torn += usize::from(found.len() < expected.len());
-        assert!(expected.starts_with(&found), "seed {seed}: {found:?} is not a prefix of {expected:?}");
+        assert!(
+            expected.starts_with(&found),
+            "seed {seed}: {found:?} is not a prefix of {expected:?}"
+        );
         // The checkpoint is trusted again once the log has been flushed up to it.
         while log.log_end_offset() < checkpoint {
             append_in(&mut log, 8);
@@ -187,7 +193,10 @@ fn checkpoint_from_a_recovery_is_ignored_after_a_truncation() {
         drop(log);
         disk.crash();
         let found = batches(&small_segments(&disk, checkpoint));
-        assert!(expected.starts_with(&found), "seed {seed}: {found:?} is not a prefix of {expected:?}");
+        assert!(
+            expected.starts_with(&found),
+            "seed {seed}: {found:?} is not a prefix of {expected:?}"
+        );
     }
 }
 
@@ -210,28 +219,29 @@ fn interrupted_full_truncation_is_detected() {
 fn full_truncation_is_atomic() {
     for (seed, is_killed) in (0..40).map(|seed| (seed, seed % 2 == 0)) {
         let truncate_fully = |log: &mut Log| log.truncate_fully_and_start_at(50, NOW).is_ok();
-        let stops = crash_at_each_operation(seed, true, truncate_fully, |disk, stop, checkpoint| {
-            if is_killed {
-                disk.kill()
-            } else {
-                disk.crash()
-            }
-            let mut log = small_segments(disk, checkpoint);
-            let start = log.log_start_offset();
-            assert!([0, 50].contains(&start), "seed {seed}, stop {stop}: starts at {start}");
-            let found = ranges(&log, start).len();
-            assert_eq!(found, if start == 0 { 8 } else { 0 }, "seed {seed}, stop {stop}");
-            if start == 50 {
-                assert_eq!((log.latest_epoch(), log.active_producers()), (None, Vec::new()));
-            }
-            // New records must not be mistaken for records that were to be truncated.
-            let end = log.log_end_offset();
-            append_in(&mut log, 3);
-            drop(log);
-            disk.kill();
-            let log = small_segments(disk, checkpoint);
-            assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, end + 1));
-        });
+        let stops =
+            crash_at_each_operation(seed, true, truncate_fully, |disk, stop, checkpoint| {
+                if is_killed {
+                    disk.kill()
+                } else {
+                    disk.crash()
+                }
+                let mut log = small_segments(disk, checkpoint);
+                let start = log.log_start_offset();
+                assert!([0, 50].contains(&start), "seed {seed}, stop {stop}: starts at {start}");
+                let found = ranges(&log, start).len();
+                assert_eq!(found, if start == 0 { 8 } else { 0 }, "seed {seed}, stop {stop}");
+                if start == 50 {
+                    assert_eq!((log.latest_epoch(), log.active_producers()), (None, Vec::new()));
+                }
+                // New records must not be mistaken for records that were to be truncated.
+                let end = log.log_end_offset();
+                append_in(&mut log, 3);
+                drop(log);
+                disk.kill();
+                let log = small_segments(disk, checkpoint);
+                assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, end + 1));
+            });
         assert!(stops > 10, "the machine stopped only {stops} times");
     }
 }
@@ -387,7 +397,10 @@ fn recovery_marker_exists_during_a_sync() {
     let in_progress = log.prepare_flush().unwrap().expect("something to sync");
     assert!(has_recovery_marker(&disk));
     log.truncate_to(1, NOW).unwrap();
-    assert!(has_recovery_marker(&disk), "the truncation's sync says nothing about the flush in progress");
+    assert!(
+        has_recovery_marker(&disk),
+        "the truncation's sync says nothing about the flush in progress"
+    );
     log.finish_flush(in_progress.run(), NOW).unwrap();
     assert!(!has_recovery_marker(&disk));
     append_in(&mut log, 1);

@@ -4,7 +4,7 @@ use ottla_ids::LeaderEpoch;
 
 use super::*;
 use crate::names::FileKind;
-use crate::{CleanerMemory, CleanupPolicy, Unthrottled, TablePosition};
+use crate::{CleanerMemory, CleanupPolicy, TablePosition, Unthrottled};
 
 const HOLD_MS: i64 = 60_000;
 

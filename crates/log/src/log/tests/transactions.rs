@@ -148,7 +148,11 @@ fn transaction_begins_with_a_guard() {
     assert_eq!(try_append(&mut log, 0, 0, None), Err(ErrorCode::InvalidTxnState));
     let guard = log.verify(verifying(0, 0), NOW);
     assert!(guard.is_some());
-    assert_eq!(log.verify(verifying(0, 1), NOW), guard, "a repeated verification returns the same guard");
+    assert_eq!(
+        log.verify(verifying(0, 1), NOW),
+        guard,
+        "a repeated verification returns the same guard"
+    );
     assert_eq!(try_append(&mut log, 0, 1, guard), Err(ErrorCode::OutOfOrderSequenceNumber));
     assert_eq!(try_append(&mut log, 0, 0, guard), Ok(false));
     assert_eq!(try_append(&mut log, 0, 1, None), Ok(false), "the transaction is open");
@@ -176,7 +180,8 @@ fn marker_ends_a_verification_of_its_own_transaction() {
         (1, 3, Err(ErrorCode::InvalidTxnState)),
     ] {
         let mut log = log_with(|_| {});
-        let guard = log.verify(VerificationRequest { starts_at_zero: version == 2, ..verifying(3, 0) }, NOW);
+        let guard = log
+            .verify(VerificationRequest { starts_at_zero: version == 2, ..verifying(3, 0) }, NOW);
         let marker = EndTransactionMarker { is_commit: true, coordinator_epoch: 5 };
         let records = marker.batch(9, epoch, NOW).unwrap().freeze();
         let options = LeaderAppendOptions { transaction_version: version, ..leader(0) };

@@ -22,7 +22,8 @@ impl Log {
         if let Ok(kept) = u64::try_from(tiering.effective_local_retention_bytes(&self.config))
             && let Some(excess_bytes) = self.size().checked_sub(kept)
         {
-            deleted += self.delete_copied_for(DeletionReason::Size { excess_bytes }, highest, now_ms)?;
+            deleted +=
+                self.delete_copied_for(DeletionReason::Size { excess_bytes }, highest, now_ms)?;
         }
         let retention_ms = tiering.effective_local_retention_ms(&self.config);
         if retention_ms >= 0 {
@@ -32,7 +33,12 @@ impl Log {
         Ok(deleted)
     }
 
-    fn delete_copied_for(&mut self, reason: DeletionReason, highest: i64, now_ms: i64) -> Result<usize> {
+    fn delete_copied_for(
+        &mut self,
+        reason: DeletionReason,
+        highest: i64,
+        now_ms: i64,
+    ) -> Result<usize> {
         let mut deleted = 0;
         for base_offset in self.deletable(reason)? {
             let Some((&next, _)) = self.segments.range(base_offset + 1..).next() else {

@@ -3,9 +3,9 @@
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::{
-    unsupported, access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log,
-    network, quotas, remote_storage, replication, sasl, server, share_coordinators, share_groups,
-    storage_credentials, streams_groups, tls, transactions,
+    access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log, network,
+    quotas, remote_storage, replication, sasl, server, share_coordinators, share_groups,
+    storage_credentials, streams_groups, tls, transactions, unsupported,
 };
 use crate::config::topic::{Synonym, Unit};
 
@@ -25,9 +25,11 @@ pub struct BrokerKey {
 }
 
 /// Why thread counts and queue sizes have no effect.
-pub(super) const THREAD_SETTINGS_REASON: &str = "all connections run as tasks on one scheduler that uses every core";
+pub(super) const THREAD_SETTINGS_REASON: &str =
+    "all connections run as tasks on one scheduler that uses every core";
 /// Why listeners cannot be started early.
-pub(super) const EARLY_START_REASON: &str = "a listener opens once the node has read its metadata log";
+pub(super) const EARLY_START_REASON: &str =
+    "a listener opens once the node has read its metadata log";
 
 pub(super) const fn key(
     name: &'static str,

@@ -7,7 +7,6 @@
 //!   [`share_coordinators`], [`client_metrics`]: the tables of settings, by category
 //! - `keys`: the type of a table entry, and lookups across all tables
 //! - [`unsupported`]: Apache Kafka settings that Ottla ignores
-pub mod absent;
 mod access;
 pub mod authorizer;
 mod client_metrics;
@@ -28,6 +27,7 @@ mod storage_credentials;
 mod streams_groups;
 mod tls;
 mod transactions;
+pub mod unsupported;
 
 pub use keys::{BrokerKey, QUOTAS, UpdateMode, all, dynamic, find, is_plugin_setting, synonyms};
 

@@ -2,7 +2,7 @@
 
 use ottla_settings::{Effect, Kind, Rule};
 
-use super::{EARLY_START_REASON, BrokerKey, THREAD_SETTINGS_REASON, UpdateMode, key};
+use super::{BrokerKey, EARLY_START_REASON, THREAD_SETTINGS_REASON, UpdateMode, key};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[

@@ -56,7 +56,12 @@ pub fn bootstrap_checkpoint<'a>(
 ///
 /// # Errors
 /// A name is too long for a record.
-pub fn voters(kraft_version: i16, voters: &[Voter], listener: &str, now_ms: i64) -> EncodeResult<Bytes> {
+pub fn voters(
+    kraft_version: i16,
+    voters: &[Voter],
+    listener: &str,
+    now_ms: i64,
+) -> EncodeResult<Bytes> {
     let version =
         KRaftVersionRecord { k_raft_version: kraft_version, ..KRaftVersionRecord::default() };
     let record = |voter: &Voter| VoterRecord {

@@ -99,7 +99,10 @@ mod tests {
         assert!(passes_probe(&broker(&[closed, port]), Probe::Connection).await);
         assert!(!passes_probe(&broker(&[closed]), Probe::Connection).await);
         let probe = Probe::Response(CONNECT_TIMEOUT);
-        assert!(passes_probe(&broker(&[]), probe).await, "a broker with no listeners is assumed alive");
+        assert!(
+            passes_probe(&broker(&[]), probe).await,
+            "a broker with no listeners is assumed alive"
+        );
         // The operating system accepts connections for a suspended process, which never responds.
         assert!(!passes_probe(&broker(&[port]), probe).await);
         let closing = TcpListener::bind("127.0.0.1:0").await.expect("a port");

@@ -15,10 +15,10 @@ use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::requests::{VersionedRequest, Registrant, heartbeat, registration};
 use super::brokers::TOPIC;
 use super::clients::ResponseReceiver;
 use super::network::{Exchange, ProcessId};
+use super::requests::{Registrant, VersionedRequest, heartbeat, registration};
 use crate::membership::in_sync_changes::{Proposals, apply_decisions, topics};
 
 /// Time after which a request counts as lost.
@@ -199,8 +199,8 @@ impl BrokerProcess {
             requests.push(BrokerRequest::Heartbeat {
                 broker_id,
                 epoch,
-                read_up_to: metadata_offset,
-                leaves: self.wants_shutdown,
+                metadata_offset,
+                wants_shutdown: self.wants_shutdown,
             });
         }
         if now >= self.shrink_at {
@@ -223,7 +223,12 @@ impl BrokerProcess {
     }
 
     /// Records a sent request.
-    pub fn record_sent(&mut self, broker_request: BrokerRequest, response: ResponseReceiver, now: i64) {
+    pub fn record_sent(
+        &mut self,
+        broker_request: BrokerRequest,
+        response: ResponseReceiver,
+        now: i64,
+    ) {
         self.in_flight.push(InFlightRequest { broker_request, response, since: now });
     }
 
@@ -286,13 +291,18 @@ impl BrokerProcess {
                 self.epoch =
                     (response.error_code == 0).then_some(BrokerEpoch(response.broker_epoch));
             }
-            (BrokerRequest::Heartbeat { wants_shutdown, .. }, ResponseBody::BrokerHeartbeat(response)) => {
+            (
+                BrokerRequest::Heartbeat { wants_shutdown, .. },
+                ResponseBody::BrokerHeartbeat(response),
+            ) => {
                 self.may_shut_down |= *wants_shutdown && response.should_shut_down;
             }
             (
                 BrokerRequest::AlterPartition { proposals, .. },
                 ResponseBody::AlterPartition(response),
-            ) if response.error_code == 0 => apply_decisions(&self.partitions, proposals, *response),
+            ) if response.error_code == 0 => {
+                apply_decisions(&self.partitions, proposals, *response)
+            }
             (
                 BrokerRequest::AssignDirectories { directories, .. },
                 ResponseBody::AssignReplicasToDirs(response),

@@ -7,18 +7,18 @@ use std::sync::Arc;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage};
 use ottla_replicas::Partition;
-use ottla_replicas::fixture::replication::{SimulatedBroker, handle_fetch, apply_response};
+use ottla_replicas::fixture::replication::{SimulatedBroker, apply_response, handle_fetch};
 use ottla_sim::SimRng;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody, UnregisterBrokerRequest};
 use ottla_world::Clock as _;
 use ottla_world::memory::MemoryDisk;
 
-use super::requests::VersionedRequest;
 use super::broker_process::BrokerProcess;
 use super::hosts::Hosts;
 use super::ledger::Ledger;
 use super::network::{CONTROLLERS, Message, Network, ProcessId};
+use super::requests::VersionedRequest;
 
 const BROKERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 pub const TOPIC: &str = "records";
@@ -307,7 +307,7 @@ impl Brokers {
                 let Some(partition) = process.partition(exchange.partition) else { return };
                 let follower = (exchange.follower.0, exchange.epoch);
                 let response = handle_fetch(&partition, &exchange.fetch, follower);
-                self.network.send(id, Message::Response { exchange, answer: response }, now, rng);
+                self.network.send(id, Message::Response { exchange, response }, now, rng);
             }
             Message::Response { exchange, response } if exchange.follower == process.id => {
                 if let Some((partition, fetch)) = process.fetched(exchange) {

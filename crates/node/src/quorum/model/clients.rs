@@ -11,8 +11,8 @@ use ottla_wire::messages::{CreateTopicsRequest, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::sync::oneshot;
 
-use super::requests::{VersionedRequest, Registrant, heartbeat, registration};
 use super::hosts::Hosts;
+use super::requests::{Registrant, VersionedRequest, heartbeat, registration};
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 

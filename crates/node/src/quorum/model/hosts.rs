@@ -25,8 +25,8 @@ use ottla_world::{Clock as _, Disk, SteadyClock};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::requests::{VersionedRequest, request};
 use super::history::History;
+use super::requests::{VersionedRequest, request};
 use crate::controller::bootstrap::{self, FIRST_SNAPSHOT, Voter};
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::quorum::inbox::{ControllerRequest, Message, QuorumRequest};
@@ -287,7 +287,7 @@ impl Hosts {
                 let Some(process) = self.hosts.get_mut(&to).and_then(|host| host.process.as_mut())
                 else {
                     let outcome = Err(SendError::ConnectionRefused);
-                    self.schedule(0, SimEvent::Response { answered: on_response, outcome });
+                    self.schedule(0, SimEvent::Response { on_response, outcome });
                     return self.schedule(0, SimEvent::Wake(from));
                 };
                 let (result, response) = oneshot::channel();
@@ -325,8 +325,7 @@ impl Hosts {
             Err(error) => panic!("node {id} can no longer start: {error}"),
         };
         let started = replica.join(first);
-        host.process =
-            Some(Process { replica, channels, outbox, received: Vec::new(), timer: 0 });
+        host.process = Some(Process { replica, channels, outbox, received: Vec::new(), timer: 0 });
         match started {
             Ok(()) => self.dispatch_output(id, rng),
             Err(error) => self.failed(id, &error, rng),
@@ -378,7 +377,7 @@ impl Hosts {
                 continue;
             }
             let delay_ms = self.delay_ms(rng);
-            self.schedule(delay_ms, SimEvent::Request { from: id, to, request, answered: on_response });
+            self.schedule(delay_ms, SimEvent::Request { from: id, to, request, on_response });
         }
         for (to, on_response, outcome) in responses {
             if self.cut.contains(&(id, to)) {
@@ -386,7 +385,7 @@ impl Hosts {
                 continue;
             }
             let delay_ms = self.delay_ms(rng);
-            self.schedule(delay_ms, SimEvent::Response { answered: on_response, outcome });
+            self.schedule(delay_ms, SimEvent::Response { on_response, outcome });
             self.schedule(delay_ms, SimEvent::Wake(to));
         }
     }
@@ -395,7 +394,7 @@ impl Hosts {
     fn drop_message(&mut self, sender: NodeId, on_response: ResponseCallback) {
         let outcome = Err(SendError::Disconnected);
         let request_timeout_ms = Timeouts::default().request_ms;
-        self.schedule(request_timeout_ms, SimEvent::Response { answered: on_response, outcome });
+        self.schedule(request_timeout_ms, SimEvent::Response { on_response, outcome });
         self.schedule(request_timeout_ms, SimEvent::Wake(sender));
     }
 
@@ -411,7 +410,7 @@ impl Hosts {
         for (to, _, on_response) in process.into_iter().flat_map(|process| process.received) {
             self.schedule(
                 0,
-                SimEvent::Response { answered: on_response, outcome: Err(SendError::Disconnected) },
+                SimEvent::Response { on_response, outcome: Err(SendError::Disconnected) },
             );
             self.schedule(0, SimEvent::Wake(to));
         }

@@ -25,7 +25,6 @@
 //! - `ledger`: produced records and their invariants
 //! - `producer`: the idempotent producer
 
-mod asked;
 mod broker_process;
 mod brokers;
 mod clients;
@@ -34,9 +33,10 @@ mod hosts;
 mod ledger;
 mod network;
 mod producer;
+mod requests;
 
 use ottla_ids::LeaderEpoch;
-use ottla_sim::{SimRng, SeedGuard, seeds};
+use ottla_sim::{SeedGuard, SimRng, seeds};
 
 use self::brokers::Brokers;
 use self::clients::Clients;

@@ -192,7 +192,8 @@ impl Failovers {
         let now = Instant::now();
         let partitions = self.waiting.values().filter(|waiting| waiting.due <= now).count();
         let has_candidates = image.brokers.values().any(|broker| is_failover_target(broker));
-        let had_lacked = std::mem::replace(&mut self.lacks_brokers, partitions > 0 && !has_candidates);
+        let had_lacked =
+            std::mem::replace(&mut self.lacks_brokers, partitions > 0 && !has_candidates);
         if self.lacks_brokers && !had_lacked {
             tracing::warn!(partitions, "diskless partitions stay without a leader: {NO_BROKER}");
         }
@@ -225,7 +226,8 @@ impl Failovers {
             match claimed {
                 Err(error) => waiting.postpone(Blocker::Store, &error.to_string()),
                 Ok(Some(epoch))
-                    if is_valid(epoch) || self.granted_epochs.get(&key).copied().is_some_and(is_valid) =>
+                    if is_valid(epoch)
+                        || self.granted_epochs.get(&key).copied().is_some_and(is_valid) =>
                 {
                     complete.push((key, waiting.partition.leader_epoch));
                 }

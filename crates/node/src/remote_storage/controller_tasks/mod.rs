@@ -5,8 +5,8 @@
 //! - `running`: starts the tasks and wakes them on metadata changes
 //! - `failover`: fails over leaderless diskless partitions to other brokers
 //! - `sweep`: deletes unused snapshots and journals
+mod failover;
 mod running;
 mod sweep;
-mod take_over;
 
 pub(crate) use running::ControllerTasks;

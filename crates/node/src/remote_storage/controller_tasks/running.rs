@@ -9,9 +9,9 @@ use ottla_object_store::ObjectStore;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
-use super::sweep::Sweeper;
 use super::failover::Failovers;
 use super::failover::leader_epochs::LeaderEpochs;
+use super::sweep::Sweeper;
 use crate::metadata_log::Publish;
 use crate::node::{NodeContext, millis};
 use crate::quorum::QuorumHandle;

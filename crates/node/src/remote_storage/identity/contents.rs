@@ -92,7 +92,10 @@ impl OwnershipChecker {
         let directories: Vec<String> =
             tiered_topics(image).map(|topic| format!("{}-{}/", topic.name, topic.id)).collect();
         for directory in directories {
-            if !with_request_timeout(store, &directory, store.list(&directory, None)).await?.is_empty() {
+            if !with_request_timeout(store, &directory, store.list(&directory, None))
+                .await?
+                .is_empty()
+            {
                 return Ok(true);
             }
         }

@@ -70,7 +70,9 @@ mod tests {
         let mut records = vec![MetadataRecord::RegisterBroker(broker)];
         records.extend(topic.map(MetadataRecord::Topic));
         let mut replayer = Replayer::default();
-        replayer.load_snapshot(&records, Provenance { offset, ..Provenance::EMPTY }).expect("valid");
+        replayer
+            .load_snapshot(&records, Provenance { offset, ..Provenance::EMPTY })
+            .expect("valid");
         replayer.image().clone()
     }
 

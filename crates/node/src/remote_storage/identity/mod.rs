@@ -29,7 +29,7 @@ mod ownership;
 mod recorded;
 mod running;
 
-pub(super) use guarded::{IdentityGuard, GuardedStore};
+pub(super) use guarded::{GuardedStore, IdentityGuard};
 pub(super) use object::{IDENTITY, Identity};
 pub(super) use recorded::RecordedIdentity;
 pub(super) use running::IdentityCheck;

@@ -109,7 +109,9 @@ impl OwnershipChecker {
             BucketOwner::Foreign(owner) => (self.foreign(&owner), None),
             BucketOwner::Successor => (self.superseded(), None),
             BucketOwner::Unclaimed if found.is_some() => (self.foreign(SAME_ID), None),
-            BucketOwner::Unclaimed if is_unrecorded && needs_bucket(&self.first) && !is_abandoned => {
+            BucketOwner::Unclaimed
+                if is_unrecorded && needs_bucket(&self.first) && !is_abandoned =>
+            {
                 let detail = "has no objects of this cluster's tiered and diskless topics";
                 (self.lost(detail, NO_ID), None)
             }
@@ -132,8 +134,8 @@ impl OwnershipChecker {
         if images.last().is_some_and(|newest| is_restored(newest.id.offset, &self.quorum.image())) {
             return Ok((self.superseded(), None));
         }
-        let step =
-            matches!(recorded, RecordedIdentity::Creating(_)).then(|| Step::Confirm(found.id.clone()));
+        let step = matches!(recorded, RecordedIdentity::Creating(_))
+            .then(|| Step::Confirm(found.id.clone()));
         Ok((Ownership::Own(Some(Arc::clone(found))), step))
     }
 

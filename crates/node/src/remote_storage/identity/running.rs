@@ -16,13 +16,13 @@ use tokio::time::{sleep, timeout};
 
 use super::guarded::{CREATION_PENDING, IdentityGuard};
 use super::object::Identity;
-use super::ownership::{OwnershipChecker, Ownership, REPLACE_ID, Rejection, Step};
+use super::ownership::{Ownership, OwnershipChecker, REPLACE_ID, Rejection, Step};
 use super::recorded::RecordedIdentity;
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
-use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_BACKOFF, LogThrottle, is_active};
+use crate::remote_storage::requests::{LogThrottle, POLL_INTERVAL, RETRY_BACKOFF, is_active};
 use crate::remote_storage::tiering::needs_bucket;
 use crate::storage::random_id;
 
@@ -93,7 +93,15 @@ impl IdentityCheck {
             let Some(first) = loaded.ok().and_then(|state| state.first_image.clone()) else {
                 return;
             };
-            task.run(OwnershipChecker { store, cluster_id, first, quorum, is_standalone, replaces }).await;
+            task.run(OwnershipChecker {
+                store,
+                cluster_id,
+                first,
+                quorum,
+                is_standalone,
+                replaces,
+            })
+            .await;
         });
         Self { guard, ownership, _task: tasks }
     }
@@ -205,7 +213,12 @@ impl Task {
     }
 
     /// Performs a step and returns the delay before the next check.
-    async fn perform(&mut self, checker: &OwnershipChecker, recorded: &RecordedIdentity, step: Step) -> Duration {
+    async fn perform(
+        &mut self,
+        checker: &OwnershipChecker,
+        recorded: &RecordedIdentity,
+        step: Step,
+    ) -> Duration {
         let OwnershipChecker { store, quorum, cluster_id, .. } = checker;
         let outcome = match step {
             Step::ChooseId => {
@@ -218,7 +231,8 @@ impl Task {
                 identity.create(store.as_ref()).await.map_err(|error| error.to_string())
             }
             Step::Confirm(id) => {
-                let replaced = RecordedIdentity::Confirmed(id.clone()).replace(recorded, quorum).await;
+                let replaced =
+                    RecordedIdentity::Confirmed(id.clone()).replace(recorded, quorum).await;
                 if replaced == Ok(true) {
                     tracing::info!(id, "recorded the identity of the bucket");
                 }

@@ -16,7 +16,7 @@ use ottla_wire::Uuid;
 use tokio::sync::Mutex;
 
 use super::stored::SnapshotObject;
-use super::writer::{WriteError, ImageWriter};
+use super::writer::{ImageWriter, WriteError};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 

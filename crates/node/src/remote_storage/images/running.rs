@@ -15,11 +15,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::heartbeat;
-use super::writer::{WriteError, ImageWriter};
+use super::writer::{ImageWriter, WriteError};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 use crate::remote_storage::identity::IdentityGuard;
-use crate::remote_storage::requests::{POLL_INTERVAL, RETRY_BACKOFF, LogThrottle, is_active};
+use crate::remote_storage::requests::{LogThrottle, POLL_INTERVAL, RETRY_BACKOFF, is_active};
 
 const IMAGE: JobKind = JobKind {
     name: "metadata-image",

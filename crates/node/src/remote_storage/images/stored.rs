@@ -57,7 +57,9 @@ impl StoredImage {
             let timestamp_ms = snapshot.timestamp_ms;
             let provenance = Provenance { offset: id.offset - 1, epoch: id.epoch, timestamp_ms };
             let mut replayer = Replayer::default();
-            replayer.load_snapshot(&snapshot.records, provenance).map_err(|error| error.to_string())?;
+            replayer
+                .load_snapshot(&snapshot.records, provenance)
+                .map_err(|error| error.to_string())?;
             Ok(replayer.image().clone())
         };
         Ok(tokio::task::spawn_blocking(decode).await.unwrap_or_else(|error| Err(error.to_string())))

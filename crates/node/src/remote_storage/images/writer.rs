@@ -78,14 +78,15 @@ impl ImageWriter {
         if let Some(newest) = older.last().filter(|newest| **newest > own) {
             let url = store.url(&newest.key());
             let directory = store.url(IMAGES);
-            return Err(WriteError::Stale { url, folder: directory });
+            return Err(WriteError::Stale { url, directory });
         }
         let encoded = Arc::clone(&image);
         let bytes = tokio::task::spawn_blocking(move || snapshot_file::to_bytes(&encoded))
             .await
             .map_err(|error| WriteError::Encoding(error.to_string()))?
             .map_err(|error| WriteError::Encoding(error.to_string()))?;
-        let delay = Duration::from_secs(bytes.len() as u64 / BYTES_PER_SECOND).max(UPLOAD_INTERVAL_MIN);
+        let delay =
+            Duration::from_secs(bytes.len() as u64 / BYTES_PER_SECOND).max(UPLOAD_INTERVAL_MIN);
         let key = own.key();
         with_request_timeout(store, &key, store.put(&key, bytes)).await?;
         for old in older.iter().rev().skip(RETAINED_IMAGES - 1) {
@@ -144,7 +145,11 @@ mod tests {
         assert!(matches!(error, Err(WriteError::Stale { .. })), "{error:?}");
         let stored = StoredImage::list(store.as_ref()).await.expect("listed");
         assert_eq!(stored.iter().map(|image| image.id.offset).collect::<Vec<_>>(), [20, 30, 40]);
-        let newest = stored[2].read(store.as_ref()).await.expect("should exist").expect("complete, valid data");
+        let newest = stored[2]
+            .read(store.as_ref())
+            .await
+            .expect("should exist")
+            .expect("complete, valid data");
         assert_eq!(newest, *image(39, 4));
     }
 }

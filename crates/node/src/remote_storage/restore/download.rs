@@ -207,7 +207,9 @@ impl Source<'_> {
         if last.next_offset() <= log.log_end_offset() || last_epoch(last) < log.latest_epoch() {
             return Ok(());
         }
-        let part = last.download_remote_part(self.store.as_ref(), partition, log.log_start_offset()).await?;
+        let part = last
+            .download_remote_part(self.store.as_ref(), partition, log.log_start_offset())
+            .await?;
         log.start_after_remote(&part, self.now_ms).map_err(|error| match error {
             ottla_log::Error::Corrupt { .. } => {
                 let [_, indexes, _] = partition.object_keys(last);

@@ -18,7 +18,8 @@ impl SnapshotDirectories {
         let mut snapshot_dirs = BTreeMap::new();
         for object in list_all(store, SNAPSHOTS).await? {
             if let Some(object) = SnapshotObject::parse(&object.key) {
-                let directory = snapshot_dirs.entry(TopicIdPartition::new(object.topic_id, object.index));
+                let directory =
+                    snapshot_dirs.entry(TopicIdPartition::new(object.topic_id, object.index));
                 *directory.or_default() |= object.manifest.is_some();
             }
         }

@@ -7,7 +7,7 @@ use futures_util::{StreamExt as _, stream};
 use ottla_coordinator_runtime::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::TopicImage;
-use ottla_tiered::{SegmentEvent, METADATA_TOPIC, PartitionId};
+use ottla_tiered::{METADATA_TOPIC, PartitionId, SegmentEvent};
 use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 
 use super::directories::{Directories, Directory};
@@ -113,7 +113,11 @@ impl<'a> Logs<'a> {
     }
 
     /// Adds a partition to the report.
-    fn record(&mut self, partition: &PartitionId, found: &mut Downloaded) -> Result<(), StartError> {
+    fn record(
+        &mut self,
+        partition: &PartitionId,
+        found: &mut Downloaded,
+    ) -> Result<(), StartError> {
         if !found.damaged.is_empty() && !self.skips_damaged {
             let error =
                 StartError::new(format!("cannot restore {partition}"), found.damaged.join("; "));

@@ -62,7 +62,8 @@ impl SingleNode {
             log_dirs: self.directories.clone(),
             ..Default::default()
         };
-        let mut records: Vec<_> = lost.records().filter_map(|record| self.restore_record(record)).collect();
+        let mut records: Vec<_> =
+            lost.records().filter_map(|record| self.restore_record(record)).collect();
         records.push(MetadataRecord::RegisterBroker(own));
         if self.bucket != RecordedIdentity::Nothing {
             records.push(MetadataRecord::Config(self.bucket.to_record()));
@@ -160,7 +161,8 @@ pub(super) fn write_log(
         let voters = [own_voter(config, node_id, directory.id)];
         let first = bootstrap::voters(bootstrap::KRAFT_VERSION, &voters, &listener_name(config), 0)
             .map_err(|error| error.to_string())?;
-        quorum = snapshot_file::parse(first, SnapshotId::from_provenance(Provenance::EMPTY))?.quorum;
+        quorum =
+            snapshot_file::parse(first, SnapshotId::from_provenance(Provenance::EMPTY))?.quorum;
     }
     let disk = directory.open.disk().as_ref();
     let directory = directory.open.path();

@@ -80,7 +80,9 @@ impl GroupOffsets {
         end: i64,
     ) -> Result<Vec<Correction>, BoxError> {
         let mut corrections = Vec::new();
-        for (group, CommittedOffset { position, value }) in self.0.get(partition).into_iter().flatten() {
+        for (group, CommittedOffset { position, value }) in
+            self.0.get(partition).into_iter().flatten()
+        {
             let Some(value) = value.as_ref().filter(|value| value.offset > end) else { continue };
             let key = OffsetCommitKey {
                 group: group.clone(),

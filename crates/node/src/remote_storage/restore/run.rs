@@ -109,8 +109,14 @@ impl<'a> Restore<'a> {
         });
         let settings =
             SettingsSource { broker_id: node_id, file: Arc::new(config.values().clone()) };
-        let source =
-            Source { store, logs, snapshot_dirs, lost: &lost, settings, now_ms: self.clock.now_ms() };
+        let source = Source {
+            store,
+            logs,
+            snapshot_dirs,
+            lost: &lost,
+            settings,
+            now_ms: self.clock.now_ms(),
+        };
         let logs = Logs::new(&source, directories.as_ref(), self.skips_damaged, &mut report);
         let replicas = logs.restore().await?;
         let Some(directories) = directories else { return Ok(report) };
@@ -133,7 +139,10 @@ impl<'a> Restore<'a> {
         report: &mut RestoreReport,
     ) -> Result<RecordedIdentity, StartError> {
         let url = store.url(IDENTITY);
-        match (Identity::read(store).await.map_err(unreachable)?, RecordedIdentity::from_image(lost)) {
+        match (
+            Identity::read(store).await.map_err(unreachable)?,
+            RecordedIdentity::from_image(lost),
+        ) {
             (Some(found), _) if found.cluster_id != report.cluster_id => {
                 let detail = format!(
                     "{url} belongs to cluster {}, but the metadata belongs to cluster {}",

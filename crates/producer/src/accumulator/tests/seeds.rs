@@ -10,8 +10,8 @@ use ottla_wire::ErrorCode;
 use ottla_wire::records::{Batch, RECORDS_BYTES_MAX};
 
 use super::*;
+use crate::batch_action::{BatchAction, BatchContext, is_unwritten, next_action};
 use crate::delivery::{BatchResult, Delivery};
-use crate::batch_action::{BatchContext, BatchAction, is_unwritten, next_action};
 
 const SEEDS: std::ops::Range<u64> = 0..2_000;
 const STEPS: u32 = 400;
@@ -108,13 +108,15 @@ impl Run {
         let leader = |_: &TopicPartition| Some(known_leader);
         let requests = self.in_flight.each_ref().map(VecDeque::len);
         let may_send = |node: i32| requests[node as usize] < REQUESTS_MAX;
-        let routes = DrainContext { may_send: &may_send, ..drain_context(&leader, Some(self.identity)) };
+        let routes =
+            DrainContext { may_send: &may_send, ..drain_context(&leader, Some(self.identity)) };
         let drained = self.accumulator.drain(self.now, &routes);
         if drained.needs_new_epoch {
             self.identity = self.identity.next().expect("the epoch is not exhausted");
         }
         for batch in drained.by_leader.into_values().flatten() {
-            self.in_flight[known_leader as usize].push_back(InFlightRequest { batch, response: None });
+            self.in_flight[known_leader as usize]
+                .push_back(InFlightRequest { batch, response: None });
         }
     }
 
@@ -122,7 +124,8 @@ impl Run {
     fn serve(&mut self, node: i32) {
         let is_leader = node == self.leader;
         let is_moved = self.chance(10);
-        let unread = self.in_flight[node as usize].iter_mut().find(|request| request.response.is_none());
+        let unread =
+            self.in_flight[node as usize].iter_mut().find(|request| request.response.is_none());
         let Some(request) = unread else { return };
         request.response = Some(if is_leader {
             match self.log.append(&request.batch.bytes) {
@@ -162,7 +165,9 @@ impl Run {
         match next_action(&context) {
             BatchAction::Done | BatchAction::Duplicate => {
                 self.accumulator.complete(&batch);
-                batch.completion.complete(BatchResult::Appended { base_offset: 0, append_time: None });
+                batch
+                    .completion
+                    .complete(BatchResult::Appended { base_offset: 0, append_time: None });
             }
             BatchAction::Retry => self.retry_batch(batch),
             BatchAction::RetryWithNewEpoch => {
@@ -186,7 +191,9 @@ impl Run {
 
     /// Closes the connection to a node, which may still handle the requests it has received.
     fn disconnect(&mut self, node: i32) {
-        for InFlightRequest { mut batch, response } in std::mem::take(&mut self.in_flight[node as usize]) {
+        for InFlightRequest { mut batch, response } in
+            std::mem::take(&mut self.in_flight[node as usize])
+        {
             if response.is_none() && self.chance(50) {
                 self.late.push((node, batch.bytes.clone()));
             }
@@ -284,7 +291,10 @@ async fn records_are_written_once_and_in_order_whatever_fails() {
         for (number, pending) in (0..).zip(run.completions) {
             assert!(pending.completion.is_complete(), "seed {seed}: {number}");
             let written = Delivery::from(pending).await;
-            assert!(written.is_err() || values.contains(&number), "seed {seed}: record {number} was lost");
+            assert!(
+                written.is_err() || values.contains(&number),
+                "seed {seed}: record {number} was lost"
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use super::{TransactionManager, producer_failed, transaction_failed};
 use crate::sequences::ProducerIdentity;
 use crate::transactions::call::TransactionalCall;
 use crate::transactions::error_action::{self, ErrorAction};
-use crate::transactions::request::{CoordinatorResponse, CompletedRequest, GroupOffsets, Request};
+use crate::transactions::request::{CompletedRequest, CoordinatorResponse, GroupOffsets, Request};
 use crate::transactions::state::TransactionState;
 
 /// Maximum backoff before retrying a transaction's first AddPartitionsToTxn. It is short because
@@ -33,7 +33,9 @@ impl TransactionManager {
         }
         match (request, result) {
             (request, Err(error)) => self.handle_error(request, call, error),
-            (_, Ok(CoordinatorResponse::ProducerId(identity))) => self.handle_init_producer_id(identity, &call),
+            (_, Ok(CoordinatorResponse::ProducerId(identity))) => {
+                self.handle_init_producer_id(identity, &call)
+            }
             (Request::AddPartitions { .. }, Ok(CoordinatorResponse::Partitions(results))) => {
                 self.handle_add_partitions(results, call);
             }
@@ -71,7 +73,11 @@ impl TransactionManager {
         call.complete(Ok(()));
     }
 
-    fn handle_add_partitions(&mut self, results: Vec<(TopicPartition, ErrorCode)>, call: Arc<TransactionalCall>) {
+    fn handle_add_partitions(
+        &mut self,
+        results: Vec<(TopicPartition, ErrorCode)>,
+        call: Arc<TransactionalCall>,
+    ) {
         let partitions: Vec<TopicPartition> = results.iter().map(|(key, _)| key.clone()).collect();
         let request = Request::AddPartitions { partitions };
         let failures = || results.iter().filter(|(_, code)| code.is_error());
@@ -182,7 +188,11 @@ impl TransactionManager {
             }
         }
         let is_fatal = self.state == TransactionState::FatalError;
-        call.complete(Err(if is_fatal { producer_failed(error) } else { transaction_failed(error) }));
+        call.complete(Err(if is_fatal {
+            producer_failed(error)
+        } else {
+            transaction_failed(error)
+        }));
     }
 
     fn retry(&mut self, request: Request, call: Arc<TransactionalCall>, error: Error) {

@@ -3,7 +3,7 @@
 mod seeds;
 
 use super::*;
-use crate::transactions::request::{CoordinatorResponse, CompletedRequest};
+use crate::transactions::request::{CompletedRequest, CoordinatorResponse};
 
 const FIRST: ProducerIdentity = ProducerIdentity { producer_id: 7, epoch: 0 };
 const SECOND: ProducerIdentity = ProducerIdentity { producer_id: 7, epoch: 1 };
@@ -129,15 +129,22 @@ fn offsets_are_added_before_they_are_committed_up_to_transaction_version_1() {
         .manager
         .send_offsets(&offsets, &group)
         .expect("the transaction state allows the call");
-    assert!(matches!(fixture.respond(Ok(CoordinatorResponse::OffsetsAdded)), Request::AddOffsets { .. }));
+    assert!(matches!(
+        fixture.respond(Ok(CoordinatorResponse::OffsetsAdded)),
+        Request::AddOffsets { .. }
+    ));
     let loading = ErrorCode::CoordinatorLoadInProgress;
     fixture.respond(Ok(CoordinatorResponse::Partitions(vec![(key(0), loading)])));
     assert!(sent.result().is_none(), "the request should be retried");
-    let request = fixture.respond(Ok(CoordinatorResponse::Partitions(vec![(key(0), ErrorCode::None)])));
+    let request =
+        fixture.respond(Ok(CoordinatorResponse::Partitions(vec![(key(0), ErrorCode::None)])));
     assert!(matches!(request, Request::CommitOffsets { .. }));
     assert!(sent.result().expect("the result is available").is_ok());
     fixture.manager.commit().expect("the transaction state allows the call");
-    assert_eq!(fixture.respond(Ok(CoordinatorResponse::Ended(None))), Request::End { committed: true });
+    assert_eq!(
+        fixture.respond(Ok(CoordinatorResponse::Ended(None))),
+        Request::End { committed: true }
+    );
 }
 
 #[test]
@@ -323,10 +330,17 @@ fn failed_records_make_the_transaction_abortable() {
 
         let abort = fixture.manager.abort().expect("the transaction state allows the call");
         let next = Some(SECOND).filter(|_| version == 2);
-        assert_eq!(fixture.respond(Ok(CoordinatorResponse::Ended(next))), Request::End { committed: false });
+        assert_eq!(
+            fixture.respond(Ok(CoordinatorResponse::Ended(next))),
+            Request::End { committed: false }
+        );
         if version == 1 {
             let request = fixture.respond(Ok(CoordinatorResponse::ProducerId(SECOND)));
-            assert_eq!(request, Request::InitProducerId { current: Some(FIRST) }, "sequences have a gap");
+            assert_eq!(
+                request,
+                Request::InitProducerId { current: Some(FIRST) },
+                "sequences have a gap"
+            );
         }
         assert!(abort.result().expect("the result is available").is_ok());
         assert_eq!(fixture.manager.identity(), Some(SECOND));

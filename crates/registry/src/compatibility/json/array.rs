@@ -54,8 +54,20 @@ impl<'a> Comparison<'a> {
             _ => {}
         }
         // The `contains` schema is not compared, only the number of items that must match it.
-        limit(old.max_contains, new.max_contains, &changes::MAX_CONTAINS, "/maxContains", differences);
-        limit(old.min_contains, new.min_contains, &changes::MIN_CONTAINS, "/minContains", differences);
+        limit(
+            old.max_contains,
+            new.max_contains,
+            &changes::MAX_CONTAINS,
+            "/maxContains",
+            differences,
+        );
+        limit(
+            old.min_contains,
+            new.min_contains,
+            &changes::MIN_CONTAINS,
+            "/minContains",
+            differences,
+        );
     }
 
     fn item_added(

@@ -54,7 +54,12 @@ impl<'a> Comparison<'a> {
         for (index, partner) in partners.iter().enumerate() {
             if let Some(partner) = partner {
                 let path = format!("/{}/{index}", old_criterion.keyword());
-                self.compare_nested(&path, original.at(old[index]), update.at(new[*partner]), differences);
+                self.compare_nested(
+                    &path,
+                    original.at(old[index]),
+                    update.at(new[*partner]),
+                    differences,
+                );
             }
         }
         if partners.iter().flatten().count() < old.len().min(new.len()) {

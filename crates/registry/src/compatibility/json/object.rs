@@ -34,8 +34,12 @@ impl<'a> Comparison<'a> {
                     );
                     required(name, old, update.0, new, *new_property, differences);
                 }
-                (None, Some(property)) => self.added(name, *property, original, update, differences),
-                (Some(property), None) => self.removed(name, *property, original, update, differences),
+                (None, Some(property)) => {
+                    self.added(name, *property, original, update, differences)
+                }
+                (Some(property), None) => {
+                    self.removed(name, *property, original, update, differences)
+                }
                 (None, None) => {}
             }
         }
@@ -149,7 +153,12 @@ impl<'a> Comparison<'a> {
         differences.add(change, path);
     }
 
-    fn additional(&mut self, original: Object<'a>, update: Object<'a>, differences: &mut Differences) {
+    fn additional(
+        &mut self,
+        original: Object<'a>,
+        update: Object<'a>,
+        differences: &mut Differences,
+    ) {
         const PATH: &str = "/additionalProperties";
         match (original.1.additional, update.1.additional) {
             (Rest::Allowed, Rest::Allowed) | (Rest::Denied, Rest::Denied) => {}
@@ -167,7 +176,12 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    fn dependencies(&mut self, original: Object<'a>, update: Object<'a>, differences: &mut Differences) {
+    fn dependencies(
+        &mut self,
+        original: Object<'a>,
+        update: Object<'a>,
+        differences: &mut Differences,
+    ) {
         let old = &original.1.dependencies;
         let new = &update.1.dependencies;
         for name in keys(&old.members, &new.members) {

@@ -47,7 +47,8 @@ pub const FIELD_NUMERIC_LABEL_CHANGED: Change = incompatible(
     "FIELD_NUMERIC_LABEL_CHANGED",
     "The label of a numeric field at path '{path}' in the {reader} schema does not match its label in the {writer} schema",
 );
-pub const FIELD_STRING_OR_BYTES_LABEL_CHANGED: Change = compatible("FIELD_STRING_OR_BYTES_LABEL_CHANGED");
+pub const FIELD_STRING_OR_BYTES_LABEL_CHANGED: Change =
+    compatible("FIELD_STRING_OR_BYTES_LABEL_CHANGED");
 pub const REQUIRED_FIELD_ADDED: Change = incompatible(
     "REQUIRED_FIELD_ADDED",
     "A required field at path '{path}' in the {reader} schema is missing in the {writer} schema",

@@ -119,7 +119,10 @@ impl<'s> Comparison<'s> {
         path: &str,
         differences: &mut Differences,
     ) {
-        let shapes = (Shape::resolve(old, self.names.0, &at.old), Shape::resolve(new, self.names.1, &at.new));
+        let shapes = (
+            Shape::resolve(old, self.names.0, &at.old),
+            Shape::resolve(new, self.names.1, &at.new),
+        );
         match shapes {
             (Shape::Scalar(old_kind), Shape::Scalar(new_kind)) => {
                 // A field without a label is compatible with every label.
@@ -219,7 +222,12 @@ impl<'s> Comparison<'s> {
 }
 
 /// Reports a oneof containing fields that could previously be set together.
-fn check_moved_to_oneof(numbers: &[i32], old: &Members<'_>, path: &str, differences: &mut Differences) {
+fn check_moved_to_oneof(
+    numbers: &[i32],
+    old: &Members<'_>,
+    path: &str,
+    differences: &mut Differences,
+) {
     let mut origins = BTreeSet::new();
     let mut from_top_level = 0;
     for number in numbers {

@@ -202,11 +202,7 @@ impl Parser {
     /// not have been declared.
     fn declare(&mut self, full_name: &str) -> Result<TypeId, InvalidSchema> {
         let id = self.reserve_slot(full_name);
-        if self.declared.insert(id) {
-            Ok(id)
-        } else {
-            fail(format!("Can't redefine: {full_name}"))
-        }
+        if self.declared.insert(id) { Ok(id) } else { fail(format!("Can't redefine: {full_name}")) }
     }
 
     fn reserve_slot(&mut self, full_name: &str) -> TypeId {
@@ -293,9 +289,7 @@ impl Parser {
         match name.chars().next() {
             None => fail("Empty name"),
             _ if !self.checks_names => Ok(()),
-            Some(first) if !is_letter(first) => {
-                fail(format!("Illegal initial character: {name}"))
-            }
+            Some(first) if !is_letter(first) => fail(format!("Illegal initial character: {name}")),
             _ if !name.chars().all(|other| is_letter(other) || other.is_numeric()) => {
                 fail(format!("Illegal character in: {name}"))
             }

@@ -64,7 +64,8 @@ impl ProtobufSchema {
         else {
             return Vec::new();
         };
-        let params = meta(&field.options, FIELD_META).into_iter().filter(|(name, _)| name == PARAMS);
+        let params =
+            meta(&field.options, FIELD_META).into_iter().filter(|(name, _)| name == PARAMS);
         let entries = params.flat_map(|(_, value)| match value {
             Value::List(items) => items,
             one => vec![one],

@@ -171,7 +171,7 @@ const FILES: [(&str, &str); 20] = [
 
 #[cfg(test)]
 mod tests {
-    use super::{FILES, BUNDLED_FILES, sources};
+    use super::{BUNDLED_FILES, FILES, sources};
     use crate::schema::protobuf::ProtobufSchema;
 
     #[test]

@@ -65,8 +65,11 @@ async fn empty_disk_serves_nothing_until_it_has_all_and_then_reports_its_recover
     assert_eq!(next.partition.isr_proposal(), None);
     next.partition.serving_unblocked().await;
     assert_eq!(next.high_watermark(), 3);
-    let former_end =
-        next.partition.epoch_end(None, LeaderEpoch(0)).expect("the leader should be serving").expect("a known epoch");
+    let former_end = next
+        .partition
+        .epoch_end(None, LeaderEpoch(0))
+        .expect("the leader should be serving")
+        .expect("a known epoch");
     assert_eq!(former_end.end_offset, 3);
     let (_, proposal) = next.fixture.partitions().take_isr_proposals().pop().expect("a report");
     let partition_epoch = proposal.partition_epoch.next();

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::wait_until;
 use crate::fixture::{BROKER, append, batch, config, follow};
-use crate::{WakeCondition, Waiter};
+use crate::{Waiter, WakeCondition};
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_acknowledged_or_read_before_the_store_has_it() {
@@ -62,7 +62,8 @@ async fn uploads_respect_their_interval() {
         sleep(Duration::from_millis(1)).await;
     }
     wait_until(|| host.high_watermark() == 100).await;
-    let counts = host.fixture.partitions().log_store_report().expect("object storage is configured").counts;
+    let counts =
+        host.fixture.partitions().log_store_report().expect("object storage is configured").counts;
     assert!((1..=12).contains(&counts.uploads), "{counts:?}");
 }
 
@@ -103,7 +104,11 @@ async fn switch_off_releases_waiters_with_the_next_epoch_and_needs_no_store() {
     let appended = host.append();
     host.fixture.apply([config("t", DISKLESS_ENABLE, Some("false"))]);
     sleep(OUTAGE / 4).await;
-    assert_eq!(host.partition.is_acknowledged(&appended, -1), Ok(false), "the claim is still valid");
+    assert_eq!(
+        host.partition.is_acknowledged(&appended, -1),
+        Ok(false),
+        "the claim is still valid"
+    );
     host.switch_off();
     assert_eq!(host.partition.is_acknowledged(&appended, -1), Ok(true));
     let host = host.restart().await;

@@ -5,10 +5,10 @@
 //! - `journal`: acknowledgments, and enabling and disabling diskless mode
 //! - `failover`: failover and fencing
 //! - `failures`: missing objects, deferred deletions and the job monitor
+mod failover;
 mod failures;
 mod journal;
 mod snapshots;
-mod take_over;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,7 +119,8 @@ impl Host {
     }
 
     fn report(&self) -> StoredTopicReport {
-        let report = self.fixture.partitions().log_store_report().expect("object storage is configured");
+        let report =
+            self.fixture.partitions().log_store_report().expect("object storage is configured");
         report.by_topic.get("t").copied().unwrap_or_default()
     }
 

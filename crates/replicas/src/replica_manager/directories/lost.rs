@@ -74,7 +74,9 @@ impl ReplicaManager {
             return false;
         }
         let name = TopicPartition::new(&*topic.name, index);
-        if self.has_log(&name, topic.id, known) || self.candidate_directories(&name, known).is_empty() {
+        if self.has_log(&name, topic.id, known)
+            || self.candidate_directories(&name, known).is_empty()
+        {
             return false;
         }
         // A replica outside those sets can win only an unclean election, which should prefer any

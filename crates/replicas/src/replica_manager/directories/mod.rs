@@ -9,9 +9,9 @@
 //! - `lost`: replicas whose log has been lost
 mod assignments;
 mod failure;
-mod listed;
 mod lost;
 mod placement;
+mod queries;
 mod states;
 
 pub use assignments::assignment_request;

@@ -64,7 +64,12 @@ impl DirectoryStates {
             logs: AtomicUsize::new(0),
         };
         let (events, waiting) = channel();
-        Self { disk, states: paths.map(state).collect(), events, waiting: Mutex::new(Some(waiting)) }
+        Self {
+            disk,
+            states: paths.map(state).collect(),
+            events,
+            waiting: Mutex::new(Some(waiting)),
+        }
     }
 
     /// Takes the event receiver. Returns `None` if it has already been taken.
@@ -84,7 +89,8 @@ impl DirectoryStates {
     /// Reports a storage error. The directory goes offline if its disk is the cause.
     pub(crate) fn report(&self, directory: usize, error: &Error) {
         // A log that has moved may still hit an error on its old disk.
-        let directory = error.path().and_then(|path| self.directory_containing(path)).unwrap_or(directory);
+        let directory =
+            error.path().and_then(|path| self.directory_containing(path)).unwrap_or(directory);
         if error.is_disk_failure() || (error.is_path_error() && self.is_gone(directory)) {
             self.fail(directory, error);
         }
@@ -207,7 +213,10 @@ mod tests {
         assert!(!states.is_offline(0), "the directory still exists");
         states.report(1, &error("/a/t-0/0.log", 5));
         states.report(0, &error("/a/t-0/0.log", 5));
-        assert!(states.is_offline(0) && !states.is_offline(1), "the error's path determines which directory goes offline");
+        assert!(
+            states.is_offline(0) && !states.is_offline(1),
+            "the error's path determines which directory goes offline"
+        );
         states.report(1, &error("/b/t-0/0.log", 2));
         assert!(states.is_offline(0) && states.is_offline(1), "there is no /b");
         assert_eq!(states.offline_count(), 2);

@@ -68,7 +68,11 @@ impl Moves {
         state.is_stopped
     }
 
-    pub(in crate::replica_manager) fn add_leftovers(&self, directory: usize, futures: Vec<FutureLog>) {
+    pub(in crate::replica_manager) fn add_leftovers(
+        &self,
+        directory: usize,
+        futures: Vec<FutureLog>,
+    ) {
         let mut state = self.state.lock();
         let futures = futures.into_iter().map(|each| (each.partition.clone(), (directory, each)));
         state.leftovers.extend(futures);
@@ -242,7 +246,8 @@ impl ReplicaManager {
             return None;
         }
         let log_directory = &self.directories[directory].log_directory;
-        let opened = self.open_future_log(directory, &future, topic_id, config, now_ms).transpose()?;
+        let opened =
+            self.open_future_log(directory, &future, topic_id, config, now_ms).transpose()?;
         let adopted = opened.and_then(|log| log_directory.promote(log, now_ms));
         adopted.map_or_else(
             |error| {
@@ -288,7 +293,11 @@ impl ReplicaManager {
     }
 
     /// Removes a replica's future log left by the previous process, if any.
-    pub(in crate::replica_manager) fn remove_leftover_future_log(&self, name: &TopicPartition, now_ms: i64) {
+    pub(in crate::replica_manager) fn remove_leftover_future_log(
+        &self,
+        name: &TopicPartition,
+        now_ms: i64,
+    ) {
         if let Some((directory, future)) = self.moves.take_leftover(name) {
             self.remove_future_log(directory, &future, now_ms);
         }

@@ -17,7 +17,7 @@ use ottla_world::Clock;
 use parking_lot::Mutex;
 
 use crate::cleaner::Throttle;
-use crate::partition::{CleaningGuard, CopyOutcome, CopyError, Partition, PromoteOutcome};
+use crate::partition::{CleaningGuard, CopyError, CopyOutcome, Partition, PromoteOutcome};
 use crate::replica_manager::ReplicaManager;
 
 /// Number of bytes copied per step.
@@ -124,8 +124,14 @@ impl Shared {
     }
 
     /// Fills the future log and promotes it.
-    fn fill(&self, partition: &Partition, cleaning_guard: &CleaningGuard<'_>) -> Result<(), CopyError> {
-        while !cleaning_guard.is_cancelled() && !self.partitions.moves.is_stopped_within(Duration::ZERO) {
+    fn fill(
+        &self,
+        partition: &Partition,
+        cleaning_guard: &CleaningGuard<'_>,
+    ) -> Result<(), CopyError> {
+        while !cleaning_guard.is_cancelled()
+            && !self.partitions.moves.is_stopped_within(Duration::ZERO)
+        {
             let now_ms = self.clock.now_ms();
             match partition.copy_chunk(STEP_BYTES, now_ms)? {
                 CopyOutcome::Cancelled => return Ok(()),
@@ -160,7 +166,10 @@ impl Shared {
             while self.clock.monotonic_time() < until {
                 let is_changed = self.bytes_per_second_max.load(Ordering::Relaxed) != limit;
                 let left = until.duration_since(self.clock.monotonic_time()).min(CHECK_INTERVAL);
-                if is_changed || cleaning_guard.is_cancelled() || self.partitions.moves.is_stopped_within(left) {
+                if is_changed
+                    || cleaning_guard.is_cancelled()
+                    || self.partitions.moves.is_stopped_within(left)
+                {
                     return;
                 }
             }

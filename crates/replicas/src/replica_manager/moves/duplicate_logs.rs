@@ -34,7 +34,8 @@ pub(in crate::replica_manager) fn resolve_duplicates(
         let inspect = |holder: usize| -> Result<DuplicateLog, LoadError> {
             Ok((holder, directories[holder].log_directory.read_contents(&name)?))
         };
-        let found: Vec<DuplicateLog> = holders.into_iter().map(inspect).collect::<Result<_, _>>()?;
+        let found: Vec<DuplicateLog> =
+            holders.into_iter().map(inspect).collect::<Result<_, _>>()?;
         let Some(kept) = choose(directories, &found, known(&name)) else {
             let path = directories[found[1].0].log_directory.path().join(name.to_string());
             return Err(LoadError::DuplicateLog { path });
@@ -67,7 +68,8 @@ fn choose(
     let belongs_to_topic = |contents: &LogContents| {
         contents.topic_id.is_none_or(|id| known.is_none_or(|known| known.topic_id == id))
     };
-    let has_records = |(_, contents): &&DuplicateLog| contents.has_records && belongs_to_topic(contents);
+    let has_records =
+        |(_, contents): &&DuplicateLog| contents.has_records && belongs_to_topic(contents);
     let with_records: Vec<usize> = found.iter().filter(has_records).map(|found| found.0).collect();
     let is_named =
         |holder: &usize| known.is_some_and(|known| known.directory == directories[*holder].id);

@@ -86,7 +86,8 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert_eq!(fixture.subdirectories("/b"), ["t-0"]);
     let left = fixture.subdirectories("/a");
     assert!(left.len() == 1 && left[0].ends_with("-delete"), "{left:?}");
-    let assignments = fixture.partitions().next_assignments().expect("the log is in a different directory");
+    let assignments =
+        fixture.partitions().next_assignments().expect("the log is in a different directory");
     assert_eq!(assignments[0].id, fixture.partitions().directory_ids()[1]);
     // Appends continue at the same offset.
     let appended = partition.append(batch(&["more"]), append(1)).expect("appended");

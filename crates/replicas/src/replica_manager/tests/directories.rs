@@ -164,7 +164,10 @@ async fn replica_whose_directory_comes_back_is_reported_with_it() {
     let mut before = fixture(&["/a", "/b"]);
     let topic_id = before.create_replicated("t", 2, &[], &[BROKER, 2], &[BROKER]);
     assert_eq!(directories(&before, "t", 2), [0, 1]);
-    before.partition("t", 1).append(batch(&["kept"]), append(1)).expect("the replica should be the leader");
+    before
+        .partition("t", 1)
+        .append(batch(&["kept"]), append(1))
+        .expect("the replica should be the leader");
     let lost = PartitionChangeRecord {
         topic_id,
         partition_id: 1,

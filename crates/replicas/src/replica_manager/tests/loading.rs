@@ -70,7 +70,11 @@ async fn partitions_have_no_leader_until_their_log_is_open() {
     let mut fixture = Fixture::loading_on(disk, clock, image);
     assert_eq!(error_code(&fixture, "a"), Some(ErrorCode::NotLeaderOrFollower));
     assert_eq!(error_code(&fixture, "missing"), Some(ErrorCode::UnknownTopicOrPartition));
-    assert_eq!(fixture.partitions().offline_count(), 0, "a loading log should not count as offline");
+    assert_eq!(
+        fixture.partitions().offline_count(),
+        0,
+        "a loading log should not count as offline"
+    );
     let remaining = |fixture: &Fixture| {
         fixture.partitions().loading_progress().map(|each| each.remaining_logs).collect::<Vec<_>>()
     };
@@ -82,7 +86,10 @@ async fn partitions_have_no_leader_until_their_log_is_open() {
     for topic in ["a", "b"] {
         let offsets = fixture.partition(topic, 0).log_offsets().expect("online");
         assert_eq!((offsets.log_start, offsets.high_watermark, offsets.log_end), (1, 2, 2));
-        fixture.partition(topic, 0).append(batch(&["z"]), append(1)).expect("the replica should be the leader");
+        fixture
+            .partition(topic, 0)
+            .append(batch(&["z"]), append(1))
+            .expect("the replica should be the leader");
     }
     assert_eq!(remaining(&fixture), [0]);
 }

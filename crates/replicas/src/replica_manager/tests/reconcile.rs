@@ -73,7 +73,10 @@ async fn reassigned_replicas_are_deleted() {
 async fn topic_recreated_during_downtime_gets_a_new_log() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    fixture.partition("a", 0).append(batch(&["old"]), append(1)).expect("the replica should be the leader");
+    fixture
+        .partition("a", 0)
+        .append(batch(&["old"]), append(1))
+        .expect("the replica should be the leader");
     fixture.partitions().shutdown(BrokerEpoch(5), START_MS);
     let Fixture { disk, clock, broker, .. } = fixture;
     drop(broker);
@@ -196,7 +199,11 @@ async fn full_disks_stop_appends_until_there_is_space() {
         let failure = partition.append(batch(&["w"]), append(1)).expect_err("a full disk");
         assert_eq!(failure.code, ErrorCode::KafkaStorageError);
     }
-    assert_eq!(partition.log_offsets().map(|offsets| offsets.log_end), Ok(3), "reads should still work");
+    assert_eq!(
+        partition.log_offsets().map(|offsets| offsets.log_end),
+        Ok(3),
+        "reads should still work"
+    );
     assert_eq!(fixture.partitions().offline_count(), 0);
     fixture.partitions().resume_full_logs(START_MS);
     partition.append(batch(&["w"]), append(1)).expect_err("nothing was deleted");
@@ -205,9 +212,12 @@ async fn full_disks_stop_appends_until_there_is_space() {
     let deletion = partition.delete_records(2).expect("deleting records needs no free space");
     assert_eq!(deletion.low_watermark, 2);
     fixture.disk.set_faults(Faults::default());
-    partition.append(batch(&["w"]), append(1)).expect_err("appends should fail until the next attempt to resume");
+    partition
+        .append(batch(&["w"]), append(1))
+        .expect_err("appends should fail until the next attempt to resume");
     fixture.partitions().resume_full_logs(START_MS);
-    let appended = partition.append(batch(&["w"]), append(1)).expect("space should be available again");
+    let appended =
+        partition.append(batch(&["w"]), append(1)).expect("space should be available again");
     assert_eq!(appended.base_offset, 3);
 }
 
@@ -232,7 +242,10 @@ async fn logs_are_created_once_the_disk_has_space() {
     fixture.disk.set_faults(Faults::default());
     let created = fixture.partitions().create_missing(START_MS);
     assert_eq!(created, [TopicPartition::new("b", 0)]);
-    fixture.partition("b", 0).append(batch(&["x"]), append(1)).expect("the partition should be available");
+    fixture
+        .partition("b", 0)
+        .append(batch(&["x"]), append(1))
+        .expect("the partition should be available");
     assert_eq!(fixture.partitions().create_missing(START_MS), []);
     assert_eq!(fixture.partitions().offline_count(), 0);
 }

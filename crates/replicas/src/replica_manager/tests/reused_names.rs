@@ -137,7 +137,10 @@ async fn log_with_a_corrupt_topic_id_is_not_adopted_by_a_later_topic() {
         }
         damage_topic_id(&fixture);
         let fixture = restarted(fixture, &["/a"], Some(recreated_image()));
-        assert!(fixture.subdirectories("/a").iter().any(|name| name.ends_with("-stray")), "{is_clean}");
+        assert!(
+            fixture.subdirectories("/a").iter().any(|name| name.ends_with("-stray")),
+            "{is_clean}"
+        );
         assert_new_record_survives_a_kill(fixture);
     }
 }
@@ -170,7 +173,10 @@ async fn move_removes_old_offsets_from_its_destination() {
     fixture.create("t", 1, &[]);
     assert_eq!(fixture.partition("t", 0).directory(), 1);
     let name = TopicPartition::new("t", 0);
-    fixture.partitions().move_to(&name, "/a", &fixture.image, START_MS).expect("the move should start");
+    fixture
+        .partitions()
+        .move_to(&name, "/a", &fixture.image, START_MS)
+        .expect("the move should start");
     assert!(stale_checkpoints(&fixture).is_empty());
 }
 

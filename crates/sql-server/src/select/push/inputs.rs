@@ -12,7 +12,7 @@ use ottla_sql::engine::{ClientQuery, InputTopic};
 use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
-use crate::error::{BAD_REQUEST, ApiError};
+use crate::error::{ApiError, BAD_REQUEST};
 use crate::select::partitions_of;
 use crate::server::Server;
 

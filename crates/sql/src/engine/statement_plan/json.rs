@@ -10,7 +10,7 @@ use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
 use crate::parser::syntax::SourceKind;
-use crate::schemas::{SchemaRestrictions, RegisteredSchema};
+use crate::schemas::{RegisteredSchema, SchemaRestrictions};
 use crate::time::UTC;
 use crate::types::{Column, ColumnRole, SqlType};
 
@@ -142,7 +142,10 @@ fn schemas_json(schemas: &PlannedSchemas) -> Json {
 
 fn schemas_from_json(json: &Json) -> DecodeResult<PlannedSchemas> {
     let dependency = |json: &Json| {
-        Ok::<_, String>(Dependency { name: string_member(json, "name")?, schema: string_member(json, "schema")? })
+        Ok::<_, String>(Dependency {
+            name: string_member(json, "name")?,
+            schema: string_member(json, "schema")?,
+        })
     };
     let schema = |json: &Json| {
         let kind = string_member(json, "schemaType")?;
@@ -171,7 +174,8 @@ fn schemas_from_json(json: &Json) -> DecodeResult<PlannedSchemas> {
 }
 
 fn source_json(source: &Source) -> Json {
-    let TopicFormat { topic, key, value, is_key_unwrapped, is_value_unwrapped, window } = &source.format;
+    let TopicFormat { topic, key, value, is_key_unwrapped, is_value_unwrapped, window } =
+        &source.format;
     let mut members = vec![
         ("name", text(&source.name)),
         ("type", text(source.kind.name())),
@@ -246,7 +250,8 @@ fn format_json(format: &Format) -> Json {
 }
 
 fn format_from_json(json: &Json) -> DecodeResult<Format> {
-    let kind = FormatKind::from_name(&string_member(json, "format")?).map_err(|error| error.message)?;
+    let kind =
+        FormatKind::from_name(&string_member(json, "format")?).map_err(|error| error.message)?;
     Ok(Format { kind, properties: string_map(json.get("properties")) })
 }
 
@@ -272,7 +277,11 @@ fn column_from_json(json: &Json) -> DecodeResult<Column> {
         }
         Some(other) => return Err(format!("Unknown column role: {other}")),
     };
-    Ok(Column { name: string_member(json, "name")?, kind: type_from_json(member(json, "type")?)?, role })
+    Ok(Column {
+        name: string_member(json, "name")?,
+        kind: type_from_json(member(json, "type")?)?,
+        role,
+    })
 }
 
 /// Serializes a simple type as its name, and a parameterized type as an object that maps the name

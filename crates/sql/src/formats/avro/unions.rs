@@ -41,7 +41,11 @@ impl Resolution {
 }
 
 /// Resolves a writer schema against the key or value columns.
-pub fn resolve(schema: &AvroSchema, columns: &[Field], is_unwrapped: bool) -> Option<Arc<Resolution>> {
+pub fn resolve(
+    schema: &AvroSchema,
+    columns: &[Field],
+    is_unwrapped: bool,
+) -> Option<Arc<Resolution>> {
     let mut resolver = Resolver { schema, resolved: HashMap::new(), fitting: HashMap::new() };
     match columns {
         [(_, column)] if is_unwrapped => resolver.resolve(schema.root(), column),

@@ -14,7 +14,7 @@ use protox::prost_reflect::{
 
 use super::super::registered::{decimal, member};
 use super::oneof::{StructNames, oneofs};
-use super::{COLLECTION, LIST_VALUE, CodecResult};
+use super::{COLLECTION, CodecResult, LIST_VALUE};
 use crate::datum::Datum;
 use crate::time::DAY;
 

@@ -1,8 +1,8 @@
 //! Runs cases through the REST API of an in-process server, node and schema registry.
 
-mod answers;
 mod cluster;
 mod protobuf;
+mod responses;
 mod run;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

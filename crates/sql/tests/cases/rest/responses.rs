@@ -10,7 +10,8 @@ pub fn matches(actual: &Json, expected: &Json) -> bool {
     match (actual, expected) {
         (Json::Number(left), Json::Number(right)) => number(left) == number(right),
         (Json::Array(left), Json::Array(right)) => {
-            left.len() == right.len() && left.iter().zip(right).all(|(left, right)| matches(left, right))
+            left.len() == right.len()
+                && left.iter().zip(right).all(|(left, right)| matches(left, right))
         }
         (Json::Object(_), Json::Object(members)) => {
             members.iter().all(|(name, expected)| match name.split_once("|starts_with") {
@@ -41,7 +42,8 @@ pub fn check_rows(actual: &[Json], expected: &[Json], is_ordered: bool) -> Resul
     }
     if is_ordered {
         let invalid = actual.iter().zip(expected).find(|(first, second)| !matches(first, second));
-        return invalid.map_or(Ok(()), |(first, second)| Err(format!("{first} instead of {second}")));
+        return invalid
+            .map_or(Ok(()), |(first, second)| Err(format!("{first} instead of {second}")));
     }
     let mut left: Vec<&Json> = actual.iter().collect();
     for target in expected {

@@ -11,9 +11,9 @@ use ottla_client::{Consumer, ConsumerConfig, ProducerRecord, RecordHeader, Topic
 use ottla_sql::Engine;
 use ottla_sql::json::Json;
 
-use super::responses::{check_rows, matches};
 use super::cluster::{Cluster, Server};
 use super::protobuf;
+use super::responses::{check_rows, matches};
 use crate::case::Case;
 use crate::compare::check_record;
 use crate::records::{Record, record};
@@ -166,7 +166,8 @@ impl<'c> Run<'c> {
                 let subject = format!("{}-{part}", self.topic(string_member(topic, "name")));
                 let kind = kind(string_member(topic, &format!("{part}Format")));
                 let mut id = String::new();
-                if let Some(expected) = topic.get(&format!("{part}SchemaId")).and_then(Json::as_i64) {
+                if let Some(expected) = topic.get(&format!("{part}SchemaId")).and_then(Json::as_i64)
+                {
                     send(
                         Method::PUT,
                         format!("/mode/{subject}"),
@@ -212,7 +213,11 @@ impl<'c> Run<'c> {
             let body = self.body("ksql", "streamsProperties", &before.join("\n"));
             let (status, text) = self.cluster.post(self.server, "/ksql", OBJECTS, body);
             if status != 200 {
-                return self.check_rejection(status, &text, before.last().map_or("", String::as_str));
+                return self.check_rejection(
+                    status,
+                    &text,
+                    before.last().map_or("", String::as_str),
+                );
             }
             responses.extend(Json::parse_exact(&text)?.elements().iter().cloned());
         }
@@ -331,7 +336,8 @@ impl<'c> Run<'c> {
         let body = self.body("ksql", "streamsProperties", query);
         std::thread::scope(|scope| {
             let request = scope.spawn(|| self.cluster.post(self.server, "/query", OBJECTS, body));
-            let is_ready = || self.server.sql.client_query_count() > 0 && self.server.sql.is_running();
+            let is_ready =
+                || self.server.sql.client_query_count() > 0 && self.server.sql.is_running();
             while !request.is_finished() && !is_ready() {
                 std::thread::park_timeout(POLL_INTERVAL);
             }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_sim::{SimRng, SeedGuard, seeds};
+use ottla_sim::{SeedGuard, SimRng, seeds};
 
 use super::super::*;
 use crate::task::TaskId;
@@ -99,7 +99,9 @@ impl Group {
         for member in &mut self.members {
             let process = member.subscription.process_id;
             member.subscription.task_offset_sums.retain(|task, _| {
-                let mut users = used.iter().filter(|(one, other_task, _)| (one, other_task) == (&process, task));
+                let mut users = used
+                    .iter()
+                    .filter(|(one, other_task, _)| (one, other_task) == (&process, task));
                 users.next().is_none_or(|(_, _, id)| *id == member.id)
             });
         }
@@ -115,7 +117,10 @@ impl Group {
             let active =
                 assigned.info.tasks(&assigned.partitions).expect("as many tasks as partitions");
             for (task, partitions) in &active {
-                assert_eq!(*partitions, self.tasks.tasks[task].partitions, "{task} should get all of its partitions");
+                assert_eq!(
+                    *partitions, self.tasks.tasks[task].partitions,
+                    "{task} should get all of its partitions"
+                );
             }
             for key in &assigned.partitions {
                 assert!(read.insert(key, &member.id).is_none(), "{key:?} is assigned twice");
@@ -127,7 +132,10 @@ impl Group {
                 let is_new = copies.insert((member.subscription.process_id, *task));
                 // A task may change threads. The new thread waits until the old thread has revoked
                 // it.
-                assert!(is_new || assignment.needs_rebalance, "{task} runs twice in the same process");
+                assert!(
+                    is_new || assignment.needs_rebalance,
+                    "{task} runs twice in the same process"
+                );
             }
         }
     }

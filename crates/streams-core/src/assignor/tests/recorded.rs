@@ -127,8 +127,10 @@ fn replay(input: &str) -> String {
     let mut found = vec![format!("probing {}", assignment.needs_rebalance)];
     for (id, member) in assignment.members {
         let active = format_tasks(member.info.active_tasks);
-        found
-            .push(format!("member {id} {active} {}", format_tasks(member.info.standby_tasks.into_keys())));
+        found.push(format!(
+            "member {id} {active} {}",
+            format_tasks(member.info.standby_tasks.into_keys())
+        ));
     }
     found.sort_unstable();
     found.join("\n")

@@ -89,8 +89,7 @@ impl Cluster<'_> {
 
     /// Returns the next offset, unless the read failed or found nothing.
     async fn check_fetch(&mut self, index: usize, offset: i64) -> Option<i64> {
-        let isolation =
-            self.rng.pick(&[Isolation::HighWatermark, Isolation::TransactionCommitted]);
+        let isolation = self.rng.pick(&[Isolation::HighWatermark, Isolation::TransactionCommitted]);
         let (before, local_start) =
             self.node(index).log(|log| (log.offsets(), log.local_log_start_offset()));
         let read = self.node(index).read(offset, self.rng.pick(&[1, 300, 5000]), isolation).await;
@@ -129,7 +128,10 @@ impl Cluster<'_> {
         }
         // A checkpoint from before a truncation may put the high watermark within a batch.
         let is_due = expected.next().is_some_and(|batch| batch.header.next_offset() <= bound);
-        assert!(next.is_some() || !is_due, "broker {index} returned no records at offset {offset} in {before:?}");
+        assert!(
+            next.is_some() || !is_due,
+            "broker {index} returned no records at offset {offset} in {before:?}"
+        );
         next
     }
 
@@ -269,7 +271,10 @@ impl Cluster<'_> {
     async fn check_all_readable(&mut self, index: usize, end: i64) {
         let mut offset = self.node(index).log(|log| log.log_start_offset());
         while offset < end {
-            offset = self.check_fetch(index, offset).await.expect("reads should succeed once object storage has recovered");
+            offset = self
+                .check_fetch(index, offset)
+                .await
+                .expect("reads should succeed once object storage has recovered");
         }
         let leader = self.node(self.leader);
         let size = leader.log(|log| log.size()) as i64;

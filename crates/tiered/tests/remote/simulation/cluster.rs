@@ -247,8 +247,9 @@ impl<'a> Cluster<'a> {
         let disk = broker.node.disk.clone();
         let check_outcome = move |outcome| match outcome {
             Ok(())
-            | Err(Error::Cancelled | Error::Store(_) | Error::Metadata(_) | Error::NotCopied { .. }) => {
-            }
+            | Err(
+                Error::Cancelled | Error::Store(_) | Error::Metadata(_) | Error::NotCopied { .. },
+            ) => {}
             Err(error) => assert!(disk.is_stopped(), "{error}"),
         };
         broker.round = Some(tokio::spawn(async move {

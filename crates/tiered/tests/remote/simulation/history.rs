@@ -69,5 +69,7 @@ pub fn last_of(batches: &[Rc<Batch>], producer_id: i64) -> Option<&Rc<Batch>> {
 pub fn is_aborted(batches: &[Rc<Batch>], batch: &Batch) -> bool {
     let later = batches.iter().filter(|other| other.header.base_offset > batch.header.base_offset);
     let mut own = later.filter(|other| other.header.producer_id == batch.header.producer_id);
-    own.find(|other| other.header.is_control()).expect("a stable batch should have a transaction marker").is_abort
+    own.find(|other| other.header.is_control())
+        .expect("a stable batch should have a transaction marker")
+        .is_abort
 }

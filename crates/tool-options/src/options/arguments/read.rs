@@ -133,7 +133,9 @@ impl Command {
     ) -> EarlyExit {
         if self.mode == Mode::Ottla {
             let suggested = similar::most_similar(word, names);
-            let suggested = suggested.map(|suggested| format!(", did you mean {suggested}?")).unwrap_or_default();
+            let suggested = suggested
+                .map(|suggested| format!(", did you mean {suggested}?"))
+                .unwrap_or_default();
             return EarlyExit::usage_error(format!("{message}{suggested}"));
         }
         let mut exit = self.nested_usage_error(parents, message);
@@ -235,7 +237,8 @@ impl Command {
                 .rev()
                 .filter(move |known: &&Argument| known.section.is_some() == has_section)
         };
-        let mut ungrouped = in_section(false).chain(in_section(true)).filter(|known| !known.is_one_of);
+        let mut ungrouped =
+            in_section(false).chain(in_section(true)).filter(|known| !known.is_one_of);
         if let Some(missing) = ungrouped.find(missing) {
             return Err(format!("argument {} is required", missing.flags.join("/")));
         }
@@ -243,8 +246,11 @@ impl Command {
             return Err(format!("one of the arguments {} is required", missing.flags.join("/")));
         }
         let mut groups = self.groups.iter().enumerate().rev();
-        let is_missing = |index: usize| !specified.iter().any(|argument| argument.group == Some(index));
-        let Some((index, _)) = groups.find(|(index, group)| group.is_required && is_missing(*index)) else {
+        let is_missing =
+            |index: usize| !specified.iter().any(|argument| argument.group == Some(index));
+        let Some((index, _)) =
+            groups.find(|(index, group)| group.is_required && is_missing(*index))
+        else {
             return Ok(());
         };
         let members = self.arguments.iter().filter(|known| known.group == Some(index));
@@ -258,7 +264,11 @@ struct ParsedValues {
     consumed: usize,
 }
 
-fn take(argument: &Argument, joined: Option<String>, rest: &[String]) -> Result<ParsedValues, String> {
+fn take(
+    argument: &Argument,
+    joined: Option<String>,
+    rest: &[String],
+) -> Result<ParsedValues, String> {
     let expected = match argument.action {
         Action::Store | Action::Append => 1,
         Action::StoreMany => usize::MAX,
@@ -350,7 +360,8 @@ mod tests {
 
     #[test]
     fn completion_lists_subcommands_and_flags_and_never_runs() {
-        let listed = |line: &str| parse(Mode::Complete, line).expect_err("the tool should exit").out;
+        let listed =
+            |line: &str| parse(Mode::Complete, line).expect_err("the tool should exit").out;
         assert_eq!(
             listed("--help"),
             "list\n-h\n--help\n--bootstrap-server\n--bootstrap-controller\n"

@@ -7,7 +7,8 @@ use ottla_client::admin::Admin;
 use ottla_client::{Error, Uuid};
 use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::{
-    self, BrokerState, CORDONED, Drain, Placement, Plan, ReassignmentError, Step, format_names, throttle,
+    self, BrokerState, CORDONED, Drain, Placement, Plan, ReassignmentError, Step, format_names,
+    throttle,
 };
 use ottla_cluster_view::text::shell_quote;
 use ottla_cluster_view::timeouts::with_timeout;
@@ -65,10 +66,12 @@ pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), Ea
             "specify bytes per second, such as 50MB",
         )
     };
-    let rate =
-        arguments.value("throttle").map(|text| throttle::rate(text).ok_or_else(|| invalid_rate(text)));
+    let rate = arguments
+        .value("throttle")
+        .map(|text| throttle::rate(text).ok_or_else(|| invalid_rate(text)));
     let id = arguments.number("id").unwrap_or(-1);
-    let command = DrainCommand { admin, id, rate: rate.transpose()?, connection: connection(arguments) };
+    let command =
+        DrainCommand { admin, id, rate: rate.transpose()?, connection: connection(arguments) };
     let placement = Placement::read(admin).await.map_err(client_error)?;
     command.check_nothing_is_hidden(&placement).await?;
     if arguments.has("dry-run") {
@@ -88,7 +91,9 @@ pub(super) async fn warn_about_remaining_replicas(admin: &Admin, arguments: &Arg
     if admin.cluster().config().asks_controllers() {
         return;
     }
-    let Ok(placement) = with_timeout("Metadata", Placement::read_metadata(admin)).await else { return };
+    let Ok(placement) = with_timeout("Metadata", Placement::read_metadata(admin)).await else {
+        return;
+    };
     let mut topics: Vec<&str> = placement.on_broker(id).map(|(key, _)| &*key.topic).collect();
     let replicas = pluralize(topics.len(), "replica");
     topics.dedup();
@@ -114,7 +119,8 @@ impl DrainCommand<'_> {
     }
 
     fn print_plan(&self, placement: &Placement) -> Result<(), EarlyExit> {
-        let plan = Plan::drain(placement, self.id).map_err(|error| self.reassignment_error(&error))?;
+        let plan =
+            Plan::drain(placement, self.id).map_err(|error| self.reassignment_error(&error))?;
         for planned_move in &plan.moves {
             let size = bytes(planned_move.bytes);
             output::line(format_args!(
@@ -128,7 +134,11 @@ impl DrainCommand<'_> {
 
     /// Starts reassignments and reports their progress until the broker is empty. Returns the final
     /// placement.
-    async fn run_until_empty(&self, drain: &mut Drain, mut placement: Placement) -> Result<Placement, EarlyExit> {
+    async fn run_until_empty(
+        &self,
+        drain: &mut Drain,
+        mut placement: Placement,
+    ) -> Result<Placement, EarlyExit> {
         let mut printed = String::new();
         let mut printed_at = Instant::now();
         loop {
@@ -143,7 +153,9 @@ impl DrainCommand<'_> {
                 Ok(Step::Wait) => {}
                 Ok(Step::Start(plan)) => {
                     self.cordon(&placement).await?;
-                    moves::start(self.admin, &placement, &plan, self.rate).await.map_err(client_error)?;
+                    moves::start(self.admin, &placement, &plan, self.rate)
+                        .await
+                        .map_err(client_error)?;
                     self.announce(&placement, &plan, "Moving")?;
                 }
             }
@@ -162,7 +174,10 @@ impl DrainCommand<'_> {
     /// drain continues even if cordoning fails.
     async fn cordon(&self, placement: &Placement) -> Result<(), EarlyExit> {
         let id = self.id;
-        if placement.brokers.get(&id).is_none_or(|broker| !broker.is_responsive() || broker.is_cordoned())
+        if placement
+            .brokers
+            .get(&id)
+            .is_none_or(|broker| !broker.is_responsive() || broker.is_cordoned())
         {
             return Ok(());
         }
@@ -182,8 +197,11 @@ impl DrainCommand<'_> {
         if !plan.moves.is_empty() {
             let replicas = pluralize(plan.moves.len(), "replica");
             let size = bytes(plan.bytes());
-            let rate_text = self.rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
-            output::line(format_args!("{action} {replicas} with {size} off broker {id}{rate_text}."))?;
+            let rate_text =
+                self.rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
+            output::line(format_args!(
+                "{action} {replicas} with {size} off broker {id}{rate_text}."
+            ))?;
         }
         let leaving = placement.moving().filter(|(_, partition)| partition.removing.contains(&id));
         let lists = [
@@ -194,7 +212,11 @@ impl DrainCommand<'_> {
         for (title, names) in lists.iter().filter(|(_, names)| !names.is_empty()) {
             output::line(format_args!("{title}: {names}"))?;
         }
-        let losing_racks = plan.moves.iter().filter(|planned_move| planned_move.loses_rack).map(|planned_move| &planned_move.partition);
+        let losing_racks = plan
+            .moves
+            .iter()
+            .filter(|planned_move| planned_move.loses_rack)
+            .map(|planned_move| &planned_move.partition);
         let warnings = [
             (
                 "these partitions will span fewer racks, because no broker in another rack is \
@@ -300,7 +322,8 @@ impl DrainCommand<'_> {
 
     /// Returns the node's directory ID if it is a voter. The ID is zero in a static quorum.
     async fn voter_directory(&self) -> Option<Uuid> {
-        let quorum = with_timeout("DescribeQuorum", self.admin.describe_metadata_quorum()).await.ok()?;
+        let quorum =
+            with_timeout("DescribeQuorum", self.admin.describe_metadata_quorum()).await.ok()?;
         quorum.voters.iter().find(|voter| voter.id == self.id).map(|voter| voter.directory_id)
     }
 

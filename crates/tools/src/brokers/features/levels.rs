@@ -109,7 +109,10 @@ pub fn print_dependencies(requested: &[String]) -> Result<(), EarlyExit> {
         if feature == ELR_VERSION && level > 0 {
             output::line(format_args!("{feature}={level} requires:"))?;
             let name = ELR_MIN_METADATA_VERSION.name().unwrap_or_default();
-            output::line(format_args!("    {METADATA_VERSION}={} ({name})", ELR_MIN_METADATA_VERSION.0))?;
+            output::line(format_args!(
+                "    {METADATA_VERSION}={} ({name})",
+                ELR_MIN_METADATA_VERSION.0
+            ))?;
         } else {
             output::line(format_args!("{feature}={level} has no dependencies."))?;
         }
@@ -187,8 +190,9 @@ impl FeatureLevels {
 }
 
 fn parse_setting(setting: &str) -> Result<(&str, i16), EarlyExit> {
-    let reject =
-        |reason: String| EarlyExit::error(format!("Can't parse feature=level string {setting}: {reason}"));
+    let reject = |reason: String| {
+        EarlyExit::error(format!("Can't parse feature=level string {setting}: {reason}"))
+    };
     let (name, level) =
         setting.split_once('=').ok_or_else(|| reject("equals sign not found.".to_owned()))?;
     let level = level.trim();

@@ -183,7 +183,8 @@ mod tests {
             ),
         ];
         for (racks, replication_factor, expected) in cases {
-            let found = assign(&brokers(racks), expected.len(), replication_factor, &|_| 0).expect("placement should succeed");
+            let found = assign(&brokers(racks), expected.len(), replication_factor, &|_| 0)
+                .expect("placement should succeed");
             assert_eq!(found, expected, "{racks:?}");
         }
     }
@@ -197,7 +198,8 @@ mod tests {
                 state.set(state.get().wrapping_mul(6_364_136_223_846_793_005).wrapping_add(11));
                 (state.get() >> 33) % bound
             };
-            let found = assign(&brokers(&racks), 12, 3, &random_below).expect("placement should succeed");
+            let found =
+                assign(&brokers(&racks), 12, 3, &random_below).expect("placement should succeed");
             let mut leads = [0; 6];
             for replicas in &found {
                 let index = |id: &i32| usize::try_from(*id).expect("the value fits");
@@ -207,17 +209,24 @@ mod tests {
             }
             assert_eq!(leads, [2; 6], "seed {seed}: {found:?}");
             // With more replicas than racks, each replica is still on a different broker.
-            let found = assign(&brokers(&racks), 12, 5, &random_below).expect("placement should succeed");
+            let found =
+                assign(&brokers(&racks), 12, 5, &random_below).expect("placement should succeed");
             assert!(found.iter().all(|of| of.iter().collect::<BTreeSet<_>>().len() == 5));
         }
     }
 
     #[test]
     fn more_replicas_than_brokers_are_rejected() {
-        let errors = assign(&brokers(&[None]), 1, 2, &|_| 0).expect_err("one broker cannot host two replicas");
+        let errors = assign(&brokers(&[None]), 1, 2, &|_| 0)
+            .expect_err("one broker cannot host two replicas");
         let error_message = "The target replication factor of 2 cannot be reached because only 1 broker(s) are \
                     registered or some brokers have all their log directories cordoned.";
-        assert!(matches!(errors, ReassignCommandError::Failed(message) if message == error_message));
-        assert_eq!(assign(&brokers(&[None]), 2, 1, &|_| 0).expect("placement should succeed"), [[0], [0]]);
+        assert!(
+            matches!(errors, ReassignCommandError::Failed(message) if message == error_message)
+        );
+        assert_eq!(
+            assign(&brokers(&[None]), 2, 1, &|_| 0).expect("placement should succeed"),
+            [[0], [0]]
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! The `kafka-reassign-partitions.sh` options and their valid combinations.
 
-use ottla_tool_options::options::{Options, Parser, EarlyExit};
+use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
 
@@ -74,10 +74,9 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, EarlyExit> {
     let (required, optional) = action_options(action);
     options.require(required)?;
     let always = [action, "bootstrap-server", "command-config"];
-    let forbidden = options
-        .in_order(&ALL)
-        .into_iter()
-        .find(|(name, _)| ![&always[..], required, optional].iter().any(|names| names.contains(name)));
+    let forbidden = options.in_order(&ALL).into_iter().find(|(name, _)| {
+        ![&always[..], required, optional].iter().any(|names| names.contains(name))
+    });
     match forbidden {
         None => Ok(action),
         Some((name, _)) => {

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use ottla_tool_options::connect;
 use ottla_tool_options::files;
-use ottla_tool_options::options::{Options, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, finish};
 
 use super::cli;
+use super::error::ReassignCommandError;
 use super::execute::{ExecuteOptions, cancel, execute};
 use super::generate::generate;
-use super::error::ReassignCommandError;
 use super::verify::{list, verify};
 use crate::json::ReassignmentFile;
 
@@ -84,6 +84,7 @@ fn run_action(options: &Options<'_>, action: &str) -> Result<(), ReassignCommand
 
 fn file(options: &Options<'_>, name: &str) -> Result<String, ReassignCommandError> {
     let path = options.value(name)?.unwrap_or_default();
-    files::json::<ReassignmentFile>(path)
-        .map_err(|error| ReassignCommandError::failed(error.message(&format!("Unable to read file {path}"))))
+    files::json::<ReassignmentFile>(path).map_err(|error| {
+        ReassignCommandError::failed(error.message(&format!("Unable to read file {path}")))
+    })
 }

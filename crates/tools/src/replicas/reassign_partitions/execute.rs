@@ -11,10 +11,10 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::plan::{Assignments, Plan, Replica, to_json, join};
 use super::error::ReassignCommandError;
-use super::verify::{ReplicaLocation, describe, current_log_dirs, directory_states};
-use super::{throttle, command::Throttles};
+use super::plan::{Assignments, Plan, Replica, join, to_json};
+use super::verify::{ReplicaLocation, current_log_dirs, describe, directory_states};
+use super::{command::Throttles, throttle};
 
 /// The retry interval for log directory moves. A replica must exist on its broker before it can be
 /// moved to a directory, and no event signals that. The Apache tool also retries after
@@ -79,7 +79,9 @@ pub(super) async fn execute(
     let failed = alter(admin, &requested, execute_options.allows_factor_change).await?;
     if !failed.is_empty() {
         let failed = failed.join("\n");
-        return Err(ReassignCommandError::Terse(format!("Error reassigning partition(s):\n{failed}")));
+        return Err(ReassignCommandError::Terse(format!(
+            "Error reassigning partition(s):\n{failed}"
+        )));
     }
     let keys = plan.keys();
     let plural = if keys.len() == 1 { "" } else { "s" };
@@ -136,7 +138,8 @@ pub(super) async fn cancel(
 async fn check_brokers(admin: &Admin, requested: &Assignments) -> Result<(), ReassignCommandError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let known: BTreeSet<i32> = cluster.nodes.iter().map(|node| node.node.id).collect();
-    let named: BTreeSet<i32> = requested.iter().flat_map(|(_, replicas)| replicas).copied().collect();
+    let named: BTreeSet<i32> =
+        requested.iter().flat_map(|(_, replicas)| replicas).copied().collect();
     match named.difference(&known).next() {
         None => Ok(()),
         Some(unknown) => Err(ReassignCommandError::Failed(format!("Unknown broker id {unknown}"))),
@@ -144,7 +147,10 @@ async fn check_brokers(admin: &Admin, requested: &Assignments) -> Result<(), Rea
 }
 
 /// Returns the current replicas of the plan's partitions, all of which must exist.
-async fn current_assignments(admin: &Admin, plan: &Plan) -> Result<Assignments, ReassignCommandError> {
+async fn current_assignments(
+    admin: &Admin,
+    plan: &Plan,
+) -> Result<Assignments, ReassignCommandError> {
     let keys = plan.keys();
     let mut topics: Vec<String> = keys.iter().map(|key| key.topic.to_string()).collect();
     topics.dedup();
@@ -214,7 +220,9 @@ async fn move_directories(
                     waiting.push((replica, directory));
                 }
                 Err(_) => {
-                    return Err(ReassignCommandError::Failed(format!("Failed to alter dir for {replica}")));
+                    return Err(ReassignCommandError::Failed(format!(
+                        "Failed to alter dir for {replica}"
+                    )));
                 }
             }
         }

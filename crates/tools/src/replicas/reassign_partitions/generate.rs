@@ -7,9 +7,9 @@ use ottla_client::admin::{Admin, DescribeClusterOptions};
 use ottla_tool_options::output;
 
 use super::assignment::{Broker, assign};
-use super::plan::{Assignments, to_json, join, find_duplicates, topics};
 use super::error::ReassignCommandError;
-use super::verify::{describe, current_log_dirs};
+use super::plan::{Assignments, find_duplicates, join, to_json, topics};
+use super::verify::{current_log_dirs, describe};
 
 /// Runs the action.
 pub(super) async fn generate(
@@ -19,7 +19,8 @@ pub(super) async fn generate(
     is_rack_aware: bool,
 ) -> Result<(), ReassignCommandError> {
     let number = |text: &str| {
-        text.parse::<i32>().map_err(|_| ReassignCommandError::failed(format!("For input string: \"{text}\"")))
+        text.parse::<i32>()
+            .map_err(|_| ReassignCommandError::failed(format!("For input string: \"{text}\"")))
     };
     let requested: Vec<i32> = broker_list.split(',').map(number).collect::<Result<_, _>>()?;
     let duplicates = find_duplicates(&requested);
@@ -32,7 +33,8 @@ pub(super) async fn generate(
     let duplicates = find_duplicates(&names);
     if !duplicates.is_empty() {
         let duplicates = duplicates.join(", ");
-        let message = format!("List of topics to reassign contains duplicate entries: [{duplicates}]");
+        let message =
+            format!("List of topics to reassign contains duplicate entries: [{duplicates}]");
         return Err(ReassignCommandError::Failed(message));
     }
     let current = current_assignments(admin, &names).await?;
@@ -47,7 +49,10 @@ pub(super) async fn generate(
 }
 
 /// Returns the topics' current replica assignment.
-async fn current_assignments(admin: &Admin, topics: &[String]) -> Result<Assignments, ReassignCommandError> {
+async fn current_assignments(
+    admin: &Admin,
+    topics: &[String],
+) -> Result<Assignments, ReassignCommandError> {
     let mut current = Assignments::new();
     for (name, description) in describe(admin, topics).await? {
         let Some(description) = description else {
@@ -62,7 +67,11 @@ async fn current_assignments(admin: &Admin, topics: &[String]) -> Result<Assignm
     Ok(current)
 }
 
-async fn brokers(admin: &Admin, requested: &[i32], is_rack_aware: bool) -> Result<Vec<Broker>, ReassignCommandError> {
+async fn brokers(
+    admin: &Admin,
+    requested: &[i32],
+    is_rack_aware: bool,
+) -> Result<Vec<Broker>, ReassignCommandError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let nodes = cluster.nodes.into_iter().map(|node| node.node);
     let found: Vec<Broker> = nodes

@@ -12,13 +12,13 @@
 //! - `error`: the tool's errors
 
 mod assignment;
-mod declared;
+mod cli;
+mod command;
+mod error;
 mod execute;
 mod generate;
 mod plan;
 mod throttle;
-mod trouble;
-mod verb;
 mod verify;
 
 pub use command::run;

@@ -45,7 +45,8 @@ impl Plan {
     pub(super) fn read(source: &str) -> Result<Self, ReassignCommandError> {
         let file: Value = serde_json::from_str(source).map_err(|error| malformed(&error))?;
         let mut plan = Self::default();
-        let Some(listed) = versioned(&file, "partitions").map_err(ReassignCommandError::Failed)? else {
+        let Some(listed) = versioned(&file, "partitions").map_err(ReassignCommandError::Failed)?
+        else {
             return Ok(plan);
         };
         for entry in array(listed).map_err(ReassignCommandError::Failed)? {
@@ -64,7 +65,9 @@ impl Plan {
             None => vec![ANY.to_owned(); replicas.len()],
             Some(listed) => array(listed)?
                 .iter()
-                .map(|item| item.as_str().map(str::to_owned).ok_or_else(|| expected("String", item)))
+                .map(|item| {
+                    item.as_str().map(str::to_owned).ok_or_else(|| expected("String", item))
+                })
                 .collect::<Result<_, _>>()?,
         };
         if replicas.len() != directories.len() {
@@ -85,7 +88,9 @@ impl Plan {
     /// Rejects plans that are empty or contain empty replica lists or duplicates.
     pub(super) fn check(&self) -> Result<(), ReassignCommandError> {
         if self.assignments.is_empty() {
-            return Err(ReassignCommandError::failed("Partition reassignment list cannot be empty"));
+            return Err(ReassignCommandError::failed(
+                "Partition reassignment list cannot be empty",
+            ));
         }
         if self.assignments.iter().any(|(_, replicas)| replicas.is_empty()) {
             return Err(ReassignCommandError::failed("Partition replica list cannot be empty"));
@@ -256,7 +261,10 @@ mod tests {
             let text = format!(r#"{{"version":1,"partitions":[{entries}]}}"#);
             assert_eq!(error_message(Plan::read(&text)), expected, "{text}");
         }
-        assert_eq!(error_message(Plan::read(r#"{"version":2}"#)), "Not supported version field value 2");
+        assert_eq!(
+            error_message(Plan::read(r#"{"version":2}"#)),
+            "Not supported version field value 2"
+        );
         assert_eq!(topics(r#"{"topics":[{"topic":"a"}]}"#).expect("valid"), ["a"]);
     }
 }

@@ -8,8 +8,8 @@ use ottla_cluster_view::moves::throttle::{RATES, REPLICAS, Transfers, alter, alt
 use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::output;
 
-use super::plan::{Assignments, join};
 use super::error::ReassignCommandError;
+use super::plan::{Assignments, join};
 
 const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
@@ -38,7 +38,10 @@ pub(super) async fn throttle_log_dirs(
 
 /// Clears the throttles on every broker, because the source brokers of the reassignment are no
 /// longer known.
-pub(super) async fn clear(admin: &Admin, targets: &Assignments) -> Result<(), ReassignCommandError> {
+pub(super) async fn clear(
+    admin: &Admin,
+    targets: &Assignments,
+) -> Result<(), ReassignCommandError> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
     let mut brokers: BTreeSet<i32> = cluster.nodes.iter().map(|node| node.node.id).collect();
     brokers.extend(targets.iter().flat_map(|(_, replicas)| replicas));

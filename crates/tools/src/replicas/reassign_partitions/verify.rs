@@ -7,9 +7,9 @@ use ottla_client::admin::{Admin, DescribeClusterOptions, PartitionReassignment, 
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
+use super::error::ReassignCommandError;
 use super::plan::{Assignments, Plan, Replica, join};
 use super::throttle;
-use super::error::ReassignCommandError;
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2000;
@@ -36,7 +36,8 @@ pub(super) async fn verify(
 /// Runs `--list`.
 pub(super) async fn list(admin: &Admin) -> Result<(), ReassignCommandError> {
     let in_progress = admin.list_partition_reassignments(None).await?;
-    let formatted: Vec<String> = in_progress.iter().map(|(key, item)| format_reassignment(key, item)).collect();
+    let formatted: Vec<String> =
+        in_progress.iter().map(|(key, item)| format_reassignment(key, item)).collect();
     Ok(output::line(if formatted.is_empty() {
         "No partition reassignments found.".to_owned()
     } else {

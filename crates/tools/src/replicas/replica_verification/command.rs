@@ -8,7 +8,7 @@ use ottla_client::admin::{Admin, IsolationLevel, OffsetSpec, TopicRef};
 use ottla_client::{ErrorCode, TopicPartition};
 use ottla_tool_options::connect;
 use ottla_tool_options::failure::ToolError;
-use ottla_tool_options::options::{Options, Parser, EarlyExit, finish};
+use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
 use ottla_tool_options::output;
 use ottla_wire::Uuid;
 use tokio::task::JoinSet;
@@ -165,7 +165,12 @@ impl Verification {
     }
 
     /// Verifies in a loop, and returns only once replicas have permanently diverged.
-    async fn run(&mut self, admin: &Admin, limits: FetchLimits, interval: Duration) -> Result<(), EarlyExit> {
+    async fn run(
+        &mut self,
+        admin: &Admin,
+        limits: FetchLimits,
+        interval: Duration,
+    ) -> Result<(), EarlyExit> {
         let mut reported = Instant::now();
         let count = self.partitions.len();
         loop {
@@ -208,9 +213,9 @@ impl Verification {
             let cluster = admin.cluster().clone();
             let ids = self.ids.clone();
             let broker = *broker;
-            fetches.spawn(
-                async move { (broker, fetch(cluster, broker, partitions, ids, limits).await) },
-            );
+            fetches.spawn(async move {
+                (broker, fetch(cluster, broker, partitions, ids, limits).await)
+            });
         }
         let mut replicas: BTreeMap<TopicPartition, Vec<Replica>> = BTreeMap::new();
         let mut has_failed = false;

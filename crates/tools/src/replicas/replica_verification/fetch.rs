@@ -77,7 +77,8 @@ pub(super) async fn fetch(
     let name = |id: Uuid| ids.iter().find(|(_, known)| **known == id).map(|(name, _)| name.clone());
     let mut parts = Vec::new();
     for topic in response.responses {
-        let named = if version >= TOPIC_IDS_MIN_VERSION { name(topic.topic_id) } else { Some(topic.topic) };
+        let named =
+            if version >= TOPIC_IDS_MIN_VERSION { name(topic.topic_id) } else { Some(topic.topic) };
         let Some(topic_name) = named else { continue };
         parts.extend(topic.partitions.into_iter().map(|data| {
             let key = TopicPartition::new(topic_name.as_str(), data.partition_index);

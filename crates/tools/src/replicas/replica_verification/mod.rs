@@ -9,8 +9,8 @@
 //! - `fetch`: fetching from a broker's replicas
 //! - `compare`: comparing the batches of one partition (no I/O)
 
+mod command;
 mod compare;
 mod fetch;
-mod verb;
 
 pub use command::run;

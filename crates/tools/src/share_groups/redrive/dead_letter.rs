@@ -44,8 +44,9 @@ pub(super) fn record_to_resend(
 ) -> Option<ProducerRecord> {
     let is_copy = dead_letter.key.is_some() || dead_letter.value.is_some();
     // A recreated topic has different records at the same offsets.
-    let is_same =
-        |it: &ConsumerRecord| !is_copy || (it.key == dead_letter.key && it.value == dead_letter.value);
+    let is_same = |it: &ConsumerRecord| {
+        !is_copy || (it.key == dead_letter.key && it.value == dead_letter.value)
+    };
     let (key, value, headers) = match original.filter(is_same) {
         Some(original) => (original.key, original.value, original.headers),
         None if is_copy => (dead_letter.key, dead_letter.value, Vec::new()),

@@ -61,21 +61,32 @@ impl PartitionReader {
     }
 
     /// Polls until the position has passed an offset, and returns the position.
-    async fn poll_from(&mut self, partition: &TopicPartition, offset: i64) -> Result<i64, GroupCommandError> {
+    async fn poll_from(
+        &mut self,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<i64, GroupCommandError> {
         let polled = self.polled.take();
         if !polled.is_some_and(|(known, offsets)| known == *partition && offsets.end == offset) {
-            self.consumer.assign(std::slice::from_ref(partition)).await.map_err(GroupCommandError::plain)?;
+            self.consumer
+                .assign(std::slice::from_ref(partition))
+                .await
+                .map_err(GroupCommandError::plain)?;
             self.consumer.seek(partition, offset).map_err(GroupCommandError::plain)?;
         }
         let started_at = Instant::now();
         while started_at.elapsed() < READ_TIMEOUT {
-            self.records = self.consumer.poll(POLL_TIMEOUT).await.map_err(GroupCommandError::plain)?;
-            let position = self.consumer.position(partition).await.map_err(GroupCommandError::plain)?;
+            self.records =
+                self.consumer.poll(POLL_TIMEOUT).await.map_err(GroupCommandError::plain)?;
+            let position =
+                self.consumer.position(partition).await.map_err(GroupCommandError::plain)?;
             if position > offset {
                 self.polled = Some((partition.clone(), offset..position));
                 return Ok(position);
             }
         }
-        Err(GroupCommandError::Runtime(format!("offset {offset} of {partition} was not read within a minute")))
+        Err(GroupCommandError::Runtime(format!(
+            "offset {offset} of {partition} was not read within a minute"
+        )))
     }
 }

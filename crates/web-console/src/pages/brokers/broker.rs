@@ -4,20 +4,20 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ConfigResource, ConfigResourceKind, LogDirDescription};
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::moves::{self, Broker, BrokerState, CORDONED, Partition, Placement};
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, with_timeout};
 use tokio::time::timeout;
 
 use super::{ids, plans, state};
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::settings;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CORDON: &str = "cordon";
@@ -33,7 +33,11 @@ const TABS: [(&str, &str, Option<AclOperation>); 4] = [
     ("Drain", "drain", Some(AclOperation::Alter)),
 ];
 
-pub(super) async fn show(context: &RequestContext, id: i32, authorized: AuthorizedOperations) -> PageResult {
+pub(super) async fn show(
+    context: &RequestContext,
+    id: i32,
+    authorized: AuthorizedOperations,
+) -> PageResult {
     let mut placement = Placement::read_metadata(context.admin()).await?;
     let unknown = || PageError::not_found(format!("The cluster has no broker {id}."));
     let is_live = placement.brokers.get(&id).ok_or_else(unknown)?.state == BrokerState::Live;
@@ -47,13 +51,17 @@ pub(super) async fn show(context: &RequestContext, id: i32, authorized: Authoriz
             "the plan",
             context.with_deadline(plans::drain_preview(context, id, authorized)).await,
         ),
-        _ if is_live => {
-            deferred_fragment(context, "settings", "the broker", context.with_deadline(settings_tab(context, id, authorized)).await)
-        }
+        _ if is_live => deferred_fragment(
+            context,
+            "settings",
+            "the broker",
+            context.with_deadline(settings_tab(context, id, authorized)).await,
+        ),
         _ => html! { p.empty { "This is available only while the broker is running." } },
     };
-    let offered =
-        TABS.into_iter().filter(|(_, _, needed)| needed.is_none_or(|needed| authorized.may_allow(needed)));
+    let offered = TABS
+        .into_iter()
+        .filter(|(_, _, needed)| needed.is_none_or(|needed| authorized.may_allow(needed)));
     let links: Vec<_> = offered
         .map(|(name, tab, _)| match tab {
             "" => (name, context.urls().broker(id)),
@@ -83,7 +91,8 @@ pub(super) async fn save(context: &RequestContext, id: i32) -> PageResult {
 }
 
 pub(super) async fn cordon(context: &RequestContext, id: i32, is_cordoned: bool) -> PageResult {
-    with_timeout("IncrementalAlterConfigs", moves::cordon(context.admin(), id, is_cordoned)).await?;
+    with_timeout("IncrementalAlterConfigs", moves::cordon(context.admin(), id, is_cordoned))
+        .await?;
     wait_until_visible(|| async {
         // Request no partitions, because only the directories are needed.
         let results = context.admin().describe_log_dirs(&[id], Some(&[])).await.unwrap_or_default();
@@ -104,7 +113,11 @@ pub(super) async fn cordon(context: &RequestContext, id: i32, is_cordoned: bool)
     };
     let command =
         context.command("configs", &["--alter", "--broker", &id.to_string(), option, &value]);
-    context.redirect_with_notice(&context.current_url(), format!("Broker {id} {result}."), Some(command))
+    context.redirect_with_notice(
+        &context.current_url(),
+        format!("Broker {id} {result}."),
+        Some(command),
+    )
 }
 
 /// Returns the config resource for the current tab: the broker or its loggers.
@@ -116,9 +129,14 @@ fn resource(context: &RequestContext, id: i32) -> ConfigResource {
     ConfigResource { kind, name: id.to_string() }
 }
 
-async fn settings_tab(context: &RequestContext, id: i32, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+async fn settings_tab(
+    context: &RequestContext,
+    id: i32,
+    authorized: AuthorizedOperations,
+) -> Result<Markup, PageError> {
     let resource = resource(context, id);
-    let entries = settings::show(context, &resource, authorized.may_allow(AclOperation::AlterConfigs));
+    let entries =
+        settings::show(context, &resource, authorized.may_allow(AclOperation::AlterConfigs));
     let timed_out = |_| PageError::invalid_input(format!("Broker {id} does not answer."));
     let entries = timeout(WAIT_TIMEOUT, entries).await.map_err(timed_out)??;
     Ok(html! {
@@ -131,10 +149,16 @@ async fn settings_tab(context: &RequestContext, id: i32, authorized: AuthorizedO
 }
 
 /// Renders the log directories and replicas.
-async fn contents(context: &RequestContext, placement: &mut Placement, id: i32, authorized: AuthorizedOperations) -> Markup {
+async fn contents(
+    context: &RequestContext,
+    placement: &mut Placement,
+    id: i32,
+    authorized: AuthorizedOperations,
+) -> Markup {
     let is_loading = match placement.brokers.get_mut(&id) {
         Some(broker)
-            if broker.state == BrokerState::Live && authorized.may_allow(AclOperation::Describe) =>
+            if broker.state == BrokerState::Live
+                && authorized.may_allow(AclOperation::Describe) =>
         {
             context.with_deadline(broker.add_directories(context.admin())).await.is_none()
         }
@@ -186,7 +210,11 @@ fn directory_cells(directory: &LogDirDescription) -> Markup {
     }
 }
 
-fn cordon_form(context: &RequestContext, broker: &Broker, authorized: AuthorizedOperations) -> Markup {
+fn cordon_form(
+    context: &RequestContext,
+    broker: &Broker,
+    authorized: AuthorizedOperations,
+) -> Markup {
     let (action, button, effect) = if broker.online().any(|directory| directory.is_cordoned) {
         (UNCORDON, "Uncordon", "Allows new replicas in all of this broker's directories again.")
     } else {

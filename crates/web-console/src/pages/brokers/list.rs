@@ -6,16 +6,16 @@ use futures_util::future::{OptionFuture, join, join3};
 use maud::{Markup, html};
 use ottla_client::Error;
 use ottla_client::admin::{AclOperation, QuorumInfo};
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::moves::{Broker, BrokerState, Placement, throttle};
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::{controller_client, with_timeout};
 
-use super::{quorum, state, reassignments};
+use super::{quorum, reassignments, state};
+use crate::error::PageError;
 use crate::parts::table::table;
 use crate::parts::values::or_dash;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Page refresh interval while replicas are moving.
@@ -32,8 +32,11 @@ struct Details {
 pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> PageResult {
     let mut placement = Placement::read_metadata(context.admin()).await?;
     let may_describe = authorized.may_allow(AclOperation::Describe);
-    let details =
-        if may_describe { context.with_deadline(details(context, &mut placement, authorized)).await } else { None };
+    let details = if may_describe {
+        context.with_deadline(details(context, &mut placement, authorized)).await
+    } else {
+        None
+    };
     let quorum = details.as_ref().and_then(|details| details.quorum.as_ref().ok());
     let is_changing = placement.moving().next().is_some()
         || details.as_ref().is_some_and(|details| !details.rates.is_empty());
@@ -75,7 +78,11 @@ pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperati
     })
 }
 
-async fn details(context: &RequestContext, placement: &mut Placement, authorized: AuthorizedOperations) -> Details {
+async fn details(
+    context: &RequestContext,
+    placement: &mut Placement,
+    authorized: AuthorizedOperations,
+) -> Details {
     let admin = context.admin();
     let live: Vec<i32> = placement
         .brokers
@@ -83,14 +90,17 @@ async fn details(context: &RequestContext, placement: &mut Placement, authorized
         .filter(|broker| broker.state == BrokerState::Live)
         .map(|broker| broker.node.id)
         .collect();
-    let rates = authorized.may_allow(AclOperation::DescribeConfigs).then(|| throttle::rates(admin, &live));
+    let rates =
+        authorized.may_allow(AclOperation::DescribeConfigs).then(|| throttle::rates(admin, &live));
     let controller_requests = async {
         let own = controller_client(admin).await;
-        let moves = with_timeout("ListPartitionReassignments", own.list_partition_reassignments(None));
+        let moves =
+            with_timeout("ListPartitionReassignments", own.list_partition_reassignments(None));
         join(moves, with_timeout("DescribeQuorum", own.describe_metadata_quorum())).await
     };
     let ((moves, quorum), rates, ()) =
-        join3(controller_requests, OptionFuture::from(rates), placement.add_directories(admin)).await;
+        join3(controller_requests, OptionFuture::from(rates), placement.add_directories(admin))
+            .await;
     let moves = moves.map(|moves| placement.add_moves(moves));
     Details { moves, quorum, rates: rates.unwrap_or_default() }
 }

@@ -9,18 +9,18 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use maud::{Markup, html};
 use ottla_client::TopicPartition;
 use ottla_client::admin::AclOperation;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::{
     self, Broker, BrokerState, Placement, Plan, ReassignmentError, format_names, throttle,
 };
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::timeouts::with_timeout;
 
 use super::{ids, reassignments};
+use crate::error::PageError;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const DRAIN: &str = "drain";
@@ -55,8 +55,11 @@ pub(super) async fn drain(context: &RequestContext, id: i32) -> PageResult {
     let (placement, plan) = plan_drain(context, id).await?;
     let mut result = start(context, &placement, &plan, rate).await?;
     if placement.brokers.get(&id).is_some_and(Broker::is_responsive) {
-        result += &match with_timeout("IncrementalAlterConfigs", moves::cordon(context.admin(), id, true))
-            .await
+        result += &match with_timeout(
+            "IncrementalAlterConfigs",
+            moves::cordon(context.admin(), id, true),
+        )
+        .await
         {
             Ok(()) => format!(" Broker {id} is cordoned."),
             Err(error) => {
@@ -75,7 +78,11 @@ pub(super) async fn drain(context: &RequestContext, id: i32) -> PageResult {
     )
 }
 
-pub(super) async fn show_topic(context: &RequestContext, topic: &str, authorized: AuthorizedOperations) -> PageResult {
+pub(super) async fn show_topic(
+    context: &RequestContext,
+    topic: &str,
+    authorized: AuthorizedOperations,
+) -> PageResult {
     let placement = Placement::read_metadata(context.admin()).await?;
     let partitions = partitions_of(&placement, topic)?;
     let live: Vec<i32> = placement
@@ -121,7 +128,8 @@ pub(super) async fn move_topic(context: &RequestContext, topic: &str) -> PageRes
     let rate = rate.map(|rate| rate.to_string());
     let mut options = vec!["--execute", "--additional"];
     options.extend(rate.iter().flat_map(|rate| ["--throttle", rate.as_str()]));
-    let assignments: Vec<_> = plan.moves.iter().map(|item| (&item.partition, &item.to[..])).collect();
+    let assignments: Vec<_> =
+        plan.moves.iter().map(|item| (&item.partition, &item.to[..])).collect();
     context.redirect_with_notice(
         &context.urls().page(&["brokers"]),
         result,
@@ -129,7 +137,11 @@ pub(super) async fn move_topic(context: &RequestContext, topic: &str) -> PageRes
     )
 }
 
-async fn topic_preview(context: &RequestContext, topic: &str, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+async fn topic_preview(
+    context: &RequestContext,
+    topic: &str,
+    authorized: AuthorizedOperations,
+) -> Result<Markup, PageError> {
     let (_, plan) = plan_topic(context, topic).await?;
     Ok(html! {
         @if plan.is_empty() && plan.leaderless.is_empty() {
@@ -182,11 +194,21 @@ async fn start(
         reassignments::remove_throttle_at_end(context);
     }
     let rate_text = rate.map(|rate| format!(", at {}/s", bytes(rate))).unwrap_or_default();
-    Ok(format!("Started {} with {}{rate_text}.", pluralize(plan.moves.len(), "move"), bytes(plan.bytes())))
+    Ok(format!(
+        "Started {} with {}{rate_text}.",
+        pluralize(plan.moves.len(), "move"),
+        bytes(plan.bytes())
+    ))
 }
 
 /// Renders a plan's moves, its warnings, and the form that starts it.
-fn preview(context: &RequestContext, plan: &Plan, authorized: AuthorizedOperations, action: &str, button: &str) -> Markup {
+fn preview(
+    context: &RequestContext,
+    plan: &Plan,
+    authorized: AuthorizedOperations,
+    action: &str,
+    button: &str,
+) -> Markup {
     let losing_racks = plan.moves.iter().filter(|item| item.loses_rack).map(|item| &item.partition);
     let warnings = [
         (
@@ -241,7 +263,10 @@ fn digest(plan: &Plan) -> String {
     hasher.finish().to_string()
 }
 
-fn partitions_of(placement: &Placement, topic: &str) -> Result<BTreeSet<TopicPartition>, PageError> {
+fn partitions_of(
+    placement: &Placement,
+    topic: &str,
+) -> Result<BTreeSet<TopicPartition>, PageError> {
     let all: BTreeSet<TopicPartition> =
         placement.partitions.keys().filter(|key| &*key.topic == topic).cloned().collect();
     let unknown =
@@ -264,7 +289,9 @@ fn numbers(text: &str, label: &str) -> Result<BTreeSet<i32>, PageError> {
     for item in text.split([',', ' ']).filter(|item| !item.is_empty()) {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
         match (first.parse::<i32>(), last.parse::<i32>()) {
-            (Ok(first), Ok(last)) if first <= last && (last.abs_diff(first) as usize) < remaining => {
+            (Ok(first), Ok(last))
+                if first <= last && (last.abs_diff(first) as usize) < remaining =>
+            {
                 remaining -= last.abs_diff(first) as usize + 1;
                 numbers.extend(first..=last);
             }

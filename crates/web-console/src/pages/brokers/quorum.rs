@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use ottla_client::Uuid;
 use ottla_client::admin::{QuorumInfo, QuorumReplica};
-use ottla_cluster_view::format::{count, pluralize, duration};
+use ottla_cluster_view::format::{count, duration, pluralize};
 
 use crate::parts::table::table;
 use crate::parts::values::or_dash;

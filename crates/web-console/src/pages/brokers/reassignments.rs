@@ -7,19 +7,19 @@ use std::time::Duration;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{Error, TopicPartition};
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::{self, Partition, Placement, Progress, format_names, throttle};
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::shell_quote;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::ids;
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CANCEL: &str = "cancel";
@@ -86,13 +86,18 @@ pub(super) async fn cancel(context: &RequestContext) -> PageResult {
     }
     let keys: Vec<TopicPartition> = moving.iter().map(|(key, _)| key.clone()).collect();
     moves::cancel(context.admin(), &keys).await?;
-    let unthrottled = throttle::remove_completed(context.admin(), &keys.iter().cloned().collect()).await;
+    let unthrottled =
+        throttle::remove_completed(context.admin(), &keys.iter().cloned().collect()).await;
     let assignments: Vec<_> = moving.iter().map(|(key, item)| (key, &item.replicas[..])).collect();
     let mut result = format!("Cancelled the move of {}.", format_names(&keys));
     if let Err(error) = unthrottled {
         result += &format!(" Its throttle may still be set: {error}");
     }
-    context.redirect_with_notice(&context.current_url(), result, command(context, &["--cancel"], &assignments))
+    context.redirect_with_notice(
+        &context.current_url(),
+        result,
+        command(context, &["--cancel"], &assignments),
+    )
 }
 
 pub(super) async fn remove_throttle(context: &RequestContext) -> PageResult {
@@ -106,7 +111,11 @@ pub(super) async fn remove_throttle(context: &RequestContext) -> PageResult {
             .command("configs", &["--alter", "--broker", &id.to_string(), "--delete-config", &keys])
     };
     let commands: Vec<String> = brokers.iter().map(broker_command).collect();
-    context.redirect_with_notice(&context.current_url(), "Removed the throttle.", Some(commands.join("; ")))
+    context.redirect_with_notice(
+        &context.current_url(),
+        "Removed the throttle.",
+        Some(commands.join("; ")),
+    )
 }
 
 /// Spawns a task that removes the throttle, with the user's credentials, once all moves have
@@ -121,9 +130,7 @@ pub(super) fn remove_throttle_at_end(context: &RequestContext) {
                 match throttle::remove_if_idle(&session.admin).await {
                     Ok(true) => return,
                     Err(Error::Api(error)) if !error.code.is_retriable() => {
-                        return tracing::warn!(
-                            "cannot remove the reassignment throttle: {error}"
-                        );
+                        return tracing::warn!("cannot remove the reassignment throttle: {error}");
                     }
                     Ok(false) | Err(_) => {}
                 }
@@ -189,7 +196,11 @@ fn row(
     }
 }
 
-fn throttles(context: &RequestContext, rates: &BTreeMap<i32, i64>, authorized: AuthorizedOperations) -> Markup {
+fn throttles(
+    context: &RequestContext,
+    rates: &BTreeMap<i32, i64>,
+    authorized: AuthorizedOperations,
+) -> Markup {
     let mut by_rate: BTreeMap<i64, Vec<i32>> = BTreeMap::new();
     for (id, rate) in rates {
         by_rate.entry(*rate).or_default().push(*id);

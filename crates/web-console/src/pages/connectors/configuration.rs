@@ -13,10 +13,10 @@ use ottla_cluster_view::text::{visible, visible_lines};
 use ottla_http_client::Method;
 
 use super::{WATCH, has_state};
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::services::curl;
 use crate::parts::table::table;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const CREATE: &str = "create";
@@ -31,7 +31,8 @@ pub(super) async fn show(
     connector: &Connector,
 ) -> Result<Markup, PageError> {
     let stored = configuration::stored(service, &connector.name);
-    let (stored, keys) = try_join(stored, configuration::setting_definitions(service, &connector.class)).await?;
+    let (stored, keys) =
+        try_join(stored, configuration::setting_definitions(service, &connector.class)).await?;
     let shown = configuration::secrets(&keys).redact(&stored);
     let rows = html! {
         @for (key, value) in &shown { tr { th scope="row" { (visible(key)) } td { code { (visible_lines(value)) } } } }
@@ -47,7 +48,11 @@ pub(super) async fn show(
     })
 }
 
-pub(super) async fn show_new(context: &RequestContext, service: &Service, class: &str) -> PageResult {
+pub(super) async fn show_new(
+    context: &RequestContext,
+    service: &Service,
+    class: &str,
+) -> PageResult {
     let plugins = configuration::plugins(service).await?;
     let chosen = plugins
         .iter()
@@ -113,7 +118,8 @@ async fn validate(
 ) -> Result<Properties, PageError> {
     // The form redacted passwords according to the plugin that it was rendered for.
     let class = stored.get(CLASS).or(submitted.get(CLASS)).map_or("", |class| class.trim());
-    let secrets = configuration::secrets(&configuration::setting_definitions(service, class).await?);
+    let secrets =
+        configuration::secrets(&configuration::setting_definitions(service, class).await?);
     let config = secrets.restore(submitted, stored).map_err(PageError::invalid_input)?;
     let mut checked = configuration::check(service, &config).await;
     if let Err(ServiceError::Rejected { message, .. }) = &mut checked {
@@ -136,7 +142,11 @@ async fn validate(
 fn done(context: &RequestContext, service: &Service, name: &str, result: String) -> PageResult {
     let command =
         curl(service, &Method::PUT, &connect::path(name, "/config"), Some("@config.json"));
-    context.redirect_with_notice(&context.urls().connector(name).with(WATCH, ""), result, Some(command))
+    context.redirect_with_notice(
+        &context.urls().connector(name).with(WATCH, ""),
+        result,
+        Some(command),
+    )
 }
 
 fn editor(context: &RequestContext, config: &Properties) -> Markup {

@@ -3,17 +3,17 @@
 
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::flow;
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::connect::{self, Connector, Failure, PAUSED, RUNNING, STOPPED};
 use ottla_cluster_view::text::{visible, visible_lines};
 
 use super::{DELETE, PAUSE, REFRESH_SECONDS, RESET, RESTART, RESUME, STOP, WATCH, configuration};
+use crate::error::PageError;
 use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::services::{backlog, state, topic_links};
 use crate::parts::table::table;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Limits on the number of failures shown with stack traces and the number of tasks listed.
@@ -28,9 +28,11 @@ pub(super) async fn show(context: &RequestContext, service: &Service, name: &str
         let offsets = context.with_deadline(offsets(context, service, connector)).await;
         ("Offsets", deferred_fragment(context, "offsets", "the worker", offsets))
     } else {
-        let (status, settings) =
-            join(status(context, service, connector), configuration::show(context, service, connector))
-                .await;
+        let (status, settings) = join(
+            status(context, service, connector),
+            configuration::show(context, service, connector),
+        )
+        .await;
         (
             "Status",
             html! {
@@ -64,7 +66,8 @@ async fn status(context: &RequestContext, service: &Service, connector: &Connect
     let (is_loading, lag) = match &connector.group {
         Some(group) => {
             let topics = connector.read_topics(&used);
-            let positions = context.with_deadline(flow::backlog(context.admin(), group, &topics)).await;
+            let positions =
+                context.with_deadline(flow::backlog(context.admin(), group, &topics)).await;
             (positions.is_none(), backlog(context, group, positions, flow::unread_count))
         }
         None => (

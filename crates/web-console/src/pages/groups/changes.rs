@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
-use ottla_cluster_view::format::{pluralize, format_timestamp};
-use ottla_cluster_view::groups::reset::{self, ResetTarget, ResetPlan};
+use ottla_cluster_view::format::{format_timestamp, pluralize};
+use ottla_cluster_view::groups::reset::{self, ResetPlan, ResetTarget};
 use ottla_cluster_view::groups::{Group, GroupKind, Position};
 
 use super::group::page;
@@ -22,7 +22,11 @@ const RESET_TARGETS: [(&str, &str); 4] =
     [("oldest", "Oldest"), ("newest", "Newest"), ("time", "Time"), ("offset", "Offset")];
 
 /// Renders the forms that the user is authorized to submit.
-pub(super) async fn forms(context: &RequestContext, group: &Group, preview: Option<&ResetPlan>) -> Markup {
+pub(super) async fn forms(
+    context: &RequestContext,
+    group: &Group,
+    preview: Option<&ResetPlan>,
+) -> Markup {
     let with_offset = group.positions.iter().filter(|position| position.committed.is_some());
     let topics: BTreeSet<&str> = with_offset.map(|position| &*position.partition.topic).collect();
     let preview = match preview {
@@ -52,7 +56,12 @@ pub(super) async fn forms(context: &RequestContext, group: &Group, preview: Opti
     }
 }
 
-fn reset_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&str>, preview: &str) -> Markup {
+fn reset_fields(
+    context: &RequestContext,
+    group: &Group,
+    topics: &BTreeSet<&str>,
+    preview: &str,
+) -> Markup {
     let options: Vec<_> =
         [("", "All topics")].into_iter().chain(topics.iter().map(|name| (*name, *name))).collect();
     html! {
@@ -95,7 +104,8 @@ fn offsets_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&st
 async fn first_preview(context: &RequestContext, group: &Group) -> String {
     let positions = reset::scope(context.admin(), group, None).await;
     let oldest = reset::plan(context.admin(), &positions, ResetTarget::Oldest).await;
-    match oldest.ok().zip(reset::plan(context.admin(), &positions, ResetTarget::Newest).await.ok()) {
+    match oldest.ok().zip(reset::plan(context.admin(), &positions, ResetTarget::Newest).await.ok())
+    {
         Some((oldest, newest)) => format!(
             "In all topics, Oldest reads {} again, and Newest skips {}.",
             pluralize(oldest.reprocessed, "record"),
@@ -140,7 +150,10 @@ pub(super) async fn submit(context: &RequestContext, group: &Group) -> PageResul
     }
 }
 
-async fn plan_reset(context: &RequestContext, group: &Group) -> Result<(ResetTarget, ResetPlan), PageError> {
+async fn plan_reset(
+    context: &RequestContext,
+    group: &Group,
+) -> Result<(ResetTarget, ResetPlan), PageError> {
     let target = match context.text("to") {
         "oldest" => ResetTarget::Oldest,
         "newest" => ResetTarget::Newest,
@@ -149,19 +162,25 @@ async fn plan_reset(context: &RequestContext, group: &Group) -> Result<(ResetTar
         "offset" => {
             let offset = context.number("offset", "Offset")?.filter(|offset| *offset >= 0);
             ResetTarget::Offset(
-                offset.ok_or_else(|| PageError::invalid_input("Enter an offset of 0 or greater."))?,
+                offset
+                    .ok_or_else(|| PageError::invalid_input("Enter an offset of 0 or greater."))?,
             )
         }
         _ => return Err(PageError::invalid_input("Choose what to reset the offsets to.")),
     };
     let topic = Some(context.text("topic")).filter(|topic| !topic.is_empty());
-    let positions =
-        select_positions(reset::scope(context.admin(), group, topic).await, context.text("partitions"))?;
+    let positions = select_positions(
+        reset::scope(context.admin(), group, topic).await,
+        context.text("partitions"),
+    )?;
     Ok((target, reset::plan(context.admin(), &positions, target).await?))
 }
 
 /// Returns the positions in the listed partitions, or all positions if the list is empty.
-fn select_positions(mut positions: Vec<Position>, numbers: &str) -> Result<Vec<Position>, PageError> {
+fn select_positions(
+    mut positions: Vec<Position>,
+    numbers: &str,
+) -> Result<Vec<Position>, PageError> {
     let mut requested = BTreeSet::new();
     for number in numbers.split([',', ' ']).filter(|number| !number.is_empty()) {
         let exists =
@@ -171,8 +190,9 @@ fn select_positions(mut positions: Vec<Position>, numbers: &str) -> Result<Vec<P
             PageError::invalid_input(format!("Partitions: there is no partition {number}."))
         })?);
     }
-    positions
-        .retain(|position| requested.is_empty() || requested.contains(&position.partition.partition));
+    positions.retain(|position| {
+        requested.is_empty() || requested.contains(&position.partition.partition)
+    });
     if positions.is_empty() {
         return Err(PageError::invalid_input("The group has no offsets there."));
     }
@@ -208,7 +228,11 @@ async fn reset(context: &RequestContext, group: &Group) -> PageResult {
     });
     arguments.push("--execute".to_owned());
     let result = format!("Reset the offsets of {}", effect(&plan));
-    context.redirect_with_notice(&context.urls().group(&group.id), result, Some(command(context, group, &arguments)))
+    context.redirect_with_notice(
+        &context.urls().group(&group.id),
+        result,
+        Some(command(context, group, &arguments)),
+    )
 }
 
 async fn delete_offsets(context: &RequestContext, group: &Group) -> PageResult {
@@ -221,7 +245,11 @@ async fn delete_offsets(context: &RequestContext, group: &Group) -> PageResult {
     let arguments =
         ["--delete-offsets".to_owned(), format!("--{}", topic_option(group)), topic.to_owned()];
     let result = format!("Deleted the offsets of {} in {topic}.", group.id);
-    context.redirect_with_notice(&context.urls().group(&group.id), result, Some(command(context, group, &arguments)))
+    context.redirect_with_notice(
+        &context.urls().group(&group.id),
+        result,
+        Some(command(context, group, &arguments)),
+    )
 }
 
 async fn delete(context: &RequestContext, group: &Group) -> PageResult {

@@ -1,22 +1,26 @@
 //! The group detail page: lag per partition, members, and offset expiration.
 
 use maud::{Markup, html};
-use ottla_cluster_view::format::{count, pluralize, duration, rate};
+use ottla_cluster_view::format::{count, duration, pluralize, rate};
 use ottla_cluster_view::groups::reset::ResetPlan;
 use ottla_cluster_view::groups::{Group, Position, time_lags};
 use ottla_cluster_view::text::visible;
 
 use super::{REFRESH_SECONDS, changes, kind, lag, rebalances, trend};
+use crate::error::PageError;
 use crate::parts::table::table;
 use crate::parts::values::{link, or_dash, time};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of members listed, highest lag first.
 const MEMBERS_MAX: usize = 100;
 
 /// Renders the page, including the `preview` of a reset if one was requested.
-pub(super) async fn page(context: &RequestContext, group: &Group, preview: Option<&ResetPlan>) -> PageResult {
+pub(super) async fn page(
+    context: &RequestContext,
+    group: &Group,
+    preview: Option<&ResetPlan>,
+) -> PageResult {
     let partitions = partitions(context, group).await;
     let forms = changes::forms(context, group, preview).await;
     // After a form submission, reloading the URL would not reproduce this page.
@@ -75,7 +79,12 @@ async fn partitions(context: &RequestContext, group: &Group) -> Markup {
     }
 }
 
-fn partition(context: &RequestContext, group: &Group, position: &Position, age_ms: Option<i64>) -> Markup {
+fn partition(
+    context: &RequestContext,
+    group: &Group,
+    position: &Position,
+    age_ms: Option<i64>,
+) -> Markup {
     let key = &position.partition;
     // The search is not precise enough to show smaller values.
     let age = age_ms

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use ottla_client::wire::group_explanation::{Cause, Rebalance};
-use ottla_cluster_view::format::{pluralize, duration};
+use ottla_cluster_view::format::{duration, pluralize};
 use ottla_cluster_view::groups::{Group, GroupKind};
 use ottla_cluster_view::text::visible;
 

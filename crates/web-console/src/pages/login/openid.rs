@@ -13,14 +13,14 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Redirect, Response};
 
 use super::{UNKNOWN_BEARER, admit, page, record_token_login, start_session};
+use crate::error::PageError;
 use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
 use crate::provider::{Attempt, Provider, ProviderError};
-use crate::error::PageError;
+use crate::request_context::{PageRequest, PageResult};
 use crate::server::Console;
 use crate::sessions::bearer::{self, Renewal};
 use crate::sessions::{Session, StartedLogin, random_id};
-use crate::request_context::{PageResult, PageRequest};
 
 pub(super) const BEGIN: [&str; 2] = ["login", "openid"];
 pub(crate) const CALLBACK: [&str; 2] = ["login", "callback"];
@@ -48,10 +48,14 @@ pub(super) async fn begin(
         return Err(PageError::invalid_input("The URL of this console is too long."));
     }
     let _permit = console.discoveries.try_acquire().map_err(|_| {
-        PageError::new(StatusCode::TOO_MANY_REQUESTS, "Too many logins are waiting for the provider.")
-            .hint("Try again in a moment.")
+        PageError::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "Too many logins are waiting for the provider.",
+        )
+        .hint("Try again in a moment.")
     })?;
-    let endpoints = provider.issuer.discover().await.map_err(|error| provider_error(provider, error))?;
+    let endpoints =
+        provider.issuer.discover().await.map_err(|error| provider_error(provider, error))?;
     let attempt = Attempt { endpoints, state: random_id(), verifier: random_id(), redirect_uri };
     let response = Redirect::to(&provider.login_page(&attempt)).into_response();
     let next = Some(request.text("next")).filter(|next| next.len() <= URL_BYTES_MAX);
@@ -72,12 +76,17 @@ pub(crate) fn callback(to: &UrlBuilder, request: &PageRequest) -> Response {
     let specified = ["state", "code", "error", "error_description"]
         .into_iter()
         .filter(|name| !request.text(name).is_empty());
-    let finish = specified.fold(to.page(&FINISH), |finish, name| finish.with(name, request.text(name)));
+    let finish =
+        specified.fold(to.page(&FINISH), |finish, name| finish.with(name, request.text(name)));
     layout::redirect_page(to, "Logging in", &finish)
 }
 
 /// Completes a login that this browser started, by creating a session or showing an error.
-pub(super) async fn finish(console: &Arc<Console>, provider: &Provider, request: &PageRequest) -> Response {
+pub(super) async fn finish(
+    console: &Arc<Console>,
+    provider: &Provider,
+    request: &PageRequest,
+) -> Response {
     let waiting =
         console.pending.lock().take(request.text("state"), &request.browser_id, Instant::now());
     let Some(PendingAuthorization { attempt, next }) = waiting else {
@@ -98,7 +107,8 @@ async fn log_in(
     attempt: Attempt,
 ) -> Result<(Session, Option<Renewal>), PageError> {
     if !request.text("error").is_empty() {
-        let error = ProviderError::rejected(request.text("error"), request.text("error_description"));
+        let error =
+            ProviderError::rejected(request.text("error"), request.text("error_description"));
         return Err(provider_error(provider, error));
     }
     let _pending = admit(console, &request.browser_id, UNKNOWN_BEARER, request).await?;

@@ -87,7 +87,9 @@ pub(super) async fn growth(context: &RequestContext, facts: &Facts) -> Markup {
         .flat_map(online_partitions)
         .collect();
     partitions.retain(|key| {
-        is_responsive(facts.image.partition(&key.topic, key.partition).and_then(|known| known.leader))
+        is_responsive(
+            facts.image.partition(&key.topic, key.partition).and_then(|known| known.leader),
+        )
     });
     let mut topics: Vec<_> =
         rates_by_topic(&rates(context.admin(), &partitions).await).into_iter().collect();

@@ -10,9 +10,9 @@ use ottla_cluster_view::services::sql::statements::{self, Options};
 use ottla_cluster_view::services::sql::{StatementResult, Table};
 use ottla_cluster_view::text::{visible, visible_lines};
 
+use crate::error::PageError;
 use crate::parts::address::PageUrl;
 use crate::parts::table::table;
-use crate::error::PageError;
 use crate::request_context::RequestContext;
 
 pub(super) const RUN: &str = "run";
@@ -51,9 +51,9 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
     let (outcomes, failure) = statements::run(service, &text, options).await;
     let failure = failure.map(PageError::from);
     if outcomes.is_empty() {
-        return Err(
-            failure.unwrap_or_else(|| PageError::invalid_input("Type a statement, such as SHOW STREAMS;"))
-        );
+        return Err(failure.unwrap_or_else(|| {
+            PageError::invalid_input("Type a statement, such as SHOW STREAMS;")
+        }));
     }
     let names_each = outcomes.len() > 1 || failure.is_some();
     let mut tables = 0;

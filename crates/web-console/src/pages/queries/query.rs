@@ -3,19 +3,19 @@
 use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::Error;
-use ottla_cluster_view::format::count;
 use ottla_cluster_view::flow;
+use ottla_cluster_view::format::count;
 use ottla_cluster_view::groups::Position;
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::sql::{
-    self, Catalog, ENTRIES_MAX, PAUSED, SkippedRecord, Query, Source,
+    self, Catalog, ENTRIES_MAX, PAUSED, Query, SkippedRecord, Source,
 };
 use ottla_cluster_view::text::{shell_quote, visible, visible_lines};
 
+use crate::error::PageError;
 use crate::parts::services::{backlog, state};
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Form actions.

@@ -6,8 +6,8 @@ use ottla_cluster_view::services::registry::{self, Schema, TYPES};
 use ottla_http_client::Method;
 
 use super::SUBJECT;
-use crate::parts::services::curl;
 use crate::error::PageError;
+use crate::parts::services::curl;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const REGISTER: &str = "register";
@@ -64,7 +64,11 @@ pub(super) async fn register(context: &RequestContext, service: &Service) -> Pag
     let command =
         curl(service, &Method::POST, &registry::versions_path(subject), Some("@request.json"));
     let next = context.urls().subject(subject).with("version", number);
-    context.redirect_with_notice(&next, format!("The schema is version {number} of {subject}."), Some(command))
+    context.redirect_with_notice(
+        &next,
+        format!("The schema is version {number} of {subject}."),
+        Some(command),
+    )
 }
 
 fn parse_form(context: &RequestContext) -> Result<Schema, PageError> {

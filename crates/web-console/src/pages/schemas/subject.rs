@@ -6,16 +6,16 @@ use ottla_client::cluster::Topics;
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::registry::diff::{self, Line};
-use ottla_cluster_view::services::registry::{self, LEVELS, CompatibilityLevel, Version, naming};
+use ottla_cluster_view::services::registry::{self, CompatibilityLevel, LEVELS, Version, naming};
 use ottla_cluster_view::text::{visible, visible_lines};
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_http_client::Method;
 
 use super::{SUBJECT, registration};
+use crate::error::PageError;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::services::{curl, topic_links};
 use crate::parts::values::link;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Form actions.
@@ -37,7 +37,8 @@ pub(super) async fn show(
 ) -> PageResult {
     let (numbers, level) =
         try_join(registry::versions(service, subject), registry::level(service, subject)).await?;
-    let version = registry::version(service, subject, context.number("version", "Version")?).await?;
+    let version =
+        registry::version(service, subject, context.number("version", "Version")?).await?;
     let before = numbers.iter().copied().rfind(|number| *number < version.number);
     let other = async {
         match context.number("against", "Compare with")?.or(before) {
@@ -45,7 +46,8 @@ pub(super) async fn show(
             None => Ok::<_, PageError>(None),
         }
     };
-    let (other, topics) = join(other, context.with_deadline(topics(context, service, subject))).await;
+    let (other, topics) =
+        join(other, context.with_deadline(topics(context, service, subject))).await;
     let other = other?;
     context.page(subject, html! {
         p.facts {
@@ -74,7 +76,11 @@ pub(super) async fn set_level(context: &RequestContext, service: &Service) -> Pa
     registry::set_level(service, subject, level).await?;
     let body = serde_json::json!({ "compatibility": level }).to_string();
     let command = curl(service, &Method::PUT, &registry::level_path(subject), Some(&body));
-    context.redirect_with_notice(&context.current_url(), format!("The compatibility of {subject} is {level}."), Some(command))
+    context.redirect_with_notice(
+        &context.current_url(),
+        format!("The compatibility of {subject} is {level}."),
+        Some(command),
+    )
 }
 
 pub(super) async fn delete(context: &RequestContext, service: &Service) -> PageResult {
@@ -115,10 +121,15 @@ pub(in crate::pages) fn text(context: &RequestContext, version: &Version) -> Mar
     }
 }
 
-async fn topics(context: &RequestContext, service: &Service, subject: &str) -> Result<Markup, PageError> {
+async fn topics(
+    context: &RequestContext,
+    service: &Service,
+    subject: &str,
+) -> Result<Markup, PageError> {
     let named = naming::topics_of(service, subject).await;
     let names: Vec<&str> = named.iter().map(String::as_str).collect();
-    let refreshed = context.admin().cluster().refresh(Topics::Named { names: &names, create: false });
+    let refreshed =
+        context.admin().cluster().refresh(Topics::Named { names: &names, create: false });
     let image = with_timeout("Metadata", refreshed).await?;
     let topics: Vec<_> = named.iter().filter(|name| image.topic(name).is_some()).cloned().collect();
     Ok(html! {

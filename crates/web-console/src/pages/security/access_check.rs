@@ -4,11 +4,14 @@
 use maud::{Markup, html};
 use ottla_client::admin::{Acl, AclOperation, ResourceType};
 use ottla_cluster_view::permissions::{
-    ALLOW_WITHOUT_ACL, CLUSTER_NAME, Decision, AccessCheck, SUPER_USERS, configured_settings, operation_name,
+    ALLOW_WITHOUT_ACL, AccessCheck, CLUSTER_NAME, Decision, SUPER_USERS, configured_settings,
+    operation_name,
 };
 use ottla_cluster_view::text::visible;
 
-use super::acls::{check_operation, selected_option, operations, principal, resource_types, describe_acl};
+use super::acls::{
+    check_operation, describe_acl, operations, principal, resource_types, selected_option,
+};
 use crate::error::PageError;
 use crate::request_context::RequestContext;
 
@@ -43,7 +46,10 @@ pub(in crate::pages) async fn show(
     })
 }
 
-fn parse_check(context: &RequestContext, topic: Option<&str>) -> Result<Option<AccessCheck>, PageError> {
+fn parse_check(
+    context: &RequestContext,
+    topic: Option<&str>,
+) -> Result<Option<AccessCheck>, PageError> {
     let Some(user) = context.parameter("may").map(str::trim) else { return Ok(None) };
     let (resource, name) = match topic {
         Some(topic) => (ResourceType::Topic, topic),

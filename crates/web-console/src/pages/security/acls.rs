@@ -3,13 +3,13 @@
 use maud::{Markup, html};
 use ottla_client::ErrorCode;
 use ottla_client::admin::{Acl, AclFilter, AclOperation, AclPermission, PatternType, ResourceType};
-use ottla_cluster_view::permissions::{CLUSTER_NAME, exact_filter, operation_name};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::permissions::{CLUSTER_NAME, exact_filter, operation_name};
 use ottla_cluster_view::text::visible;
 
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 const ADD: &str = "add-acl";
@@ -110,7 +110,8 @@ pub(super) fn selected_option<T: Copy + ToString>(
     all: &[T],
 ) -> Result<T, PageError> {
     let found = all.iter().copied().find(|item| item.to_string() == context.text(field));
-    found.ok_or_else(|| PageError::invalid_input(format!("The field {field} has an invalid value.")))
+    found
+        .ok_or_else(|| PageError::invalid_input(format!("The field {field} has an invalid value.")))
 }
 
 /// Rejects an operation that does not apply to the resource type.
@@ -145,12 +146,19 @@ async fn add(context: &RequestContext, acl: Acl) -> PageResult {
 async fn remove(context: &RequestContext, acl: Acl) -> PageResult {
     for removed in context.admin().delete_acls(&[exact_filter(&acl)]).await? {
         if removed?.is_empty() {
-            return Err(PageError::not_found(format!("There is no such ACL: {}.", describe_acl(&acl))));
+            return Err(PageError::not_found(format!(
+                "There is no such ACL: {}.",
+                describe_acl(&acl)
+            )));
         }
     }
     wait_until_visible(|| async { exists(context, &acl).await != Some(true) }).await;
     let command = command(context, &["--remove", "--force"], &acl);
-    context.redirect_with_notice(&context.current_url(), format!("Removed: {}.", describe_acl(&acl)), Some(command))
+    context.redirect_with_notice(
+        &context.current_url(),
+        format!("Removed: {}.", describe_acl(&acl)),
+        Some(command),
+    )
 }
 
 /// Returns whether the ACL exists, or `None` if the user may not list ACLs, possibly as a result of
@@ -199,7 +207,11 @@ fn removal_form(acl: &Acl) -> Markup {
 }
 
 /// Builds an ACL verbatim from the form fields with this prefix.
-fn acl_from_fields(context: &RequestContext, prefix: &str, topic: Option<&str>) -> Result<Acl, PageError> {
+fn acl_from_fields(
+    context: &RequestContext,
+    prefix: &str,
+    topic: Option<&str>,
+) -> Result<Acl, PageError> {
     let field = |name: &str| format!("{prefix}{name}");
     let (resource, name, pattern) = match topic {
         Some(topic) => (ResourceType::Topic, topic, PatternType::Literal),
@@ -234,8 +246,10 @@ fn parse_form(context: &RequestContext, topic: Option<&str>) -> Result<Acl, Page
         ));
     }
     if name.len() > 1 && name.ends_with('*') || name == "*" && pattern == PatternType::Prefixed {
-        return Err(PageError::invalid_input("Name: * is a wildcard only when it is the whole name.")
-            .hint("To match by prefix, enter the prefix without * and select the prefix option."));
+        return Err(PageError::invalid_input(
+            "Name: * is a wildcard only when it is the whole name.",
+        )
+        .hint("To match by prefix, enter the prefix without * and select the prefix option."));
     }
     let host = Some(acl.host.trim()).filter(|host| !host.is_empty()).unwrap_or("*");
     let principal = principal(acl.principal.trim()).into();

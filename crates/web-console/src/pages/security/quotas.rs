@@ -2,15 +2,15 @@
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, QuotaAlteration, QuotaEntity, QuotaFilter};
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, rate};
 use ottla_cluster_view::moves::throttle;
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::text::visible;
 
 use super::first_rows;
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const SET: &str = "set-quota";
@@ -35,7 +35,10 @@ const DEFAULT: &str = "<default>";
 /// A single limit on an entity.
 type Quota = (QuotaEntity, String, f64);
 
-pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+pub(super) async fn show(
+    context: &RequestContext,
+    authorized: AuthorizedOperations,
+) -> Result<Markup, PageError> {
     if !authorized.may_allow(AclOperation::DescribeConfigs) {
         return Ok(html! { p.soft { "Quotas need DescribeConfigs on the cluster." } });
     }
@@ -82,7 +85,9 @@ pub(super) async fn set(context: &RequestContext) -> PageResult {
     };
     let entity: QuotaEntity = TYPES.into_iter().filter_map(named).collect();
     if entity.is_empty() {
-        return Err(PageError::invalid_input("A quota needs a user, a client id or an IP address."));
+        return Err(PageError::invalid_input(
+            "A quota needs a user, a client id or an IP address.",
+        ));
     }
     let key = context.text("quota");
     let submitted = context.text("limit").trim();
@@ -91,8 +96,9 @@ pub(super) async fn set(context: &RequestContext) -> PageResult {
     } else {
         submitted.parse().ok().filter(|value: &f64| value.is_finite())
     };
-    let value =
-        value.ok_or_else(|| PageError::invalid_input(format!("Limit: {submitted} is not a valid number.")))?;
+    let value = value.ok_or_else(|| {
+        PageError::invalid_input(format!("Limit: {submitted} is not a valid number."))
+    })?;
     alter(context, entity, key, Some(value)).await
 }
 
@@ -105,7 +111,12 @@ pub(super) async fn remove(context: &RequestContext) -> PageResult {
     alter(context, entity, context.text("old.quota"), None).await
 }
 
-async fn alter(context: &RequestContext, entity: QuotaEntity, key: &str, value: Option<f64>) -> PageResult {
+async fn alter(
+    context: &RequestContext,
+    entity: QuotaEntity,
+    key: &str,
+    value: Option<f64>,
+) -> PageResult {
     let alteration =
         QuotaAlteration { entity: entity.clone(), changes: vec![(key.to_owned(), value)] };
     for (_, outcome) in context.admin().alter_client_quotas(&[alteration], false).await? {
@@ -135,7 +146,11 @@ async fn alter(context: &RequestContext, entity: QuotaEntity, key: &str, value: 
             None => arguments.push("--entity-default"),
         }
     }
-    context.redirect_with_notice(&context.current_url(), result, Some(context.command("configs", &arguments)))
+    context.redirect_with_notice(
+        &context.current_url(),
+        result,
+        Some(context.command("configs", &arguments)),
+    )
 }
 
 /// Fetches all quotas, sorted by entity. An entity's components are in [`TYPES`] order.

@@ -2,15 +2,15 @@
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ScramAlteration, ScramCredentialInfo, ScramMechanism};
-use ottla_cluster_view::permissions::ITERATIONS_DEFAULT;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::permissions::ITERATIONS_DEFAULT;
 use ottla_cluster_view::text::visible;
 
 use super::first_rows;
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::link;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const SET: &str = "set-user";
@@ -18,7 +18,10 @@ pub(super) const DELETE: &str = "delete-user";
 /// Parameter that selects the user for the deletion preview.
 pub(super) const DELETED: &str = "delete";
 
-pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+pub(super) async fn show(
+    context: &RequestContext,
+    authorized: AuthorizedOperations,
+) -> Result<Markup, PageError> {
     let mut users = context.admin().describe_user_scram_credentials(&[]).await?;
     let is_empty = users.is_empty();
     users.retain(|(user, _)| context.passes_filter(&format!("User:{user}")));
@@ -50,7 +53,11 @@ pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperati
 }
 
 /// Renders the confirmation page for deleting a user.
-pub(super) fn deletion_form(context: &RequestContext, user: &str, authorized: AuthorizedOperations) -> PageResult {
+pub(super) fn deletion_form(
+    context: &RequestContext,
+    user: &str,
+    authorized: AuthorizedOperations,
+) -> PageResult {
     let page = context.urls().page(&["security"]);
     let fields = html! {
         (context.confirmation(user, "Delete the user"))
@@ -80,7 +87,8 @@ pub(super) async fn set(context: &RequestContext) -> PageResult {
     alter(context, user, mechanism, Some(password)).await?;
     let has_mechanism =
         |known: Vec<ScramCredentialInfo>| known.iter().any(|item| item.mechanism == mechanism);
-    wait_until_visible(|| async { credentials(context, user).await.is_ok_and(has_mechanism) }).await;
+    wait_until_visible(|| async { credentials(context, user).await.is_ok_and(has_mechanism) })
+        .await;
     let name = mechanism.name();
     let result = if is_new {
         format!("Added the user {user}, who logs in with {name}.")
@@ -97,13 +105,18 @@ pub(super) async fn delete(context: &RequestContext) -> PageResult {
     context.check_confirmation(user)?;
     let known = credentials(context, user).await?;
     if known.is_empty() {
-        return Err(PageError::not_found(format!("There is no user {user} with SCRAM credentials.")));
+        return Err(PageError::not_found(format!(
+            "There is no user {user} with SCRAM credentials."
+        )));
     }
     // A request may name a user only once.
     for credential in &known {
         alter(context, user, credential.mechanism, None).await?;
     }
-    wait_until_visible(|| async { credentials(context, user).await.is_ok_and(|left| left.is_empty()) }).await;
+    wait_until_visible(|| async {
+        credentials(context, user).await.is_ok_and(|left| left.is_empty())
+    })
+    .await;
     let delete_command = |item: &ScramCredentialInfo| {
         context.command(
             "configs",
@@ -120,7 +133,8 @@ pub(super) async fn delete(context: &RequestContext) -> PageResult {
 
 fn fields(context: &RequestContext) -> Markup {
     // Default to the current user's mechanism, which the listener is known to support.
-    let own = context.client().get("sasl.mechanism").and_then(|name| ScramMechanism::from_name(name));
+    let own =
+        context.client().get("sasl.mechanism").and_then(|name| ScramMechanism::from_name(name));
     let mut choices = [ScramMechanism::Sha512, ScramMechanism::Sha256];
     choices.sort_by_key(|mechanism| Some(*mechanism) != own);
     html! {
@@ -136,7 +150,10 @@ fn mechanisms(credentials: &[ScramCredentialInfo]) -> String {
 }
 
 /// Fetches a user's credentials. The list is empty for an unknown user.
-async fn credentials(context: &RequestContext, user: &str) -> Result<Vec<ScramCredentialInfo>, PageError> {
+async fn credentials(
+    context: &RequestContext,
+    user: &str,
+) -> Result<Vec<ScramCredentialInfo>, PageError> {
     let described = context.admin().describe_user_scram_credentials(&[user.to_owned()]).await?;
     Ok(described.into_iter().filter_map(|(_, credentials)| credentials.ok()).flatten().collect())
 }

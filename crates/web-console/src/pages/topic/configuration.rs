@@ -6,9 +6,9 @@ use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::topics::is_internal;
 
 use super::{Topic, exists};
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::settings;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 const DELETE: &str = "delete";
@@ -47,7 +47,11 @@ async fn delete(context: &RequestContext, name: &str) -> PageResult {
     wait_until_visible(|| async { !exists(context, name).await }).await;
     // The tool takes a regular expression.
     let command = context.command("topics", &["--delete", "--topic", &name.replace('.', r"\.")]);
-    context.redirect_with_notice(&context.urls().page(&["topics"]), format!("Deleted the topic {name}."), Some(command))
+    context.redirect_with_notice(
+        &context.urls().page(&["topics"]),
+        format!("Deleted the topic {name}."),
+        Some(command),
+    )
 }
 
 fn resource(topic: &Topic) -> ConfigResource {

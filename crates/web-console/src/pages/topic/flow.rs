@@ -7,10 +7,10 @@ use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::{ConsumerRecord, Error};
-use ottla_cluster_view::format::{count, pluralize, duration};
 use ottla_cluster_view::flow::{
     DerivedRecords, Evidence, Flow, Neighbor, NeighborKind, RecordStatus,
 };
+use ottla_cluster_view::format::{count, duration, pluralize};
 use ottla_cluster_view::services::sql::{self, SkippedRecord};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::with_timeout;
@@ -28,12 +28,19 @@ const PRODUCERS_MAX: usize = 5;
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     let rendered = context.with_deadline(diagram(context, topic)).await;
-    topic.page(context, deferred_fragment(context, "flow", "groups, queries and connectors", rendered.map(Ok)))
+    topic.page(
+        context,
+        deferred_fragment(context, "flow", "groups, queries and connectors", rendered.map(Ok)),
+    )
 }
 
 /// Renders a record's path through the groups, queries and connectors that read its topic, followed
 /// by its derived records. The caller adds the heading.
-pub(super) async fn record_path(context: &RequestContext, topic: &Topic, record: &ConsumerRecord) -> Markup {
+pub(super) async fn record_path(
+    context: &RequestContext,
+    topic: &Topic,
+    record: &ConsumerRecord,
+) -> Markup {
     let mut flow = flow(context, topic).await;
     let (skipped, derived) =
         join(skipped_records(context, &flow), flow.derived(context.admin(), record)).await;
@@ -55,8 +62,8 @@ pub(super) async fn record_path(context: &RequestContext, topic: &Topic, record:
     });
     if !context.config().masks.for_topic(&topic.name).is_empty() {
         for (_, status) in &mut steps {
-            if let RecordStatus::Failed { cause: reason, .. }
-            | RecordStatus::Skipped { reason } = status
+            if let RecordStatus::Failed { cause: reason, .. } | RecordStatus::Skipped { reason } =
+                status
             {
                 "the reason is hidden because it may quote masked fields".clone_into(reason);
             }
@@ -75,14 +82,22 @@ pub(super) async fn record_path(context: &RequestContext, topic: &Topic, record:
     }
 }
 
-async fn skipped_records(context: &RequestContext, flow: &Flow) -> Result<Vec<SkippedRecord>, Error> {
+async fn skipped_records(
+    context: &RequestContext,
+    flow: &Flow,
+) -> Result<Vec<SkippedRecord>, Error> {
     if flow.readers.iter().all(|reader| reader.kind != NeighborKind::Query) {
         return Ok(Vec::new());
     }
-    Ok(sql::skipped_records(context.admin(), context.client(), &flow.catalog).await?.unwrap_or_default())
+    Ok(sql::skipped_records(context.admin(), context.client(), &flow.catalog)
+        .await?
+        .unwrap_or_default())
 }
 
-fn derived_records(context: &RequestContext, DerivedRecords { found, notes: remarks }: &DerivedRecords) -> Markup {
+fn derived_records(
+    context: &RequestContext,
+    DerivedRecords { found, notes: remarks }: &DerivedRecords,
+) -> Markup {
     html! {
         @if found.len() + remarks.len() > 0 { h3 { "Derived records" } }
         @for one in found {
@@ -203,9 +218,7 @@ fn step(context: &RequestContext, reader: &Neighbor, status: &RecordStatus) -> M
         RecordStatus::Failed { cause, .. } => {
             ("failed", html! { "failed on a batch that contains it: " (visible(cause)) })
         }
-        RecordStatus::Skipped { reason } => {
-            ("failed", html! { "skipped it: " (visible(reason)) })
-        }
+        RecordStatus::Skipped { reason } => ("failed", html! { "skipped it: " (visible(reason)) }),
         RecordStatus::Unknown => ("waits", html! { "has committed no offset in this partition" }),
     };
     html! {

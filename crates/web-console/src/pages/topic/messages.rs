@@ -24,8 +24,8 @@ mod timeline;
 use futures_util::FutureExt as _;
 
 use super::Topic;
-use crate::parts::address::PageUrl;
 use crate::error::PageError;
+use crate::parts::address::PageUrl;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic, page: &str) -> PageResult {

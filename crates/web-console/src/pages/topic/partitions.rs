@@ -10,19 +10,19 @@ use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ElectionKind, NewPartitions, TopicRef};
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
 use ottla_client::{ErrorCode, TopicPartition};
-use ottla_cluster_view::format::{bytes, count, pluralize, join_truncated, rate};
-use ottla_cluster_view::partitions::{awaits_preferred_leader, explain_outage, active_producers};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::format::{bytes, count, join_truncated, pluralize, rate};
+use ottla_cluster_view::partitions::{active_producers, awaits_preferred_leader, explain_outage};
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_cluster_view::topics::{is_internal, offsets_with_timeout, sizes};
 use ottla_cluster_view::traffic::{Rates, rates};
 
 use super::Topic;
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::table;
 use crate::parts::values::{or_dash, time};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 const ADD: &str = "add";
@@ -98,7 +98,12 @@ async fn load_statistics(context: &RequestContext, led: &[TopicPartition]) -> St
     Statistics { offsets, sizes, rates }
 }
 
-fn list(context: &RequestContext, topic: &Topic, shown: &[PartitionMetadata], statistics: &Statistics) -> Markup {
+fn list(
+    context: &RequestContext,
+    topic: &Topic,
+    shown: &[PartitionMetadata],
+    statistics: &Statistics,
+) -> Markup {
     let head = html! {
         th { "Partition" } th { "Leader" } th.wide { "Replicas" }
         th.number.wide { "First offset" } th.number { "Next offset" } th.number.wide { "Size" }
@@ -147,7 +152,9 @@ async fn outages(context: &RequestContext, topic: &Topic) -> Result<Markup, Page
     let mut offline = Vec::new();
     if topic.metadata.partitions.iter().any(|partition| partition.leader.is_none()) {
         let topics = [TopicRef::Name(topic.name.to_string())];
-        for (_, described) in context.admin().describe_topics(&topics, PARTITIONS_PER_RESPONSE).await? {
+        for (_, described) in
+            context.admin().describe_topics(&topics, PARTITIONS_PER_RESPONSE).await?
+        {
             offline.extend(described?.partitions.into_iter().filter(|item| item.leader.is_none()));
         }
     }
@@ -216,11 +223,15 @@ async fn add(context: &RequestContext, topic: &Topic) -> PageResult {
         added?;
     }
     let before = topic.metadata.partitions.len();
-    wait_until_visible(|| metadata_matches(context, topic, move |now| now.partitions.len() > before)).await;
+    wait_until_visible(|| {
+        metadata_matches(context, topic, move |now| now.partitions.len() > before)
+    })
+    .await;
     // The tool takes a regular expression.
     let name = topic.name.replace('.', r"\.");
     let number = total.to_string();
-    let command = context.command("topics", &["--alter", "--topic", &name, "--partitions", &number]);
+    let command =
+        context.command("topics", &["--alter", "--topic", &name, "--partitions", &number]);
     context.redirect_with_notice(
         &context.current_url(),
         format!("The topic has {} now.", pluralize(total, "partition")),
@@ -252,27 +263,45 @@ async fn election(context: &RequestContext, topic: &Topic) -> Markup {
 async fn elect(context: &RequestContext, topic: &Topic) -> PageResult {
     let waiting = keys(topic, &topic.metadata.partitions, awaits_preferred_leader);
     let Some(first) = waiting.first() else {
-        return context.redirect_with_notice(&context.current_url(), "No partition needs a preferred leader election.", None);
+        return context.redirect_with_notice(
+            &context.current_url(),
+            "No partition needs a preferred leader election.",
+            None,
+        );
     };
-    for (_, elected) in context.admin().elect_leaders(ElectionKind::Preferred, Some(&waiting)).await?
+    for (_, elected) in
+        context.admin().elect_leaders(ElectionKind::Preferred, Some(&waiting)).await?
     {
         elected.or_else(|error| {
             if error.code == ErrorCode::ElectionNotNeeded { Ok(()) } else { Err(error) }
         })?;
     }
-    wait_until_visible(|| metadata_matches(context, topic, |now| !now.partitions.iter().any(awaits_preferred_leader))).await;
+    wait_until_visible(|| {
+        metadata_matches(context, topic, |now| !now.partitions.iter().any(awaits_preferred_leader))
+    })
+    .await;
     let partition = first.partition.to_string();
     let arguments: [&str; 6] =
         ["--election-type", "preferred", "--topic", &topic.name, "--partition", &partition];
     let others =
         if waiting.len() > 1 { " The command below covers only the first partition." } else { "" };
-    let result =
-        format!("Elected the preferred leader of {}.{others}", pluralize(waiting.len(), "partition"));
-    context.redirect_with_notice(&context.current_url(), result, Some(context.command("leader-election", &arguments)))
+    let result = format!(
+        "Elected the preferred leader of {}.{others}",
+        pluralize(waiting.len(), "partition")
+    );
+    context.redirect_with_notice(
+        &context.current_url(),
+        result,
+        Some(context.command("leader-election", &arguments)),
+    )
 }
 
 /// Returns whether the responding broker's metadata for the topic satisfies `condition`.
-async fn metadata_matches(context: &RequestContext, topic: &Topic, condition: impl Fn(&TopicMetadata) -> bool) -> bool {
+async fn metadata_matches(
+    context: &RequestContext,
+    topic: &Topic,
+    condition: impl Fn(&TopicMetadata) -> bool,
+) -> bool {
     let names = [&*topic.name];
     let image =
         context.admin().cluster().refresh(Topics::Named { names: &names, create: false }).await;

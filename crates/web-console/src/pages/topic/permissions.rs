@@ -3,13 +3,13 @@
 
 use maud::{Markup, html};
 use ottla_client::admin::{AclFilter, AclOperation, ResourceType};
-use ottla_cluster_view::permissions::{matching_filter, operation_name};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::permissions::{matching_filter, operation_name};
 
 use super::Topic;
-use crate::pages::security::{acls, access_check};
-use crate::parts::layout::deferred_fragment;
 use crate::error::PageError;
+use crate::pages::security::{access_check, acls};
+use crate::parts::layout::deferred_fragment;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
@@ -20,7 +20,8 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
         html! { p.soft { "The ACLs need Describe on the cluster." } }
     };
     let operations = ResourceType::Topic.operations().iter().copied();
-    let own: Vec<String> = operations.filter(|item| topic.authorized.allows(*item)).map(operation_name).collect();
+    let own: Vec<String> =
+        operations.filter(|item| topic.authorized.allows(*item)).map(operation_name).collect();
     topic.page(
         context,
         html! {
@@ -34,7 +35,11 @@ pub(super) async fn submit(context: &RequestContext, topic: &Topic) -> PageResul
     acls::submit(context, Some(&topic.name)).await
 }
 
-async fn entries(context: &RequestContext, name: &str, authorized: AuthorizedOperations) -> Result<Markup, PageError> {
+async fn entries(
+    context: &RequestContext,
+    name: &str,
+    authorized: AuthorizedOperations,
+) -> Result<Markup, PageError> {
     let applying = matching_filter(ResourceType::Topic, name);
     // A permission check can also be decided by a cluster ACL.
     let needed = if context.parameter("may").is_some() { AclFilter::ANY } else { applying.clone() };

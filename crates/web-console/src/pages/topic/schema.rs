@@ -7,9 +7,9 @@ use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::text::visible;
 
 use super::Topic;
+use crate::error::PageError;
 use crate::pages::schemas;
 use crate::parts::values::link;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Maximum number of subjects shown in full, and of additional subjects listed by name.
@@ -41,7 +41,11 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
     })
 }
 
-async fn latest(context: &RequestContext, service: &Service, subject: &str) -> Result<Markup, PageError> {
+async fn latest(
+    context: &RequestContext,
+    service: &Service,
+    subject: &str,
+) -> Result<Markup, PageError> {
     let (version, level) =
         try_join(registry::version(service, subject, None), registry::level(service, subject))
             .await?;

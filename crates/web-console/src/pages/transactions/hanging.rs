@@ -5,16 +5,16 @@ use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::cluster::Topics;
 use ottla_client::{Error, TopicPartition};
-use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_cluster_view::topics::online_partitions;
-use ottla_cluster_view::transactions::{PartitionTransaction, IdleTransaction, find_idle};
+use ottla_cluster_view::transactions::{IdleTransaction, PartitionTransaction, find_idle};
 
+use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const ABORT: &str = "abort-hanging";
@@ -42,11 +42,13 @@ pub(super) async fn list(context: &RequestContext) -> Result<Markup, PageError> 
 }
 
 pub(super) async fn preview(context: &RequestContext) -> Result<Markup, PageError> {
-    let Some(IdleTransaction { transaction: part, end_offset, .. }) = find_hanging(context).await? else {
+    let Some(IdleTransaction { transaction: part, end_offset, .. }) = find_hanging(context).await?
+    else {
         return Ok(html! { p.empty { "No transaction is hanging at this offset." } });
     };
     let PartitionTransaction { partition: key, producer, start_offset } = &part;
-    let may_abort = AuthorizedOperations::for_cluster(context.admin()).await?.may_allow(AclOperation::Alter);
+    let may_abort =
+        AuthorizedOperations::for_cluster(context.admin()).await?.may_allow(AclOperation::Alter);
     let first = context.urls().record(&key.topic, key.partition, *start_offset);
     let abort = html! {
         p.full {
@@ -70,8 +72,9 @@ pub(super) async fn preview(context: &RequestContext) -> Result<Markup, PageErro
 }
 
 pub(super) async fn abort(context: &RequestContext) -> PageResult {
-    let ended =
-        || PageError::invalid_input("Nothing was aborted: no transaction is hanging at this offset.");
+    let ended = || {
+        PageError::invalid_input("Nothing was aborted: no transaction is hanging at this offset.")
+    };
     let part = find_hanging(context).await?.ok_or_else(ended)?.transaction;
     with_timeout("WriteTxnMarkers", context.admin().abort_transaction(&part.to_abort())).await?;
     wait_until_visible(|| async { matches!(find_hanging(context).await, Ok(None)) }).await;
@@ -93,9 +96,11 @@ async fn find_hanging(context: &RequestContext) -> Result<Option<IdleTransaction
     };
     // The search also needs the metadata of `__transaction_state`.
     context.admin().cluster().refresh(Topics::All).await?;
-    let found = find_idle(context.admin(), vec![TopicPartition::new(context.text("topic"), index)]).await?;
-    let is_named =
-        |item: &IdleTransaction| item.coordinator_view.is_none() && item.transaction.start_offset == offset;
+    let found =
+        find_idle(context.admin(), vec![TopicPartition::new(context.text("topic"), index)]).await?;
+    let is_named = |item: &IdleTransaction| {
+        item.coordinator_view.is_none() && item.transaction.start_offset == offset
+    };
     let hanging = found.transactions.into_iter().find(is_named);
     found.gap.map_or(Ok(hanging), |gap| Err(incomplete_check_error(gap)))
 }

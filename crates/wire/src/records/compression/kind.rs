@@ -112,9 +112,11 @@ impl Compression {
         Compression { kind, level }
     }
 
-/// The former name of [`Self::new`].
-#[deprecated(note = "use `new`")]
-pub const fn of(kind: CompressionType) -> Self { Self::new(kind) }
+    /// The former name of [`Self::new`].
+    #[deprecated(note = "use `new`")]
+    pub const fn of(kind: CompressionType) -> Self {
+        Self::new(kind)
+    }
 
     /// Selects a codec and level. Returns `None` if the level is not valid for the codec.
     pub fn with_level(kind: CompressionType, level: i32) -> Option<Self> {

@@ -131,7 +131,8 @@ mod tests {
 
     #[test]
     fn claimed_size_of_a_block_is_checked_in_both_forms() {
-        let bare = snap::raw::Encoder::new().compress_vec(&[0; 1000]).expect("compression should succeed");
+        let bare =
+            snap::raw::Encoder::new().compress_vec(&[0; 1000]).expect("compression should succeed");
         let mut framed = Vec::new();
         compress(&[0; 10], &mut framed).expect("compression should succeed");
         compress(&[0; 1000], &mut framed).expect("compression should succeed");

@@ -111,7 +111,8 @@ fn snappy_blocks_that_claim_too_much_are_rejected() {
     let bare = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00];
     let framed = [&compressed(CompressionType::Snappy, b"")[..], &[0, 0, 0, 6], &bare].concat();
     for stream in [&bare[..], &framed] {
-        let error = decompress(CompressionType::Snappy, stream, 100).expect_err("a bogus declared size should be rejected");
+        let error = decompress(CompressionType::Snappy, stream, 100)
+            .expect_err("a bogus declared size should be rejected");
         assert!(error.to_string().contains("claims"), "{error}");
     }
 }
@@ -137,7 +138,8 @@ fn lz4_frames_that_kafka_cannot_read_are_rejected() {
     }
     let mut bad = good;
     bad[0] = 0;
-    let error = decompress(CompressionType::Lz4, &bad, 100).expect_err("input without the magic number should be rejected");
+    let error = decompress(CompressionType::Lz4, &bad, 100)
+        .expect_err("input without the magic number should be rejected");
     assert!(error.to_string().contains("magic"), "{error}");
 }
 

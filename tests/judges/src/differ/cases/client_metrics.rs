@@ -147,7 +147,8 @@ fn payloads() -> Case {
     for codec in CompressionType::ALL {
         let compressed = payloads.iter().map(|(name, payload)| {
             let mut bytes = Vec::new();
-            compress(Compression::new(codec), payload, &mut bytes).expect("compression should succeed");
+            compress(Compression::new(codec), payload, &mut bytes)
+                .expect("compression should succeed");
             (*name, bytes)
         });
         for (name, bytes) in compressed.chain([("empty", Vec::new()), ("plain", GAUGE.to_vec())]) {

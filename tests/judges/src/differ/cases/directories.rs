@@ -65,7 +65,11 @@ fn moves() -> Case {
     request_moves(&mut case, "a name too long for a copy", &[(LOG_DIRECTORY, "long", &[0])]);
     request_moves(&mut case, "a name too long, to nowhere", &[("/nowhere", "long", &[0])]);
     request_moves(&mut case, "twice", &[(LOG_DIRECTORY, "moved", &[0, 0])]);
-    request_moves(&mut case, "twice, last to nowhere", &[(LOG_DIRECTORY, "moved", &[0]), ("/x", "moved", &[0])]);
+    request_moves(
+        &mut case,
+        "twice, last to nowhere",
+        &[(LOG_DIRECTORY, "moved", &[0]), ("/x", "moved", &[0])],
+    );
     request_moves(
         &mut case,
         "twice, first to nowhere",
@@ -76,7 +80,8 @@ fn moves() -> Case {
 
 fn cordon(case: &mut Case, name: &str, value: &'static str) {
     case.request(1, name, move |variables| {
-        let value = if value == LOG_DIRECTORY { variables.text(LOG_DIRECTORY) } else { text(value) };
+        let value =
+            if value == LOG_DIRECTORY { variables.text(LOG_DIRECTORY) } else { text(value) };
         let config = AlterableConfig {
             name: text("cordoned.log.dirs"),
             value: Some(value),
@@ -113,7 +118,11 @@ fn cordoned() -> Case {
     request_moves(&mut case, "to nowhere", &[("/nowhere", "inside", &[0])]);
     request_moves(&mut case, "nothing", &[]);
     request_moves(&mut case, "to the cordoned one", &[(LOG_DIRECTORY, "inside", &[0])]);
-    request_moves(&mut case, "a stranger to the cordoned one", &[(LOG_DIRECTORY, "not-there", &[0])]);
+    request_moves(
+        &mut case,
+        "a stranger to the cordoned one",
+        &[(LOG_DIRECTORY, "not-there", &[0])],
+    );
     request_moves(&mut case, "a long name to the cordoned one", &[(LOG_DIRECTORY, "long", &[0])]);
     cordon(&mut case, "all directories", "*");
     case.versions("what is told of the directories", |_, _| DescribeLogDirsRequest {

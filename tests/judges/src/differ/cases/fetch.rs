@@ -16,7 +16,15 @@ use ottla_wire::{Records, Uuid};
 const BY_NAME: i16 = 12;
 
 pub fn cases() -> Vec<Case> {
-    vec![good(), every_codec(), positions(), limits(), invalid_partitions(), sessions(), session_faults()]
+    vec![
+        good(),
+        every_codec(),
+        positions(),
+        limits(),
+        invalid_partitions(),
+        sessions(),
+        session_faults(),
+    ]
 }
 
 /// Produces a batch to a partition, regardless of the response.
@@ -286,7 +294,12 @@ fn invalid_partitions() -> Case {
     case
 }
 
-fn in_session(variables: &Variables, session: &str, epoch: i32, topics: Vec<FetchTopic>) -> FetchRequest {
+fn in_session(
+    variables: &Variables,
+    session: &str,
+    epoch: i32,
+    topics: Vec<FetchTopic>,
+) -> FetchRequest {
     let session_id = if session.is_empty() { 0 } else { variables.number(session) };
     FetchRequest { session_id, session_epoch: epoch, ..request(topics) }
 }
@@ -326,11 +339,15 @@ fn sessions() -> Case {
         in_session(variables, "session", 6, vec![named("session-a", vec![partition(0, 99)])])
     });
     fetch(&mut case, "an old epoch", |variables| in_session(variables, "session", 6, Vec::new()));
-    fetch(&mut case, "an epoch too new", |variables| in_session(variables, "session", 9, Vec::new()));
+    fetch(&mut case, "an epoch too new", |variables| {
+        in_session(variables, "session", 9, Vec::new())
+    });
     fetch(&mut case, "a repaired position", |variables| {
         in_session(variables, "session", 7, vec![named("session-a", vec![partition(0, 1)])])
     });
-    case.request(13, "the session by ids", |variables| in_session(variables, "session", 8, Vec::new()));
+    case.request(13, "the session by ids", |variables| {
+        in_session(variables, "session", 8, Vec::new())
+    });
     fetch(&mut case, "closed", |variables| in_session(variables, "session", -1, Vec::new()));
     fetch(&mut case, "after its end", |variables| in_session(variables, "session", 8, Vec::new()));
     case

@@ -1,7 +1,7 @@
 //! Produce, including the sequence numbers of idempotent producers.
 
 use super::batches::{
-    self, Producer, TIME, changed, compressed, joined, old_message, plain, sequenced, corrupted,
+    self, Producer, TIME, changed, compressed, corrupted, joined, old_message, plain, sequenced,
     timed,
 };
 use crate::differ::case::{Case, Step, unknown_id};

@@ -99,9 +99,8 @@ fn rejections() -> Case {
         ..fetch(1, id, &[])
     });
     for epoch in [0, 7, -1] {
-        case.request(2, &format!("acknowledges in epoch {epoch}"), move |_| ShareAcknowledgeRequest {
-            member_id: some("n"),
-            ..acknowledge(epoch, id, (0, 0, &[1]))
+        case.request(2, &format!("acknowledges in epoch {epoch}"), move |_| {
+            ShareAcknowledgeRequest { member_id: some("n"), ..acknowledge(epoch, id, (0, 0, &[1])) }
         });
     }
     case
@@ -181,7 +180,9 @@ fn lifecycle() -> Case {
         is_renew_ack: true,
         ..acknowledge(epoch + 1, variables.id(TOPIC), (4, 4, &[4]))
     });
-    case.request(2, "closes the session", |variables| acknowledge(-1, variables.id(TOPIC), (4, 4, &[1])));
+    case.request(2, "closes the session", |variables| {
+        acknowledge(-1, variables.id(TOPIC), (4, 4, &[1]))
+    });
     case.request(2, "goes on with it", move |variables| fetch(epoch + 2, variables.id(TOPIC), &[]));
     case
 }

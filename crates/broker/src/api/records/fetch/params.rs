@@ -63,7 +63,8 @@ impl FetchParams {
             bytes_max = bytes_max.min(burst as i32);
         }
         let selects_by_rack = broker.settings().selects_by_rack;
-        let may_select = selects_by_rack && replica.is_none() && context.version >= FIRST_VERSION_WITH_RACK;
+        let may_select =
+            selects_by_rack && replica.is_none() && context.version >= FIRST_VERSION_WITH_RACK;
         let rack = Some(&request.rack_id).filter(|rack| may_select && !rack.is_empty());
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
         Some(Self {

@@ -45,7 +45,8 @@ pub(super) fn read_all(
         let fetch = params.fetch(bytes_left, min_one_batch);
         let selection =
             params.rack.as_deref().map(|rack| ReplicaSelector { image: &image, listener, rack });
-        partition_read.outcome = read_one(broker, &image, partition_read, &fetch, selection, is_first);
+        partition_read.outcome =
+            read_one(broker, &image, partition_read, &fetch, selection, is_first);
         let found = partition_read.outcome.as_ref().map_or(0, |read| read.fetched.len());
         // Only the first batch in the response may exceed the limits (KIP-74).
         min_one_batch &= found == 0;

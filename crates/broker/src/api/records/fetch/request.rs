@@ -4,9 +4,11 @@ use ottla_replicas::fetch_session::PartitionKey;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{FetchRequest, FetchResponse};
 
-use super::params::{FetchParams, topic_name, session_request};
-use super::quota::{throttled_response, throttle};
-use super::response::{FetchOutput, PartitionResponse, assemble, request_error, partition_response, reported_state};
+use super::params::{FetchParams, session_request, topic_name};
+use super::quota::{throttle, throttled_response};
+use super::response::{
+    FetchOutput, PartitionResponse, assemble, partition_response, reported_state, request_error,
+};
 use super::selection::{UnauthorizedTopics, split_valid};
 use super::wait::read_enough;
 use crate::broker::Broker;
@@ -37,14 +39,17 @@ pub(crate) async fn fetch(
     };
     let (reads, mut parts) = {
         let requested = opened.take_partitions_to_read();
-        let unauthorized = UnauthorizedTopics::new(broker, context, params.replica.is_some(), &requested);
+        let unauthorized =
+            UnauthorizedTopics::new(broker, context, params.replica.is_some(), &requested);
         split_valid(broker, requested, &unauthorized)
     };
     let listener = context.connection.listener.as_str();
     let reads = read_enough(broker, listener, &params, reads).await;
     let mut results: Vec<(PartitionKey, PartitionResponse)> =
         Vec::with_capacity(reads.len() + parts.len());
-    results.extend(reads.into_iter().map(|partition_read| partition_response(partition_read, &params)));
+    results.extend(
+        reads.into_iter().map(|partition_read| partition_response(partition_read, &params)),
+    );
     results.append(&mut parts);
     if params.replica.is_none() {
         let throttle_time_ms = throttle(broker, context, &results);

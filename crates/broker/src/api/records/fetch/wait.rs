@@ -1,7 +1,7 @@
 //! Delays a fetch until enough records are available.
 
 use ottla_log::{FileSlice, Isolation};
-use ottla_replicas::{FetchResult, Registration, Tier, WakeCondition, Waiter};
+use ottla_replicas::{FetchResult, Registration, Tier, Waiter, WakeCondition};
 use tokio::time::Instant;
 
 use super::params::FetchParams;
@@ -106,14 +106,23 @@ async fn has_more_to_fetch(broker: &Broker, waiter: &Waiter, deadline: Instant) 
     }
 }
 
-fn register_waiter(reads: &[PartitionRead], waiter: &Waiter, params: &FetchParams) -> Vec<Registration> {
-    let until = if params.isolation == Isolation::LogEnd { WakeCondition::Appended } else { WakeCondition::Bytes };
+fn register_waiter(
+    reads: &[PartitionRead],
+    waiter: &Waiter,
+    params: &FetchParams,
+) -> Vec<Registration> {
+    let until = if params.isolation == Isolation::LogEnd {
+        WakeCondition::Appended
+    } else {
+        WakeCondition::Bytes
+    };
     let waiting = reads.iter().filter(|partition_read| !is_throttled(partition_read, params));
     let read = waiting.filter_map(|partition_read| partition_read.outcome.as_ref().ok());
     let join = |read: &FoundRecords, until| read.partition.waiters().register(waiter, until);
     let mut registrations: Vec<Registration> = read.clone().map(|read| join(read, until)).collect();
     if params.sends_high_watermark {
-        let next = |read: &FoundRecords| WakeCondition::Committed(read.fetched.offsets.high_watermark + 1);
+        let next =
+            |read: &FoundRecords| WakeCondition::Committed(read.fetched.offsets.high_watermark + 1);
         registrations.extend(read.map(|read| join(read, next(read))));
     }
     registrations

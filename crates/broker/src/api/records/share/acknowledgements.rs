@@ -1,6 +1,6 @@
 //! Validates and applies the acknowledgments in a request, and collects their results.
 
-use ottla_share_partition::{AcknowledgeType, Acknowledgement, AcknowledgeError};
+use ottla_share_partition::{AcknowledgeError, AcknowledgeType, Acknowledgement};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::sync::oneshot;
 
@@ -47,7 +47,8 @@ pub(super) fn acknowledge(
     let results = partitions.into_iter().map(|PartitionAcknowledgements { id, batches }| {
         let acknowledgements = match topics.find(id) {
             Err(ErrorCode::UnknownTopicId) => Err(ErrorCode::UnknownTopicId),
-            found => parse(&batches, may_renew).and_then(|acknowledgements| found.map(|_| acknowledgements)),
+            found => parse(&batches, may_renew)
+                .and_then(|acknowledgements| found.map(|_| acknowledgements)),
         };
         let pending = match acknowledgements {
             Ok(acknowledgements) => apply(broker, member, id, &acknowledgements),
@@ -78,7 +79,9 @@ fn apply(
         AcknowledgeOutcome::Failed(code) => failed(code),
         AcknowledgeOutcome::Rejected(error) => {
             let code = match error {
-                AcknowledgeError::PastAcquired | AcknowledgeError::EndPastAcquired => ErrorCode::InvalidRequest,
+                AcknowledgeError::PastAcquired | AcknowledgeError::EndPastAcquired => {
+                    ErrorCode::InvalidRequest
+                }
                 _ => ErrorCode::InvalidRecordState,
             };
             PendingResult::Done(code, Some(error.to_string()))
@@ -157,8 +160,11 @@ mod tests {
                     types,
                 })
                 .collect();
-            let acknowledgements = parse(&batches, may_renew).map_err(|code| code.name())?.into_iter();
-            Ok(acknowledgements.map(|entry| (entry.first_offset, entry.last_offset, entry.kind)).collect::<Vec<_>>())
+            let acknowledgements =
+                parse(&batches, may_renew).map_err(|code| code.name())?.into_iter();
+            Ok(acknowledgements
+                .map(|entry| (entry.first_offset, entry.last_offset, entry.kind))
+                .collect::<Vec<_>>())
         };
         let accept = AcknowledgeType::Accept;
         let release = AcknowledgeType::Release;

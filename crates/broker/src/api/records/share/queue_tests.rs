@@ -15,7 +15,9 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, Batches, Compression, Comp
 use tokio::time::Instant;
 
 use super::share_fetch;
-use super::tests::{ACCEPT, RELEASE, acquired, fixture, initialize, on_connection, append_records, request};
+use super::tests::{
+    ACCEPT, RELEASE, acquired, append_records, fixture, initialize, on_connection, request,
+};
 use crate::fixture::{Fixture, START_MS, append, config, metrics};
 use crate::internal_topics::SHARE_STATE_TOPIC;
 
@@ -64,9 +66,15 @@ impl Queue {
         self.fetch(acknowledgements, 10_000).await
     }
 
-    async fn fetch(&mut self, acknowledgements: &[(i64, i64, i8)], max_wait_ms: i32) -> Vec<(i64, i64, i16)> {
-        let request =
-            ShareFetchRequest { max_wait_ms, ..request("m", self.epoch, self.topic_id, acknowledgements) };
+    async fn fetch(
+        &mut self,
+        acknowledgements: &[(i64, i64, i8)],
+        max_wait_ms: i32,
+    ) -> Vec<(i64, i64, i16)> {
+        let request = ShareFetchRequest {
+            max_wait_ms,
+            ..request("m", self.epoch, self.topic_id, acknowledgements)
+        };
         self.epoch += 1;
         let output = share_fetch(&self.fixture.broker, &on_connection(1), request).await;
         if output.response.responses.is_empty() { Vec::new() } else { acquired(&output) }
@@ -116,14 +124,18 @@ impl Queue {
 async fn wait_until(mut condition: impl FnMut() -> bool) {
     let started_at = std::time::Instant::now();
     while !condition() {
-        assert!(started_at.elapsed() < Duration::from_secs(30), "timed out waiting for the condition");
+        assert!(
+            started_at.elapsed() < Duration::from_secs(30),
+            "timed out waiting for the condition"
+        );
         tokio::task::yield_now().await;
     }
 }
 
 #[tokio::test]
 async fn rejected_and_exhausted_records_become_dead_letters() {
-    let mut queue = Queue::with_settings(&[TO_TOPIC, COPIED, ("share.delivery.count.limit", "2")]).await;
+    let mut queue =
+        Queue::with_settings(&[TO_TOPIC, COPIED, ("share.delivery.count.limit", "2")]).await;
     queue.fixture.create("dlq.a", 1, &[ENABLED]);
     append_records(&queue.fixture, &["good", "rejected", "released"]);
     assert_eq!(queue.next(&[]).await, [(0, 2, 1)]);
@@ -146,7 +158,10 @@ async fn dead_letters_respect_the_topic_batch_limit() {
     queue.fetch(&[(0, 3, REJECT)], 0).await;
     queue.until_done().await;
     let expected = ["one a 0 0", "two a 0 1", "null a 0 2", "three a 0 3"];
-    assert_eq!(queue.dead_letters(), expected.map(|it| format!("{it} g 1 Offset rejected by client.")));
+    assert_eq!(
+        queue.dead_letters(),
+        expected.map(|it| format!("{it} g 1 Offset rejected by client."))
+    );
 }
 
 #[tokio::test]
@@ -170,7 +185,9 @@ async fn new_leader_writes_pending_dead_letters() {
     assert_eq!(queue.next(&[]).await, [(0, 0, 1)]);
     queue.fetch(&[(0, 0, REJECT)], 0).await;
     let node_id = queue.fixture.broker.node_id.0;
-    for (topic_id, leader) in [(queue.topic_id, 7), (dead_letters, node_id), (queue.topic_id, node_id)] {
+    for (topic_id, leader) in
+        [(queue.topic_id, 7), (dead_letters, node_id), (queue.topic_id, node_id)]
+    {
         queue.fixture.move_leadership(topic_id, leader);
     }
     append_records(&queue.fixture, &["y"]);

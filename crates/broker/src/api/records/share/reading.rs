@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_replicas::{Counters, Registration, WakeCondition, Waiter};
+use ottla_replicas::{Counters, Registration, Waiter, WakeCondition};
 use ottla_wire::messages::ShareFetchRequest;
 use ottla_wire::{ErrorCode, TopicIdPartition};
 use tokio::time::Instant;
@@ -33,7 +33,11 @@ pub(super) struct PartitionRead {
 }
 
 impl FetchLimits {
-    pub fn from_request(broker: &Broker, context: &RequestContext, request: &ShareFetchRequest) -> Self {
+    pub fn from_request(
+        broker: &Broker,
+        context: &RequestContext,
+        request: &ShareFetchRequest,
+    ) -> Self {
         let mut bytes_max = request.max_bytes.min(broker.settings().fetch_bytes_max);
         let quota = &broker.quotas.fetched_bytes;
         if quota.is_set()

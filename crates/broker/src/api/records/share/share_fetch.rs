@@ -18,7 +18,7 @@ use super::acknowledgements::{
     AcknowledgeResult, AcknowledgedRange, PartitionAcknowledgements, acknowledge,
 };
 use super::caller::member;
-use super::reading::{PartitionRead, FetchLimits, read};
+use super::reading::{FetchLimits, PartitionRead, read};
 use super::topics::TopicCache;
 use crate::api::records::leaders::LeaderHints;
 use crate::broker::Broker;

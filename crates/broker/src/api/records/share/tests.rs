@@ -129,7 +129,9 @@ async fn records_go_to_one_member_until_it_releases_them() {
     let output = share_fetch(broker, &first, request("m", 0, topic, &[])).await;
     assert_eq!(acquired(&output), [(0, 2, 1)]);
     assert_eq!(output.response.acquisition_lock_timeout_ms, 30_000);
-    let Some(Records::Slot { index: 0, .. }) = only_partition(&output).records else { panic!("{output:?}") };
+    let Some(Records::Slot { index: 0, .. }) = only_partition(&output).records else {
+        panic!("{output:?}")
+    };
     let bytes = output.slices[0].read().expect("a readable slice");
     assert_eq!(BatchViews::new(&bytes).count(), 2);
 
@@ -149,7 +151,10 @@ async fn records_go_to_one_member_until_it_releases_them() {
         broker.disconnected(1);
     });
     assert_eq!(acquired(&rest), [(1, 1, 3), (2, 2, 2)]);
-    assert!(started_at.elapsed() < Duration::from_secs(5), "releasing records wakes waiting fetches");
+    assert!(
+        started_at.elapsed() < Duration::from_secs(5),
+        "releasing records wakes waiting fetches"
+    );
     let gone = share_fetch(broker, &first, request("m", 2, topic, &[])).await;
     assert_eq!(gone.response.error_code, ErrorCode::ShareSessionNotFound.code());
 }
@@ -171,7 +176,11 @@ async fn fetches_wait_for_records_and_for_a_change_of_leadership() {
             until_waiting(&fixture).await;
             fixture.move_leadership(topic, 7);
         });
-    assert_eq!(only_partition(&output).error_code, ErrorCode::NotLeaderOrFollower.code(), "{output:?}");
+    assert_eq!(
+        only_partition(&output).error_code,
+        ErrorCode::NotLeaderOrFollower.code(),
+        "{output:?}"
+    );
     assert_eq!(only_partition(&output).current_leader.leader_id, 7);
     assert!(started_at.elapsed() < Duration::from_secs(5));
 }

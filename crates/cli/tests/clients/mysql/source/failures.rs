@@ -83,7 +83,11 @@ async fn failures_name_the_setting_that_ends_them() {
     let purge = "PURGE BINARY LOGS TO 'mysql-bin.000002'; SHOW BINARY LOGS";
     wait(|| (!database.sql(purge).contains("000001")).then_some(()));
     request(&worker, "PUT", "/connectors/srv/resume", None);
-    assert_fails(&worker, "srv", &["binary log cannot be resumed from", "snapshot.mode=when_needed"]);
+    assert_fails(
+        &worker,
+        "srv",
+        &["binary log cannot be resumed from", "snapshot.mode=when_needed"],
+    );
     set(&[new_history, ("snapshot.mode", "when_needed")]);
     events.expect(&worker, &[r#"t r {"id":5,"b":null,"c":null}"#]).await;
     worker.stop();

@@ -13,7 +13,7 @@ use ottla_sim::SimRng;
 
 use super::{Database, PASSWORD};
 use crate::connect::wait;
-use crate::life::{self, ColumnType, Side, TestDatabase, Table};
+use crate::life::{self, ColumnType, Side, Table, TestDatabase};
 use crate::node::Node;
 
 /// Formats a value for display, abbreviating a long value to a prefix and a hash.

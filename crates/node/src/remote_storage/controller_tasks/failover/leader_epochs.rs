@@ -168,7 +168,7 @@ impl LeaderEpochs {
         if images.map_err(ottla_diskless::Error::from)?.iter().any(is_ahead) {
             return Err(RaiseError::ImagesAhead {
                 partitions,
-                folder: self.objects.url("metadata/"),
+                directory: self.objects.url("metadata/"),
             });
         }
         for topics in changes.chunks(PARTITIONS_PER_REQUEST_MAX) {

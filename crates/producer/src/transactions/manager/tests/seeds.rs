@@ -53,7 +53,8 @@ impl Coordinator {
             }
             Request::End { committed } => {
                 let is_open = !self.partitions.is_empty() || self.has_offsets;
-                let repeats = !is_open && identity.map(|identity| (identity, *committed)) == self.ended;
+                let repeats =
+                    !is_open && identity.map(|identity| (identity, *committed)) == self.ended;
                 assert!(
                     repeats || (is_current && (is_open || !committed)),
                     "EndTxn without an open transaction"
@@ -110,7 +111,10 @@ impl Run {
         }
         let has_batches = !self.batches.is_empty();
         let Some(outgoing) = self.manager.next_request(has_batches) else { return };
-        assert!(self.manager.next_request(has_batches).is_none(), "only one request may be in flight");
+        assert!(
+            self.manager.next_request(has_batches).is_none(),
+            "only one request may be in flight"
+        );
         assert!(!has_batches || !matches!(outgoing.request, Request::End { .. }));
         let lost = || Error::Disconnected { address: "c:1".to_owned(), detail: String::new() };
         let result = if !self.chance(self.losses) {

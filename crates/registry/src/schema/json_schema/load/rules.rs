@@ -180,7 +180,8 @@ impl<'r> Loader<'r> {
         keyword: &str,
     ) -> Result<C, InvalidSchema> {
         let Some(list) = list else { return Ok(C::default()) };
-        let items = list.as_array().ok_or_else(|| self.type_error_at(keyword, "JsonArray", list))?;
+        let items =
+            list.as_array().ok_or_else(|| self.type_error_at(keyword, "JsonArray", list))?;
         items
             .iter()
             .map(|item| {
@@ -227,7 +228,12 @@ impl<'r> Loader<'r> {
         })
     }
 
-    pub(super) fn type_error_at(&self, keyword: &str, expected: &str, found: &Value) -> InvalidSchema {
+    pub(super) fn type_error_at(
+        &self,
+        keyword: &str,
+        expected: &str,
+        found: &Value,
+    ) -> InvalidSchema {
         InvalidSchema::new(format!(
             "{}/{keyword}: expected type: {expected}, found: {}",
             self.path.join("/"),

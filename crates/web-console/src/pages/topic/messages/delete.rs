@@ -11,8 +11,8 @@ use serde_json::json;
 
 use super::query::source;
 use super::{list, subpage_url};
-use crate::pages::topic::Topic;
 use crate::error::PageError;
+use crate::pages::topic::Topic;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const DELETE: &str = "delete";
@@ -41,7 +41,8 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
 
 pub(super) async fn submit(context: &RequestContext, topic: &Topic) -> PageResult {
     context.check_confirmation(&topic.name)?;
-    let offsets = Cursor::parse(context.text("offsets")).map(|offsets| offsets.0).unwrap_or_default();
+    let offsets =
+        Cursor::parse(context.text("offsets")).map(|offsets| offsets.0).unwrap_or_default();
     let is_known = |partition: &i32| {
         topic.metadata.partitions.iter().any(|known| known.partition == *partition)
     };

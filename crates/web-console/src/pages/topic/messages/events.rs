@@ -6,15 +6,15 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize};
-use ottla_cluster_view::records::{LiveReader, Sample, RecordCounts};
+use ottla_cluster_view::records::{LiveReader, RecordCounts, Sample};
 use tokio::time::Instant;
 
 use super::query::{Query, is_live, position};
 use super::rows::{self, NEXT_PAGE, PROGRESS, ROWS, ROWS_MAX, Rows};
-use crate::pages::topic::Topic;
 use crate::error::PageError;
-use crate::streams::{Edit, ChunkSender};
+use crate::pages::topic::Topic;
 use crate::request_context::{PageResult, RequestContext};
+use crate::streams::{ChunkSender, Edit};
 
 /// Interval between events for a search and for the live view.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -58,7 +58,9 @@ async fn search(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), Pag
             Edit::Append(ROWS, rows.all(&records)),
             Edit::Fill(PROGRESS, rows::progress(&search, &selector, start)),
         ];
-        edits.extend(is_last.then(|| Edit::Fill(NEXT_PAGE, rows.next_page_link(&search, &selector, start))));
+        edits.extend(
+            is_last.then(|| Edit::Fill(NEXT_PAGE, rows.next_page_link(&search, &selector, start))),
+        );
         sender.edit(edits, Some(&position(selector.counts, &search.cursor()))).await;
         if is_last {
             return Ok(());

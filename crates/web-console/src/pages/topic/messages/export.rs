@@ -10,10 +10,10 @@ use ottla_cluster_view::records::export::{CSV_HEADER, csv_line, json_line};
 use ottla_cluster_view::records::{Record, Search, Selector};
 
 use super::query::Query;
-use crate::pages::topic::Topic;
 use crate::error::PageError;
-use crate::streams::ChunkSender;
+use crate::pages::topic::Topic;
 use crate::request_context::{PageResult, RequestContext};
+use crate::streams::ChunkSender;
 
 /// Maximum records per chunk of the file, and the time allowed for finding them.
 const CHUNK_RECORDS_MAX: usize = 1000;
@@ -33,8 +33,12 @@ const CSV: ExportFormat = ExportFormat {
     head: CSV_HEADER,
     line: csv_line,
 };
-const JSON: ExportFormat =
-    ExportFormat { extension: "jsonl", media_type: "application/x-ndjson", head: "", line: json_line };
+const JSON: ExportFormat = ExportFormat {
+    extension: "jsonl",
+    media_type: "application/x-ndjson",
+    head: "",
+    line: json_line,
+};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     if !context.config().exports {

@@ -7,16 +7,16 @@ use futures_util::future::join;
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::format::{count, format_timestamp};
-use ottla_cluster_view::records::{Search, Selector, Source, StartPosition, RecordCounts};
+use ottla_cluster_view::records::{RecordCounts, Search, Selector, Source, StartPosition};
 use tokio::time::Instant;
 
 use super::query::{self, CURSOR, Query, is_live, with_search};
 use super::rows::{self, NEXT_PAGE, PROGRESS, ROWS_MAX, Rows};
 use super::{events, produce, subpage_url, timeline};
+use crate::error::PageError;
 use crate::pages::topic::Topic;
 use crate::parts::layout::deferred_fragment;
 use crate::parts::values::time;
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Time budget for the initial rows, with and without a filter. Without a filter, only slow brokers
@@ -29,8 +29,11 @@ pub(super) const FORMATS: [(&str, &str); 4] =
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     let content = if topic.authorized.may_allow(AclOperation::Read) {
-        let (bars, found) =
-            join(context.with_deadline(timeline::bars(context, topic)), search_results(context, topic)).await;
+        let (bars, found) = join(
+            context.with_deadline(timeline::bars(context, topic)),
+            search_results(context, topic),
+        )
+        .await;
         html! {
             (deferred_fragment(context, "timeline", "the records over time", bars))
             @match found { Ok(found) => (found), Err(refusal) => (refusal) }
@@ -107,12 +110,15 @@ async fn search_results(context: &RequestContext, topic: &Topic) -> Result<Marku
     let (mut search, mut selector) = query.open().await?;
     let rows = Rows::new(context, topic);
     let mut shown = Vec::new();
-    let deadline = Instant::now() + if selector.has_filter() { SEARCH_TIMEOUT } else { LIST_TIMEOUT };
+    let deadline =
+        Instant::now() + if selector.has_filter() { SEARCH_TIMEOUT } else { LIST_TIMEOUT };
     let remaining =
         |selector: &Selector| (ROWS_MAX as u64).saturating_sub(selector.counts.matched) as usize;
     while remaining(&selector) > 0 && !search.is_done() && Instant::now() < deadline {
         let count_max = remaining(&selector);
-        shown.push(rows.all(&search.step(&mut selector, count_max, deadline - Instant::now()).await?));
+        shown.push(
+            rows.all(&search.step(&mut selector, count_max, deadline - Instant::now()).await?),
+        );
     }
     let table = rows::table(html! { @for some in shown { (some) } });
     let stream = with_search(context, subpage_url(context, topic, "events"));

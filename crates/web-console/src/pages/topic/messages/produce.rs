@@ -14,8 +14,8 @@ use ottla_cluster_view::text::visible;
 
 use super::query::is_live;
 use super::{list, record};
-use crate::pages::topic::Topic;
 use crate::error::PageError;
+use crate::pages::topic::Topic;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) const PRODUCE: &str = "produce";
@@ -90,7 +90,8 @@ pub(super) async fn send(context: &RequestContext, topic: &Topic) -> PageResult 
     let encoder = encoder(context, topic, Field::Value, format).await?;
     let values = values(context, &encoder)?;
     let headers = headers(context.text("headers"))?;
-    let shared = context.text("key").len() + context.text("headers").len() + size_of_val(&headers[..]);
+    let shared =
+        context.text("key").len() + context.text("headers").len() + size_of_val(&headers[..]);
     if values.len() > RECORDS_MAX || shared.saturating_mul(values.len()) > BYTES_MAX {
         return Err(PageError::invalid_input(
             "Nothing was written: there are too many records for this form.",
@@ -252,7 +253,10 @@ fn invalid_field(label: &str, reason: &str) -> PageError {
 }
 
 /// Produces the records as the user. Returns a confirmation sentence without the final period.
-async fn write(context: &RequestContext, records: Vec<ProducerRecord>) -> Result<String, PageError> {
+async fn write(
+    context: &RequestContext,
+    records: Vec<ProducerRecord>,
+) -> Result<String, PageError> {
     let client = context.admin().cluster().config().clone();
     let config = ProducerConfig {
         client: client.clone(),

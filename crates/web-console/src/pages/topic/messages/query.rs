@@ -1,12 +1,14 @@
 //! Parses a record search from the URL.
 
 use ottla_client::admin::IsolationLevel;
-use ottla_cluster_view::records::{Cursor, Filter, Format, Search, Selector, Source, StartPosition, RecordCounts};
+use ottla_cluster_view::records::{
+    Cursor, Filter, Format, RecordCounts, Search, Selector, Source, StartPosition,
+};
 use ottla_cluster_view::services::Service;
 
+use crate::error::PageError;
 use crate::pages::topic::Topic;
 use crate::parts::address::PageUrl;
-use crate::error::PageError;
 use crate::request_context::RequestContext;
 
 /// Parameters that control which records are shown, and how.
@@ -80,11 +82,22 @@ pub(super) fn source(context: &RequestContext, topic: &Topic) -> Result<Source, 
 }
 
 /// Builds a selector. All record pages use this function, so masks are always applied.
-pub(super) fn selector(context: &RequestContext, topic: &Topic, filter: Filter) -> Result<Selector, PageError> {
+pub(super) fn selector(
+    context: &RequestContext,
+    topic: &Topic,
+    filter: Filter,
+) -> Result<Selector, PageError> {
     let format = Format::parse(context.text("format"));
-    let format = format.map_err(|reason| PageError::invalid_input(format!("Show as: {reason}.")))?;
+    let format =
+        format.map_err(|reason| PageError::invalid_input(format!("Show as: {reason}.")))?;
     let registry = context.registry_for_records().as_ref().map(Service::registry_config);
-    Ok(Selector::new(&topic.name, registry, format, context.config().masks.for_topic(&topic.name), filter))
+    Ok(Selector::new(
+        &topic.name,
+        registry,
+        format,
+        context.config().masks.for_topic(&topic.name),
+        filter,
+    ))
 }
 
 /// Copies this request's search parameters to `address`.
@@ -94,7 +107,10 @@ pub(super) fn with_search(context: &RequestContext, address: PageUrl) -> PageUrl
 }
 
 /// Encodes the position from which an event stream resumes.
-pub(super) fn position(RecordCounts { read, matched, undecoded }: RecordCounts, cursor: &Cursor) -> String {
+pub(super) fn position(
+    RecordCounts { read, matched, undecoded }: RecordCounts,
+    cursor: &Cursor,
+) -> String {
     format!("{read}-{matched}-{undecoded}-{cursor}")
 }
 

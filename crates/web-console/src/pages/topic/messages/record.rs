@@ -12,10 +12,10 @@ use ottla_cluster_view::text::{visible, visible_lines};
 use super::list::FORMATS;
 use super::query::{selector, source};
 use super::{produce, subpage_url};
+use crate::error::PageError;
 use crate::pages::topic::{Topic, flow};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::values::{exact_time, link};
-use crate::error::PageError;
 use crate::request_context::{PageResult, RequestContext};
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
@@ -46,9 +46,13 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
 }
 
 /// Returns the record that the URL identifies, and whether `read_committed` consumers can see it.
-pub(super) async fn find(context: &RequestContext, topic: &Topic) -> Result<(ConsumerRecord, bool), PageError> {
+pub(super) async fn find(
+    context: &RequestContext,
+    topic: &Topic,
+) -> Result<(ConsumerRecord, bool), PageError> {
     let source = source(context, topic)?;
-    let Some((partition, offset)) = source.partition.zip(context.number::<i64>("offset", "Offset")?)
+    let Some((partition, offset)) =
+        source.partition.zip(context.number::<i64>("offset", "Offset")?)
     else {
         return Err(PageError::invalid_input("A record URL must have a partition and an offset."));
     };

@@ -63,7 +63,12 @@ impl Rows {
     }
 
     /// Renders the link that continues a stopped or running search.
-    pub(super) fn next_page_link(&self, search: &Search, selector: &Selector, start: StartPosition) -> Markup {
+    pub(super) fn next_page_link(
+        &self,
+        search: &Search,
+        selector: &Selector,
+        start: StartPosition,
+    ) -> Markup {
         let is_full = selector.counts.matched >= ROWS_MAX as u64;
         let next = html! {
             a.button href=(self.list.clone().with(CURSOR, search.cursor())) {

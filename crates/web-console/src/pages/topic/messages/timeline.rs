@@ -1,13 +1,13 @@
 //! A histogram of records over time. Clicking a bar shows the records starting at that time.
 
 use maud::{Markup, html};
-use ottla_cluster_view::format::{count, pluralize, duration, format_timestamp};
+use ottla_cluster_view::format::{count, duration, format_timestamp, pluralize};
 use ottla_cluster_view::records::{StartPosition, Timeline, timeline};
 
 use super::query::{is_live, source, with_search};
+use crate::error::PageError;
 use crate::pages::topic::Topic;
 use crate::parts::values::time;
-use crate::error::PageError;
 use crate::request_context::RequestContext;
 
 /// Width of a bar including its gap, and height of the tallest bar.
@@ -33,8 +33,7 @@ fn figure(
     let chosen = StartPosition::parse(context.text("from"), context.now_ms());
     let bar = |(index, records): (usize, &i64)| {
         let from_ms = start_ms + index as i64 * step_ms;
-        let is_chosen =
-            matches!(chosen, Ok(StartPosition::Time(time)) if (from_ms..from_ms + step_ms).contains(&time));
+        let is_chosen = matches!(chosen, Ok(StartPosition::Time(time)) if (from_ms..from_ms + step_ms).contains(&time));
         let height = (records.saturating_mul(HEIGHT) / max).max(2);
         html! {
             // Keyboard users have the From field instead, which avoids a tab stop on every bar.

@@ -1,9 +1,9 @@
 //! Cases for servers with authentication and authorization: ACLs, users, quotas, delegation tokens
 //! and denied requests.
 
+mod denied;
 mod logins;
 mod quotas;
-mod refusals;
 mod tokens;
 mod users;
 

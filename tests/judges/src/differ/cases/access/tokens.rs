@@ -95,7 +95,12 @@ fn describe(case: &mut Case, user: &str) {
     }
 }
 
-fn renew(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Variables) -> Bytes + 'static) {
+fn renew(
+    case: &mut Case,
+    user: &str,
+    period_ms: i64,
+    hmac: impl Fn(&Variables) -> Bytes + 'static,
+) {
     let request = move |variables: &Variables| RenewDelegationTokenRequest {
         hmac: hmac(variables),
         renew_period_ms: period_ms,
@@ -105,7 +110,12 @@ fn renew(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Variables) 
         .on(&format!("{user}@main"));
 }
 
-fn expire(case: &mut Case, user: &str, period_ms: i64, hmac: impl Fn(&Variables) -> Bytes + 'static) {
+fn expire(
+    case: &mut Case,
+    user: &str,
+    period_ms: i64,
+    hmac: impl Fn(&Variables) -> Bytes + 'static,
+) {
     let request = move |variables: &Variables| ExpireDelegationTokenRequest {
         hmac: hmac(variables),
         expiry_time_period_ms: period_ms,

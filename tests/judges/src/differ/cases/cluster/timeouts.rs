@@ -43,7 +43,10 @@ fn topics(timeout_ms: i32) -> Case {
     };
     let lists = [
         ("one", vec![creatable("hurry", 1)]),
-        ("wrong ones", vec![creatable("a b", 1), creatable("hurry", 0), creatable(EXISTING_TOPIC, 1)]),
+        (
+            "wrong ones",
+            vec![creatable("a b", 1), creatable("hurry", 0), creatable(EXISTING_TOPIC, 1)],
+        ),
         ("one twice", vec![creatable("hurry", 1), creatable("hurry", 1)]),
         ("none", Vec::new()),
     ];
@@ -80,7 +83,10 @@ fn deletions(timeout_ms: i32) -> Case {
         });
     }
     case.request(6, "delete by an id", move |variables| DeleteTopicsRequest {
-        topics: vec![DeleteTopicState { topic_id: variables.id(EXISTING_TOPIC), ..Default::default() }],
+        topics: vec![DeleteTopicState {
+            topic_id: variables.id(EXISTING_TOPIC),
+            ..Default::default()
+        }],
         timeout_ms,
         ..Default::default()
     });

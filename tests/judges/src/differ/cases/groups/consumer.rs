@@ -356,7 +356,10 @@ fn mixed() -> Case {
     });
     case.request(5, "the classic member leaves", |variables| LeaveGroupRequest {
         group_id: text(GROUP),
-        members: vec![MemberIdentity { member_id: variables.text("classic"), ..Default::default() }],
+        members: vec![MemberIdentity {
+            member_id: variables.text("classic"),
+            ..Default::default()
+        }],
         ..Default::default()
     });
     heartbeat(&mut case, "a consumer joins the empty group", first(GROUP, "m"));

@@ -101,13 +101,15 @@ fn timeouts() -> Case {
         (i32::MAX, 1),
     ] {
         for version in [0, 3] {
-            case.request(version, &format!("session {session}, rebalance {rebalance}"), move |_| {
-                JoinGroupRequest {
+            case.request(
+                version,
+                &format!("session {session}, rebalance {rebalance}"),
+                move |_| JoinGroupRequest {
                     session_timeout_ms: session,
                     rebalance_timeout_ms: if version == 0 { -1 } else { rebalance },
                     ..join(&format!("times {session} {rebalance} {version}"), String::new())
-                }
-            });
+                },
+            );
         }
     }
     case
@@ -142,10 +144,12 @@ fn assignments() -> Case {
         });
     }
     for (name, kind) in [(some("range"), None), (None, some("consumer")), (some(""), some(""))] {
-        case.request(SYNC, &format!("protocol {name:?} of {kind:?}"), move |variables| SyncGroupRequest {
-            protocol_name: name.clone(),
-            protocol_type: kind.clone(),
-            ..sync("assigned", variables.text("a"), 1)
+        case.request(SYNC, &format!("protocol {name:?} of {kind:?}"), move |variables| {
+            SyncGroupRequest {
+                protocol_name: name.clone(),
+                protocol_type: kind.clone(),
+                ..sync("assigned", variables.text("a"), 1)
+            }
         });
     }
     case
@@ -268,7 +272,9 @@ fn subscribed() -> Case {
     let mut case = Case::new("offsets of a subscription");
     case.topic("sub-a", 3, &[]);
     case.topic("sub-b", 1, &[]);
-    case.request(9, "commits", |_| commit("reading", &[("sub-a", &[(0, 1)]), ("sub-b", &[(0, 1)])]));
+    case.request(9, "commits", |_| {
+        commit("reading", &[("sub-a", &[(0, 1)]), ("sub-b", &[(0, 1)])])
+    });
     case.request(3, "joins", |_| JoinGroupRequest {
         protocols: vec![protocol("range", SUBSCRIBED)],
         ..join("reading", String::new())

@@ -2,7 +2,7 @@
 
 use super::membership::alone_at_once;
 use crate::differ::case::Case;
-use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
+use crate::differ::cases::terms::{CoordinatorType, some, text, wait_for_coordinator};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -109,8 +109,10 @@ fn transactional_expiry(settings: &'static str) -> Case {
     wait_for_coordinator(&mut case, CoordinatorType::Group, GROUP);
     wait_for_coordinator(&mut case, CoordinatorType::Transaction, GROUP);
     init(&mut case, GROUP);
-    case.request(4, "the group is added", |variables| add_offsets_request(GROUP, own(variables, GROUP), GROUP))
-        .retry_while_busy();
+    case.request(4, "the group is added", |variables| {
+        add_offsets_request(GROUP, own(variables, GROUP), GROUP)
+    })
+    .retry_while_busy();
     case.request(3, "commits", |variables| {
         let (producer_id, producer_epoch) = own(variables, GROUP);
         TxnOffsetCommitRequest {

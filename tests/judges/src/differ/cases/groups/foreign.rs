@@ -2,7 +2,7 @@
 
 use super::membership::sync;
 use crate::differ::case::{Case, unknown_id};
-use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
+use crate::differ::cases::terms::{CoordinatorType, some, text, wait_for_coordinator};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use crate::differ::variables::Variables;
 use ottla_wire::Uuid;
@@ -98,13 +98,15 @@ fn heartbeats() -> Case {
         ("the same twice", &[0, 0], true),
     ];
     for (name, partitions, is_there) in owned {
-        case.request(1, &format!("f owns {name}"), move |variables| ConsumerGroupHeartbeatRequest {
-            topic_partitions: Some(vec![TopicPartitions {
-                topic_id: if is_there { variables.id(TOPIC) } else { unknown_id() },
-                partitions: partitions.to_vec(),
-                ..Default::default()
-            }]),
-            ..member("f", epoch(variables, 0))
+        case.request(1, &format!("f owns {name}"), move |variables| {
+            ConsumerGroupHeartbeatRequest {
+                topic_partitions: Some(vec![TopicPartitions {
+                    topic_id: if is_there { variables.id(TOPIC) } else { unknown_id() },
+                    partitions: partitions.to_vec(),
+                    ..Default::default()
+                }]),
+                ..member("f", epoch(variables, 0))
+            }
         });
     }
     case.request(1, "the group is described", |_| ConsumerGroupDescribeRequest {
@@ -118,11 +120,13 @@ fn heartbeats() -> Case {
 fn classic_requests() -> Case {
     let mut case = Case::new("foreign classic requests");
     for (name, delta) in STRANGERS {
-        case.versions(&format!("{name:?} beats, {delta} off"), move |variables, _| HeartbeatRequest {
-            group_id: text(GROUP),
-            member_id: text(name),
-            generation_id: epoch(variables, delta),
-            ..Default::default()
+        case.versions(&format!("{name:?} beats, {delta} off"), move |variables, _| {
+            HeartbeatRequest {
+                group_id: text(GROUP),
+                member_id: text(name),
+                generation_id: epoch(variables, delta),
+                ..Default::default()
+            }
         });
         case.versions(&format!("{name:?} syncs, {delta} off"), move |variables, version| {
             let mut request = sync(GROUP, text(name), epoch(variables, delta));
@@ -243,8 +247,10 @@ fn transactional_commits() -> Case {
     let mut case = Case::new("foreign commits in a transaction");
     wait_for_coordinator(&mut case, CoordinatorType::Transaction, GROUP);
     init(&mut case, GROUP);
-    case.request(4, "the group is added", |variables| add_offsets_request(GROUP, own(variables, GROUP), GROUP))
-        .retry_while_busy();
+    case.request(4, "the group is added", |variables| {
+        add_offsets_request(GROUP, own(variables, GROUP), GROUP)
+    })
+    .retry_while_busy();
     for instance in [None, Some("instance"), Some("no-instance")] {
         for (name, delta) in STRANGERS {
             let what = format!("{name:?} commits as {instance:?}, {delta} off");

@@ -2,7 +2,7 @@
 
 use super::membership::{join, sync};
 use crate::differ::case::{Case, Step};
-use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
+use crate::differ::cases::terms::{CoordinatorType, text, wait_for_coordinator};
 use crate::differ::cases::transactions::terms::{add_offsets_request, end, init, own};
 use bytes::Bytes;
 use ottla_wire::ApiKey;

@@ -77,7 +77,9 @@ fn heartbeat(group: &str, member: String, generation_id: i32) -> HeartbeatReques
 pub fn alone(case: &mut Case, group: &'static str, member: &'static str) {
     send_join(case, group, "asks for a member id", "").retry_while_busy().learn(member, "memberId");
     send_join(case, group, "joins", member);
-    case.request(SYNC, "gets its assignment", move |variables| sync(group, variables.text(member), 1));
+    case.request(SYNC, "gets its assignment", move |variables| {
+        sync(group, variables.text(member), 1)
+    });
 }
 
 /// Like `alone`, but joins in one step, for groups that end up empty.
@@ -86,7 +88,9 @@ pub fn alone_at_once(case: &mut Case, group: &'static str, member: &'static str)
     case.request(3, name, move |_| join(group, String::new()))
         .retry_while_busy()
         .learn(member, "memberId");
-    case.request(SYNC, "gets its assignment", move |variables| sync(group, variables.text(member), 1));
+    case.request(SYNC, "gets its assignment", move |variables| {
+        sync(group, variables.text(member), 1)
+    });
 }
 
 /// Joins with the member ID remembered under `member`. An empty name joins as a new member.
@@ -242,9 +246,15 @@ fn lifecycle() -> Case {
     let mut case = Case::new("the life of a member");
     alone(&mut case, GROUP, "m");
     case.request(4, "beats", |variables| heartbeat(GROUP, variables.text("m"), 1));
-    case.request(4, "beats with an old generation", |variables| heartbeat(GROUP, variables.text("m"), 0));
-    case.request(4, "beats with a new generation", |variables| heartbeat(GROUP, variables.text("m"), 2));
-    case.request(4, "beats with generation -1", |variables| heartbeat(GROUP, variables.text("m"), -1));
+    case.request(4, "beats with an old generation", |variables| {
+        heartbeat(GROUP, variables.text("m"), 0)
+    });
+    case.request(4, "beats with a new generation", |variables| {
+        heartbeat(GROUP, variables.text("m"), 2)
+    });
+    case.request(4, "beats with generation -1", |variables| {
+        heartbeat(GROUP, variables.text("m"), -1)
+    });
     case.request(4, "a stranger beats", |_| heartbeat(GROUP, text("nobody"), 1));
     case.request(4, "nobody beats", |_| heartbeat(GROUP, String::new(), 1));
     case.request(4, "beats as a static member", |variables| HeartbeatRequest {
@@ -293,7 +303,9 @@ fn end_of_life(case: &mut Case) {
         ..Default::default()
     });
     send_join(case, GROUP, "joins unchanged", "m");
-    case.request(4, "beats while it has to sync", |variables| heartbeat(GROUP, variables.text("m"), 2));
+    case.request(4, "beats while it has to sync", |variables| {
+        heartbeat(GROUP, variables.text("m"), 2)
+    });
     case.request(SYNC, "gets nothing", |variables| SyncGroupRequest {
         assignments: Vec::new(),
         ..sync(GROUP, variables.text("m"), 2)
@@ -343,9 +355,13 @@ fn two_members() -> Case {
     let mut case = Case::new("two members");
     const GROUP: &str = "pair";
     alone(&mut case, GROUP, "first");
-    send_join(&mut case, GROUP, "the second asks for an id", "").on("b").learn("second", "memberId");
+    send_join(&mut case, GROUP, "the second asks for an id", "")
+        .on("b")
+        .learn("second", "memberId");
     send_join(&mut case, GROUP, "the second joins", "second").on("b").begin();
-    case.request(4, "the first beats and hears of it", |variables| heartbeat(GROUP, variables.text("first"), 1));
+    case.request(4, "the first beats and hears of it", |variables| {
+        heartbeat(GROUP, variables.text("first"), 1)
+    });
     send_join(&mut case, GROUP, "the first joins again", "first").begin();
     case.finish(ApiKey::JoinGroup, JOIN, "main");
     case.finish(ApiKey::JoinGroup, JOIN, "b");
@@ -371,7 +387,8 @@ fn two_members() -> Case {
     });
     case.finish(ApiKey::SyncGroup, SYNC, "b");
     send_join(&mut case, GROUP, "a follower joins unchanged", "second").on("b");
-    case.request(4, "the second beats", |variables| heartbeat(GROUP, variables.text("second"), 2)).on("b");
+    case.request(4, "the second beats", |variables| heartbeat(GROUP, variables.text("second"), 2))
+        .on("b");
     case.request(5, "the leader leaves", |variables| LeaveGroupRequest {
         group_id: text(GROUP),
         members: vec![MemberIdentity {
@@ -381,10 +398,17 @@ fn two_members() -> Case {
         }],
         ..Default::default()
     });
-    case.request(4, "the second hears of it", |variables| heartbeat(GROUP, variables.text("second"), 2)).on("b");
-    case.request(SYNC, "the second is too early", |variables| sync(GROUP, variables.text("second"), 2)).on("b");
+    case.request(4, "the second hears of it", |variables| {
+        heartbeat(GROUP, variables.text("second"), 2)
+    })
+    .on("b");
+    case.request(SYNC, "the second is too early", |variables| {
+        sync(GROUP, variables.text("second"), 2)
+    })
+    .on("b");
     send_join(&mut case, GROUP, "the second leads", "second").on("b");
-    case.request(SYNC, "the second assigns", |variables| sync(GROUP, variables.text("second"), 3)).on("b");
+    case.request(SYNC, "the second assigns", |variables| sync(GROUP, variables.text("second"), 3))
+        .on("b");
     case.request(6, "is described", |_| DescribeGroupsRequest {
         groups: vec![text(GROUP)],
         ..Default::default()
@@ -399,7 +423,8 @@ fn static_join(group: &str, instance: &str, member: String) -> JoinGroupRequest 
 fn static_members() -> Case {
     let mut case = Case::new("static members");
     const GROUP: &str = "static";
-    case.request(JOIN, "joins", |_| static_join(GROUP, "one", String::new())).learn("s1", "memberId");
+    case.request(JOIN, "joins", |_| static_join(GROUP, "one", String::new()))
+        .learn("s1", "memberId");
     case.request(SYNC, "gets its assignment", |variables| SyncGroupRequest {
         group_instance_id: some("one"),
         ..sync(GROUP, variables.text("s1"), 1)
@@ -426,7 +451,9 @@ fn static_members() -> Case {
         group_instance_id: some("one"),
         ..sync(GROUP, variables.text("s1"), 1)
     });
-    case.request(JOIN, "the displaced one joins", |variables| static_join(GROUP, "one", variables.text("s1")));
+    case.request(JOIN, "the displaced one joins", |variables| {
+        static_join(GROUP, "one", variables.text("s1"))
+    });
     case.request(SYNC, "gets its assignment again", |variables| SyncGroupRequest {
         group_instance_id: some("one"),
         ..sync(GROUP, variables.text("s2"), 1)
@@ -536,10 +563,12 @@ fn lists() -> Case {
     ];
     for (states, types) in filters {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
-        case.request(5, &format!("states {states:?}, types {types:?}"), move |_| ListGroupsRequest {
-            states_filter: owned(states),
-            types_filter: owned(types),
-            ..Default::default()
+        case.request(5, &format!("states {states:?}, types {types:?}"), move |_| {
+            ListGroupsRequest {
+                states_filter: owned(states),
+                types_filter: owned(types),
+                ..Default::default()
+            }
         });
     }
     case

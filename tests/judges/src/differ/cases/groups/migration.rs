@@ -5,7 +5,7 @@
 //! restart.
 
 use crate::differ::case::{Case, Step};
-use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, some, text};
+use crate::differ::cases::terms::{CoordinatorType, some, text, wait_for_coordinator};
 use crate::differ::cases::transactions::terms::fetch_request;
 use crate::differ::variables::Variables;
 use bytes::Bytes;
@@ -85,7 +85,8 @@ fn subscription(topic: &str, owned: &[i32]) -> Bytes {
         owned_partitions: vec![owned],
         ..Default::default()
     };
-    encode_numbered(3, 3, &subscription).expect("a subscription should encode in its latest version")
+    encode_numbered(3, 3, &subscription)
+        .expect("a subscription should encode in its latest version")
 }
 
 fn assignment(partitions: &[i32], user_data: Option<&'static [u8]>) -> Bytes {
@@ -195,21 +196,23 @@ impl Group<'_> {
         shares: &'static [(&'static str, &'static [i32])],
     ) -> &mut Step {
         let group = self.id;
-        self.case.request(SYNC, &format!("{member} syncs {shares:?}"), move |variables| SyncGroupRequest {
-            group_id: text(group),
-            generation_id: epoch(variables, member),
-            member_id: variables.text(member),
-            protocol_type: some("consumer"),
-            protocol_name: some("range"),
-            assignments: shares
-                .iter()
-                .map(|(member, partitions)| SyncGroupRequestAssignment {
-                    member_id: variables.text(member),
-                    assignment: assignment(partitions, None),
-                    ..Default::default()
-                })
-                .collect(),
-            ..Default::default()
+        self.case.request(SYNC, &format!("{member} syncs {shares:?}"), move |variables| {
+            SyncGroupRequest {
+                group_id: text(group),
+                generation_id: epoch(variables, member),
+                member_id: variables.text(member),
+                protocol_type: some("consumer"),
+                protocol_name: some("range"),
+                assignments: shares
+                    .iter()
+                    .map(|(member, partitions)| SyncGroupRequestAssignment {
+                        member_id: variables.text(member),
+                        assignment: assignment(partitions, None),
+                        ..Default::default()
+                    })
+                    .collect(),
+                ..Default::default()
+            }
         })
     }
 
@@ -284,8 +287,9 @@ impl Group<'_> {
     }
 
     fn written(&mut self) {
-        self.case
-            .request(12, "what was written", |variables| fetch_request(LOG, 0, variables.number("written"), 0));
+        self.case.request(12, "what was written", |variables| {
+            fetch_request(LOG, 0, variables.number("written"), 0)
+        });
     }
 }
 
@@ -383,8 +387,10 @@ fn sizes(settings: &'static str) -> Case {
 
 /// The last consumer protocol member, which is static, rejoins as a classic member.
 fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
-    let mut case =
-        Case::with_settings(settings, &format!("a static consumer goes classic with {name} subscription"));
+    let mut case = Case::with_settings(
+        settings,
+        &format!("a static consumer goes classic with {name} subscription"),
+    );
     let id = if topic == TOPIC { "replaced" } else { "replaced-too" };
     let mut group = Group { case: &mut case, id };
     group.begin();
@@ -407,7 +413,9 @@ fn replaced(settings: &'static str, name: &str, topic: &'static str) -> Case {
         .learn("t", "memberId")
         .learn("t.epoch", "generationId");
     group.described();
-    group.case.request(1, "its former self beats", move |variables| consumer(epoch(variables, "s")));
+    group
+        .case
+        .request(1, "its former self beats", move |variables| consumer(epoch(variables, "s")));
     group.case.request(SYNC, "it syncs", move |variables| SyncGroupRequest {
         group_id: text(id),
         generation_id: epoch(variables, "t"),
@@ -493,7 +501,8 @@ fn foreign(settings: &'static str) -> Case {
 
 /// Classic members that miss their deadlines in a consumer group.
 fn late(settings: &'static str) -> Case {
-    let mut case = Case::with_settings(settings, "classic members that are late in a consumer group");
+    let mut case =
+        Case::with_settings(settings, "classic members that are late in a consumer group");
     let mut group = Group { case: &mut case, id: "late" };
     group.begin();
     group.consumer("n", TOPIC);

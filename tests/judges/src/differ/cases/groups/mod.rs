@@ -7,7 +7,7 @@ mod foreign;
 mod large;
 mod membership;
 mod migration;
-mod nowhere;
+mod no_coordinator;
 mod offsets;
 
 use crate::differ::case::Case;

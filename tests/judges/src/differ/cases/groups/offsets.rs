@@ -159,7 +159,9 @@ fn by_id() -> Case {
         });
         request
     });
-    case.request(10, "commits to no id", |_| commit("offsets-by-id", "off-a", vec![partition(0, 1)]));
+    case.request(10, "commits to no id", |_| {
+        commit("offsets-by-id", "off-a", vec![partition(0, 1)])
+    });
     case.request(10, "fetches an unknown id", |variables| {
         let mut topics = by_names(&[("", &[0]), ("", &[0, 1])]);
         topics[0].topic_id = unknown_id();

@@ -117,7 +117,8 @@ fn lifecycle() -> Case {
     heartbeat(&mut case, "one too many", join(GROUP, "d", &[TOPIC]));
     heartbeat(&mut case, "a stranger in a full group", later(GROUP, "z", 3));
     described(&mut case, GROUP);
-    heartbeat(&mut case, "a joins again", join(GROUP, "a", &[TOPIC])).learn("sharing.a", "memberEpoch");
+    heartbeat(&mut case, "a joins again", join(GROUP, "a", &[TOPIC]))
+        .learn("sharing.a", "memberEpoch");
     let moved = ShareGroupHeartbeatRequest { rack_id: some("s"), ..later(GROUP, "a", 0) };
     next_heartbeat(&mut case, "a has another rack", moved);
     next_heartbeat(&mut case, "b wants no topic", join(GROUP, "b", &[]));

@@ -1,8 +1,8 @@
 //! Streams group members: their epochs, tasks, commits and endpoints.
 
 use super::streams_requests::{
-    Heartbeat, send_heartbeat, described, epoch_of, next_heartbeat, internal, join, joins, later, owning, reading,
-    tasks,
+    Heartbeat, described, epoch_of, internal, join, joins, later, next_heartbeat, owning, reading,
+    send_heartbeat, tasks,
 };
 use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};
@@ -63,7 +63,11 @@ fn lifecycle() -> Case {
     next_heartbeat(&mut case, "b gets it", b());
     described(&mut case, "with two members", GROUP);
     send_heartbeat(&mut case, "a has its previous epoch", owning(later(GROUP, "a", 2), &[0]));
-    send_heartbeat(&mut case, "a has its previous epoch and tasks", owning(later(GROUP, "a", 2), &[0, 1]));
+    send_heartbeat(
+        &mut case,
+        "a has its previous epoch and tasks",
+        owning(later(GROUP, "a", 2), &[0, 1]),
+    );
     for behind in [0, 1, 2, -1] {
         commits(&mut case, a(), behind);
         commits(&mut case, b(), behind);
@@ -73,7 +77,11 @@ fn lifecycle() -> Case {
     send_heartbeat(&mut case, "c leaves", later(GROUP, "c", -1));
     described(&mut case, "before the next assignment", GROUP);
     joins(&mut case, "a joins again", first(GROUP, "a"));
-    send_heartbeat(&mut case, "b leaves", Heartbeat { shutdown_application: true, ..later(GROUP, "b", -1) });
+    send_heartbeat(
+        &mut case,
+        "b leaves",
+        Heartbeat { shutdown_application: true, ..later(GROUP, "b", -1) },
+    );
     next_heartbeat(&mut case, "a is to shut down", a());
     send_heartbeat(&mut case, "a leaves", later(GROUP, "a", -1));
     described(&mut case, "without members", GROUP);

@@ -1,7 +1,8 @@
 //! StreamsGroupHeartbeat: rejected joins, and topologies whose topics are missing or incompatible.
 
 use super::streams_requests::{
-    Heartbeat, send_heartbeat, described, next_heartbeat, internal, join, joins, later, owning, reading, tasks,
+    Heartbeat, described, internal, join, joins, later, next_heartbeat, owning, reading,
+    send_heartbeat, tasks,
 };
 use crate::differ::case::Case;
 use crate::differ::cases::terms::{some, text};

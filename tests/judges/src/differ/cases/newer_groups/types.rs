@@ -50,12 +50,20 @@ pub fn cases() -> Vec<Case> {
     case.restart();
     case.request(9, "the groups are loaded", |_| fetch(SIMPLE)).retry_while_busy().is_setup = true;
     share::heartbeat(&mut case, "the share group goes on", share::later(SHARE, "a", 2));
-    streams::send_heartbeat(&mut case, "the streams group goes on", streams::later(STREAMS, "a", 2));
+    streams::send_heartbeat(
+        &mut case,
+        "the streams group goes on",
+        streams::later(STREAMS, "a", 2),
+    );
     streams::described(&mut case, "after a start", STREAMS);
     listed(&mut case);
 
     share::heartbeat(&mut case, "the share group is left", share::later(SHARE, "a", -1));
-    streams::send_heartbeat(&mut case, "the streams group is left", streams::later(STREAMS, "a", -1));
+    streams::send_heartbeat(
+        &mut case,
+        "the streams group is left",
+        streams::later(STREAMS, "a", -1),
+    );
     case.request(1, "consumers join the empty share group", |_| consumer_join(SHARE));
     case.request(9, "commits to the empty share group", |_| commit(SHARE));
     case.request(9, "commits to the empty streams group", |_| commit(STREAMS));
@@ -136,9 +144,8 @@ fn as_consumers(case: &mut Case, group: &'static str) {
         ..Default::default()
     });
     for version in [5, 6] {
-        case.request(version, &format!("{group} as a classic group"), move |_| DescribeGroupsRequest {
-            groups: vec![text(group)],
-            ..Default::default()
+        case.request(version, &format!("{group} as a classic group"), move |_| {
+            DescribeGroupsRequest { groups: vec![text(group)], ..Default::default() }
         });
     }
     case.request(9, &format!("commits to {group}"), move |_| commit(group));

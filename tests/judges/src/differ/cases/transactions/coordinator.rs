@@ -100,7 +100,9 @@ fn producer_ids() -> Case {
     })
     .may_not_fit = true;
     case.request(5, "a long transactional id", |_| init_request(&"t".repeat(30_000)));
-    case.request(5, "a transactional id of another alphabet", |_| init_request("\u{e9}\u{1f600}\n\0"));
+    case.request(5, "a transactional id of another alphabet", |_| {
+        init_request("\u{e9}\u{1f600}\n\0")
+    });
     case
 }
 
@@ -127,8 +129,10 @@ fn returning() -> Case {
     case.request(5, "with an epoch to come", move |variables| with(variables, 0, 1));
     case.request(5, "with an epoch far ahead", move |variables| with(variables, 0, 50));
     case.request(5, "with its own", move |variables| with(variables, 0, 0)).retry_while_busy();
-    case.request(3, "with the one before", move |variables| with(variables, 0, -1)).retry_while_busy();
-    case.request(4, "with the one before", move |variables| with(variables, 0, -1)).retry_while_busy();
+    case.request(3, "with the one before", move |variables| with(variables, 0, -1))
+        .retry_while_busy();
+    case.request(4, "with the one before", move |variables| with(variables, 0, -1))
+        .retry_while_busy();
     init(&mut case, "back");
     case.request(3, "with one long gone", move |variables| with(variables, 0, -2));
     case.request(4, "with one long gone", move |variables| with(variables, 0, -2));
@@ -154,8 +158,10 @@ fn every_version() -> Case {
         })
         .retry_while_busy();
         describe(&mut case, id);
-        case.request(version, "ends", move |variables| end_request(id, own(variables, id), version % 2 == 0))
-            .retry_while_busy();
+        case.request(version, "ends", move |variables| {
+            end_request(id, own(variables, id), version % 2 == 0)
+        })
+        .retry_while_busy();
         ended(&mut case, id, version % 2 == 0);
         for isolation in [0, 1] {
             case.request(version + 4, &format!("is read, isolation {isolation}"), move |_| {
@@ -217,11 +223,18 @@ fn bumping_ends() -> Case {
     init(&mut case, "bumps");
     for committed in [true, false] {
         let name = if committed { "commits nothing" } else { "aborts nothing" };
-        case.request(END_V2, name, move |variables| end_request("bumps", own(variables, "bumps"), committed));
+        case.request(END_V2, name, move |variables| {
+            end_request("bumps", own(variables, "bumps"), committed)
+        });
     }
     init(&mut case, "bumps");
     for committed in [true, false] {
-        write(&mut case, PRODUCE_V2, "bumps", WritePosition { topic: "txn-bumps", index: 0, sequence: 0 });
+        write(
+            &mut case,
+            PRODUCE_V2,
+            "bumps",
+            WritePosition { topic: "txn-bumps", index: 0, sequence: 0 },
+        );
         describe(&mut case, "bumps");
         end_and_bump(&mut case, "bumps", committed);
         for again in [true, false] {
@@ -239,13 +252,17 @@ fn bumping_ends() -> Case {
             .retry_while_busy();
         }
         let new = format!("commits nothing after {committed}");
-        case.request(END_V2, &new, move |variables| end_request("bumps", own(variables, "bumps"), true))
-            .retry_while_busy();
+        case.request(END_V2, &new, move |variables| {
+            end_request("bumps", own(variables, "bumps"), true)
+        })
+        .retry_while_busy();
         init(&mut case, "bumps");
         let new = format!("aborts nothing after {committed}");
-        case.request(END_V2, &new, move |variables| end_request("bumps", own(variables, "bumps"), false))
-            .retry_while_busy()
-            .learn("bumps.epoch", "producerEpoch");
+        case.request(END_V2, &new, move |variables| {
+            end_request("bumps", own(variables, "bumps"), false)
+        })
+        .retry_while_busy()
+        .learn("bumps.epoch", "producerEpoch");
         describe(&mut case, "bumps");
     }
     case.request(3, "mixes the versions: adds", |variables| {
@@ -262,7 +279,12 @@ fn fencing() -> Case {
     case.topic("txn-fence", 1, &[]);
     init(&mut case, "fence");
     add(&mut case, "fence", &[("txn-fence", &[0])]);
-    write(&mut case, PRODUCE_V1, "fence", WritePosition { topic: "txn-fence", index: 0, sequence: 0 });
+    write(
+        &mut case,
+        PRODUCE_V1,
+        "fence",
+        WritePosition { topic: "txn-fence", index: 0, sequence: 0 },
+    );
     let old = |variables: &Variables| {
         let (id, epoch) = own(variables, "fence");
         (id, epoch - 1)
@@ -277,7 +299,9 @@ fn fencing() -> Case {
         case.request(version.min(4), "the first adds a group", move |variables| {
             add_offsets_request("fence", old(variables), "fenced-group")
         });
-        case.request(version, "the first commits", move |variables| end_request("fence", old(variables), true));
+        case.request(version, "the first commits", move |variables| {
+            end_request("fence", old(variables), true)
+        });
         case.request(version + 3, "the first writes", move |variables| {
             let (id, epoch) = old(variables);
             let batch = transactional(1, Producer { id, epoch, sequence: 2 });

@@ -6,7 +6,7 @@
 use super::terms::*;
 use crate::differ::case::Case;
 use crate::differ::cases::batches::single;
-use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
+use crate::differ::cases::terms::{CoordinatorType, text, wait_for_coordinator};
 use crate::differ::variables::Variables;
 use ottla_wire::messages::transaction_log_value::PartitionsSchema;
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
@@ -153,22 +153,32 @@ fn acted(case: &mut Case, worn: &ExhaustedProducer) {
             case.request(5, "goes on", move |variables| returning(variables, id, behind));
         }
         Act::Ends(version, committed) => {
-            case.request(version, "ends", move |variables| end_request(id, own(variables, id), committed));
+            case.request(version, "ends", move |variables| {
+                end_request(id, own(variables, id), committed)
+            });
         }
         Act::Writes(END_V1, committed) => {
-            case.request(3, "adds", move |variables| add_request(3, id, own(variables, id), &[(TOPIC, &[0])]));
+            case.request(3, "adds", move |variables| {
+                add_request(3, id, own(variables, id), &[(TOPIC, &[0])])
+            });
             write(case, PRODUCE_V1, id, WritePosition { topic: TOPIC, index: 0, sequence: 0 });
-            case.request(END_V1, "ends", move |variables| end_request(id, own(variables, id), committed));
+            case.request(END_V1, "ends", move |variables| {
+                end_request(id, own(variables, id), committed)
+            });
         }
         Act::Writes(version, committed) => {
             write(case, PRODUCE_V2, id, WritePosition { topic: TOPIC, index: 0, sequence: 0 });
-            case.request(version, "ends", move |variables| end_request(id, own(variables, id), committed));
+            case.request(version, "ends", move |variables| {
+                end_request(id, own(variables, id), committed)
+            });
         }
     }
     // The producer retries as if the response had been lost, and then another producer takes over.
     if let Act::Ends(version, committed) | Act::Writes(version, committed) = worn.act {
-        case.request(version, "ends again", move |variables| end_request(id, own(variables, id), committed))
-            .retry_while_busy();
+        case.request(version, "ends again", move |variables| {
+            end_request(id, own(variables, id), committed)
+        })
+        .retry_while_busy();
     }
     describe(case, id).retry_while_busy();
     case.request(5, "the next one comes", move |_| init_request(id)).retry_while_busy();

@@ -53,20 +53,29 @@ fn markers() -> Case {
     init(&mut case, "marked");
     add(&mut case, "marked", &[(TOPIC, &[0])]);
     write(&mut case, PRODUCE_V1, "marked", WritePosition { topic: TOPIC, index: 0, sequence: 0 });
-    let own_marker = |variables: &Variables, epoch: i16, committed: bool, coordinator_epoch: i32| {
-        let (id, own_epoch) = own(variables, "marked");
-        let marker = marker((id, own_epoch + epoch), &[(TOPIC, &[0])], committed);
-        request(vec![WritableTxnMarker { coordinator_epoch, ..marker }])
-    };
+    let own_marker =
+        |variables: &Variables, epoch: i16, committed: bool, coordinator_epoch: i32| {
+            let (id, own_epoch) = own(variables, "marked");
+            let marker = marker((id, own_epoch + epoch), &[(TOPIC, &[0])], committed);
+            request(vec![WritableTxnMarker { coordinator_epoch, ..marker }])
+        };
     for version in [1, 2] {
-        case.request(version, "of an older epoch", move |variables| own_marker(variables, -1, true, 5));
+        case.request(version, "of an older epoch", move |variables| {
+            own_marker(variables, -1, true, 5)
+        });
         case.request(version, "commits", move |variables| own_marker(variables, 0, true, 5));
         log(&mut case, &format!("after the commit, version {version}"));
         case.request(version, "commits again", move |variables| own_marker(variables, 0, true, 5));
         case.request(version, "aborts, too", move |variables| own_marker(variables, 0, false, 5));
-        case.request(version, "of an older coordinator", move |variables| own_marker(variables, 0, true, 4));
-        case.request(version, "of a newer coordinator", move |variables| own_marker(variables, 0, true, 6));
-        case.request(version, "of a newer epoch", move |variables| own_marker(variables, 3, false, 6));
+        case.request(version, "of an older coordinator", move |variables| {
+            own_marker(variables, 0, true, 4)
+        });
+        case.request(version, "of a newer coordinator", move |variables| {
+            own_marker(variables, 0, true, 6)
+        });
+        case.request(version, "of a newer epoch", move |variables| {
+            own_marker(variables, 3, false, 6)
+        });
         log(&mut case, &format!("after all of them, version {version}"));
         let position = WritePosition { topic: TOPIC, index: 0, sequence: i32::from(version) * 2 };
         write(&mut case, PRODUCE_V1, "marked", position);

@@ -1,6 +1,7 @@
 //! Transactions: verification of writes, commits and aborts, and visibility of records.
 
 mod coordinator;
+mod exhausted_epochs;
 mod listing;
 mod markers;
 mod offsets;
@@ -9,7 +10,6 @@ mod produce;
 mod reads;
 pub mod terms;
 pub mod unstable;
-mod worn;
 
 use crate::differ::case::Case;
 

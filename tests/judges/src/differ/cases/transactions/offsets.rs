@@ -335,9 +335,8 @@ fn member_offsets() -> Case {
         ..as_member(variables, -1)
     });
     for version in [COMMIT_V1, COMMIT_V2] {
-        case.request(version, "a generation without a group", move |variables| TxnOffsetCommitRequest {
-            group_id: text("nothing-here"),
-            ..as_member(variables, 1)
+        case.request(version, "a generation without a group", move |variables| {
+            TxnOffsetCommitRequest { group_id: text("nothing-here"), ..as_member(variables, 1) }
         });
     }
     end(&mut case, "member", true);

@@ -38,7 +38,8 @@ fn unregistered() -> Case {
             produce_request(Some("late"), TOPIC, 1, batch(variables, "late", 0, 0))
         });
         case.request(version, "to both", move |variables| {
-            let mut request = produce_request(Some("late"), TOPIC, 1, batch(variables, "late", 0, 0));
+            let mut request =
+                produce_request(Some("late"), TOPIC, 1, batch(variables, "late", 0, 0));
             request.topic_data[0].partition_data.push(PartitionProduceData {
                 index: 0,
                 records: Some(Records::Bytes(batch(variables, "late", 0, i32::from(version)))),
@@ -147,7 +148,8 @@ fn wrong_batches() -> Case {
             produce_request(Some("other"), TOPIC, 0, batch(variables, "wrong", 0, 0))
         });
         case.request(version, "of two producers", |variables| {
-            let mut request = produce_request(Some("wrong"), TOPIC, 0, batch(variables, "wrong", 0, 0));
+            let mut request =
+                produce_request(Some("wrong"), TOPIC, 0, batch(variables, "wrong", 0, 0));
             request.topic_data[0].partition_data.push(PartitionProduceData {
                 index: 1,
                 records: Some(Records::Bytes(batch(variables, "other", 0, 0))),
@@ -201,10 +203,25 @@ fn open_producers() -> Case {
     case.topic("txn-open", 2, &[]);
     add(&mut case, "open", &[("txn-open", &[0, 1])]);
     described(&mut case, "nothing is written");
-    write(&mut case, PRODUCE_V1, "open", WritePosition { topic: "txn-open", index: 0, sequence: 0 });
+    write(
+        &mut case,
+        PRODUCE_V1,
+        "open",
+        WritePosition { topic: "txn-open", index: 0, sequence: 0 },
+    );
     described(&mut case, "one partition is written");
-    write(&mut case, PRODUCE_V1, "open", WritePosition { topic: "txn-open", index: 0, sequence: 2 });
-    write(&mut case, PRODUCE_V1, "open", WritePosition { topic: "txn-open", index: 1, sequence: 0 });
+    write(
+        &mut case,
+        PRODUCE_V1,
+        "open",
+        WritePosition { topic: "txn-open", index: 0, sequence: 2 },
+    );
+    write(
+        &mut case,
+        PRODUCE_V1,
+        "open",
+        WritePosition { topic: "txn-open", index: 1, sequence: 0 },
+    );
     described(&mut case, "both are written");
     end(&mut case, "open", true);
     described(&mut case, "after the end");

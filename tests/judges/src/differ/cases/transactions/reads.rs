@@ -99,7 +99,9 @@ fn many_aborts() -> Case {
         end_and_bump(&mut case, "aborts", false);
     }
     for offset in [0, 1, 2, 3, 17, 35, 36] {
-        case.request(12, &format!("from {offset}"), move |_| fetch_request("txn-aborts", 0, offset, 1));
+        case.request(12, &format!("from {offset}"), move |_| {
+            fetch_request("txn-aborts", 0, offset, 1)
+        });
         case.request(12, &format!("from {offset}, 200 bytes"), move |_| {
             let mut request = fetch_request("txn-aborts", 0, offset, 1);
             request.topics[0].partitions[0].partition_max_bytes = 200;

@@ -111,7 +111,11 @@ pub fn own(variables: &Variables, name: &str) -> (i64, i16) {
 }
 
 /// Adds partitions to the open transaction, starting one if necessary.
-pub fn add(case: &mut Case, transactional_id: &'static str, partitions: PartitionsByTopic<'static>) {
+pub fn add(
+    case: &mut Case,
+    transactional_id: &'static str,
+    partitions: PartitionsByTopic<'static>,
+) {
     case.request(3, &format!("{transactional_id} adds {partitions:?}"), move |variables| {
         add_request(3, transactional_id, own(variables, transactional_id), partitions)
     })
@@ -178,9 +182,11 @@ pub fn ended<'a>(case: &'a mut Case, transactional_id: &str, committed: bool) ->
 /// Sends DescribeTransactions for a transactional ID.
 pub fn describe<'a>(case: &'a mut Case, transactional_id: &str) -> &'a mut Step {
     let requested = transactional_id.to_owned();
-    case.request(0, &format!("{transactional_id} is described"), move |_| DescribeTransactionsRequest {
-        transactional_ids: vec![requested.clone()],
-        ..Default::default()
+    case.request(0, &format!("{transactional_id} is described"), move |_| {
+        DescribeTransactionsRequest {
+            transactional_ids: vec![requested.clone()],
+            ..Default::default()
+        }
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::terms::*;
 use crate::differ::case::Case;
-use crate::differ::cases::terms::{CoordinatorType, wait_for_coordinator, text};
+use crate::differ::cases::terms::{CoordinatorType, text, wait_for_coordinator};
 use crate::differ::variables::Variables;
 use ottla_wire::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
@@ -44,7 +44,8 @@ fn two_phases(settings: &'static str) -> Case {
         [(60_000, false), (60_000, true), (0, true), (i32::MAX, true), (i32::MAX, false)]
     {
         let name = format!("in {timeout_ms} ms, two phases {two}");
-        case.request(INIT, &name, move |_| requested("two", timeout_ms, two, false)).retry_while_busy();
+        case.request(INIT, &name, move |_| requested("two", timeout_ms, two, false))
+            .retry_while_busy();
     }
     case.request(INIT, "keeps what an empty id has", move |_| requested("", 60_000, true, true));
     case.request(INIT, "two phases", move |_| requested("two", 0, true, false))
@@ -167,9 +168,11 @@ fn resume_with_new_epoch(case: &mut Case, id: &'static str, version: i16, init_v
     }
     for behind in [1, 2, 3] {
         for version in [3, 4, 5] {
-            case.request(version, &format!("{id} with an epoch {behind} behind"), move |variables| {
-                with(variables, behind)
-            });
+            case.request(
+                version,
+                &format!("{id} with an epoch {behind} behind"),
+                move |variables| with(variables, behind),
+            );
         }
     }
     describe(case, id);
