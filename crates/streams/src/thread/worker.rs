@@ -295,12 +295,14 @@ impl<'a> Worker<'a> {
         let is_paused = self.application.is_paused();
         let is_blocked =
             is_paused || self.ordered.as_ref().is_some_and(|each| !each.has_progressed);
-        let has_work =
-            self.restorer.is_restoring_active() || !is_blocked && self.shared.tasks.lock().have_work();
-        let timeout = if has_work { Duration::ZERO } else { self.application.settings.poll_timeout };
+        let has_work = self.restorer.is_restoring_active()
+            || !is_blocked && self.shared.tasks.lock().have_work();
+        let timeout =
+            if has_work { Duration::ZERO } else { self.application.settings.poll_timeout };
         let started_at = Instant::now();
         let Some(polled) = self.poll(timeout).await? else { return Ok(()) };
-        let records = if let PollEvent::Records(records) = &polled { records.len() as u64 } else { 0 };
+        let records =
+            if let PollEvent::Records(records) = &polled { records.len() as u64 } else { 0 };
         self.handle.meters.poll.record(1, records, started_at.elapsed(), self.now());
         if let Some(error) = self.shared.error.lock().take() {
             return Err(error);
@@ -332,7 +334,8 @@ impl<'a> Worker<'a> {
         // A paused instance keeps polling to stay in the group, and fetches until its buffers are
         // full.
         self.pause_full_partitions()?;
-        if !is_paused {
+        // Read the flag again, because `pause` may have been called during the poll.
+        if !self.application.is_paused() {
             self.process().await?;
             self.check_backlog();
         }
@@ -560,7 +563,9 @@ impl<'a> Worker<'a> {
         self.purged_at = Instant::now();
         let mut processed = self.shared.tasks.lock().take_committed();
         let is_repartition_topic = |topic: &Arc<str>| {
-            self.subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(topic))
+            self.subtopologies
+                .iter()
+                .any(|subtopology| subtopology.repartitions.contains_key(topic))
         };
         processed.retain(|partition, _| is_repartition_topic(&partition.topic));
         if processed.is_empty() {
@@ -612,8 +617,10 @@ fn offset_reset_overrides(
     application: &Application,
     subtopologies: &[SubtopologyTopics],
 ) -> impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static {
-    let repartition_topics: BTreeSet<Arc<str>> =
-        subtopologies.iter().flat_map(|subtopology| subtopology.repartitions.keys().cloned()).collect();
+    let repartition_topics: BTreeSet<Arc<str>> = subtopologies
+        .iter()
+        .flat_map(|subtopology| subtopology.repartitions.keys().cloned())
+        .collect();
     let topology = application.topology.clone();
     move |topic| match topology.first_offset(topic) {
         _ if repartition_topics.contains(topic) => Some(OffsetReset::Earliest),
@@ -646,7 +653,10 @@ fn is_transient(error: &Error) -> bool {
 
 /// Creates a thread's producer. Under exactly-once it reuses the transactional ID of the thread's
 /// previous producer, and so fences it.
-fn create_record_collector(application: &Application, handle: &ThreadHandle) -> Result<RecordCollector> {
+fn create_record_collector(
+    application: &Application,
+    handle: &ThreadHandle,
+) -> Result<RecordCollector> {
     let settings = &application.settings;
     let mut config = settings.producer.clone();
     config.client.client_id = format!("{}-producer", handle.name);
