@@ -84,7 +84,8 @@ pub(crate) struct TopologyBuilder<'b> {
 /// numbers.
 #[derive(Debug, Default)]
 pub(crate) struct NodeNumbers {
-    /// The first number for each step that has numbered names, under a key such as `join-0`.
+    /// Maps each step, such as `join-0`, to the first sequence number in its generated store and
+    /// topic names.
     pub planned: BTreeMap<String, u32>,
     steps: BTreeMap<&'static str, usize>,
 }
@@ -168,8 +169,8 @@ fn row_mapper(map: impl Fn(Nullable<'_>, &[Datum]) -> RowValue + Send + Sync + '
 }
 
 impl TopologyBuilder<'_> {
-    /// Applies the planned numbers to the next step, or records the numbers if the step has none
-    /// yet.
+    /// Reuses the sequence numbers saved in the plan for the next step's names, or saves the
+    /// current ones if the plan has none.
     fn number_step(&self, step: &'static str) {
         let mut numbers = self.numbers.borrow_mut();
         let count = numbers.steps.entry(step).or_default();
@@ -201,8 +202,9 @@ impl TopologyBuilder<'_> {
             .collect()
     }
 
-    /// Returns the columns that the expressions read. Includes the partition and offset columns if
-    /// an expression can fail when the source record's metadata is no longer available.
+    /// Returns the columns that the expressions read. If an expression can fail and the source
+    /// record's metadata is gone by this step, also includes the partition and offset columns for
+    /// error reporting.
     fn used_by<'t>(
         &self,
         input: &Relation,

@@ -77,8 +77,8 @@ impl PartitionTasks {
     }
 
     /// For topics whose tiering was disabled, requests snapshots to replace the remote segments,
-    /// and waits until each has succeeded or failed. Without them, the next leader would drop the
-    /// records that the last snapshot references in those segments.
+    /// and waits until each has succeeded or failed. The previous snapshot still points to those
+    /// segments, so without a new one, the next leader would drop their records.
     pub async fn replace_remote_segments(&self) {
         let is_due = |(partition, progress): &(Arc<Partition>, StorageTaskProgress)| {
             !progress.is_failing && partition.awaits_full_snapshot()
@@ -151,8 +151,8 @@ impl LogStoreManager {
             }
         }
         drop(former);
-        // Read this after the duties, so that it is at least as new as the metadata that created
-        // them.
+        // Read this after determining which tasks to run, so that it is at least as recent as the
+        // metadata used for that decision.
         let metadata_offset = replicas.cluster.image().provenance.offset;
         // Create all tasks before starting any, so that failovers from the same journal share one
         // fence.

@@ -53,8 +53,8 @@ impl ReplicaManager {
         self.cluster.handovers.announced().await;
     }
 
-    /// Returns the limit on a follower's fetch wait while followers may not know about a new leader
-    /// yet.
+    /// Returns the maximum wait for follower fetches just after a leader change, when followers may
+    /// still have stale metadata.
     #[must_use]
     pub fn follower_wait_max(&self) -> Option<Duration> {
         self.cluster.handovers.wait_max(self.cluster.now())

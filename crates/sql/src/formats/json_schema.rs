@@ -35,7 +35,8 @@ pub struct JsonSchemaCodec {
     schemas: Arc<dyn Schemas>,
     /// The writer schema's model, if the schema has multi-type unions.
     unions: Option<Model>,
-    /// Schemas whose data may be read, each with its model if it has Base64-encoded decimals.
+    /// Schemas accepted for reading. Those with Base64-encoded decimals are stored with their
+    /// parsed model.
     readers: Mutex<HashMap<SchemaId, Option<Arc<Model>>>>,
 }
 
@@ -45,7 +46,8 @@ impl JsonSchemaCodec {
         let writer = writer_schema(format, layout.subject, &**schemas)?;
         let known = match &writer {
             Some(schema) if format.property(SCHEMA_ID).is_some() && !layout.is_unwrapped => {
-                // Members that only later versions infer are omitted, because their schemas may not allow null.
+                // Omit properties that older releases did not infer as columns, because they might
+                // not be nullable.
                 match legacy::root_type(&schema.text)? {
                     Some(SqlType::Struct(fields)) => fields,
                     _ => Vec::new(),

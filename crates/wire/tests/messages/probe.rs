@@ -43,7 +43,8 @@ fn decode<M: Message>(bytes: &Bytes, version: i16) -> Result<Decoded, DecodeErro
     })
 }
 
-/// Contiguous, chunked and counted output have to agree.
+/// The contiguous and chunked encodings must be identical, and their length must match the computed
+/// size.
 fn encode_every_way<M: Message>(message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let contiguous = message.encode_to_bytes(version);
     let length = message.encoded_len(version);

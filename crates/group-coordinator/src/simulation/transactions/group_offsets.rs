@@ -1,5 +1,5 @@
-//! Simulates a group's offsets using a coordinator, plus a real log for the same partition to
-//! validate producers.
+//! Simulates a group's offset commits on a coordinator. A real log mirrors the coordinator's
+//! partition and validates producer state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
