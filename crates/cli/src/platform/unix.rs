@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crate::verbs::PlatformHelp;
+use crate::subcommands::PlatformHelp;
 
 pub(crate) use crate::connect_topics::run as connect_internal_topics;
 pub(crate) use crate::connect_worker::run_distributed as connect_distributed;
