@@ -41,7 +41,10 @@ impl GroupCoordinator {
         let permit = match permitted {
             Ok(permit) => permit,
             Err(error) => {
-                return Decision::answer(token, build_response(error_topics(request.topics, error)));
+                return Decision::answer(
+                    token,
+                    build_response(error_topics(request.topics, error)),
+                );
             }
         };
         let committed_at = self.wall_time(now);
