@@ -104,7 +104,8 @@ pub fn present(target: &str) -> Cow<'_, str> {
         let is_whole_name = !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_');
         is_whole_name.then(|| format!("{present}{rest}"))
     });
-    renamed.map_or(Cow::Borrowed(target), Cow::Owned)
+    // A module may have been renamed after its crate.
+    renamed.map_or(Cow::Borrowed(target), |name| Cow::Owned(present(&name).into_owned()))
 }
 
 /// Returns the former names of a log target.
@@ -129,6 +130,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn aliases_point_to_current_names() {
+        for (former, current) in FORMER {
+            assert_eq!(present(former), *current);
+        }
+    }
+
+    #[test]
     fn former_targets_in_filters_are_replaced() {
         for (given, wanted) in [
             ("info", "info"),
@@ -142,6 +150,7 @@ mod tests {
                 "ottla_hosting::partitions::moves=trace",
                 "ottla_replicas::replica_manager::moves=trace",
             ),
+            ("ottla_hosting::partitions::ending", "ottla_replicas::replica_manager::shutdown"),
             ("ottla_hostings=debug,ottla_cluster", "ottla_hostings=debug,ottla_client_core"),
         ] {
             assert_eq!(present_filter(given), wanted);
