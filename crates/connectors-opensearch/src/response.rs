@@ -116,12 +116,12 @@ mod tests {
         };
         for (action, status, kind, expected) in [
             ("index", 409, "version_conflict_engine_exception", "Conflict"),
-            ("update", 409, "version_conflict_engine_exception", "Later"),
+            ("update", 409, "version_conflict_engine_exception", "Retry"),
             ("index", 400, "mapper_parsing_exception", "Malformed"),
             ("index", 400, "document_parsing_exception", "Malformed"),
-            ("index", 429, "rejected_execution_exception", "Later"),
-            ("create", 503, "unavailable_shards_exception", "Later"),
-            ("index", 403, "cluster_block_exception", "Later"),
+            ("index", 429, "rejected_execution_exception", "Retry"),
+            ("create", 503, "unavailable_shards_exception", "Retry"),
+            ("index", 403, "cluster_block_exception", "Retry"),
             ("index", 403, "security_exception", "Denied"),
         ] {
             assert_eq!(failed(action, status, kind), format!(r#"{expected}("KIND: a: b")"#));
