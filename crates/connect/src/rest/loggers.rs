@@ -86,6 +86,8 @@ impl Loggers {
     /// Sets a level and returns the affected loggers.
     pub fn set(&self, name: &str, level: &str) -> Vec<String> {
         let name = canonical(name);
+        // Lock first, so that a reader never sees the new level with the old modification time.
+        let mut modified = self.modified.lock();
         let before = self.levels.all();
         self.levels.set(name, level);
         let is_changed = |(logger, level): &(String, String)| before.get(logger) != Some(level);
@@ -93,7 +95,7 @@ impl Loggers {
             self.levels.all().into_iter().filter(is_changed).map(|(logger, _)| logger).collect();
         let now =
             SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
-        self.modified.lock().extend(changed.iter().map(|logger| (logger.clone(), now)));
+        modified.extend(changed.iter().map(|logger| (logger.clone(), now)));
         changed
     }
 }
