@@ -41,9 +41,9 @@ pub fn test_unit(root: &Path) -> Result<()> {
     let program = format!("ExecStart={}/usr/bin/ottla", root.display());
     let path = root.join("ottla.service");
     fs::write(&path, unit.replace("ExecStart=/usr/bin/ottla", &program))?;
-    let mut verify = Command::new("cannot run systemd-analyze");
+    let mut verify = Command::new("systemd-analyze");
     verify.args(["--man=no", "verify"]).arg(path);
-    let output = verify.output().context("systemd-analyze")?;
+    let output = verify.output().context("cannot run systemd-analyze")?;
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let stderr: Vec<&str> = stderr.lines().filter(|line| line.contains("ottla")).collect();
     ensure!(stderr.is_empty(), "{}", stderr.join("\n"));
