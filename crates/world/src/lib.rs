@@ -8,6 +8,7 @@
 //! - [`Clock`] and [`Random`]: re-exported from `ottla-clock`
 //! - [`steady`]: monotonic time for in-memory deadlines
 //! - [`disk`]: the [`disk::Disk`] and [`disk::File`] traits, and atomic file replacement
+//! - [`worker`]: background workers, which run on threads or in a simulation
 //! - [`lines`]: Kafka's checkpoint file format
 //! - [`descriptors`]: the limit on open files
 //! - [`padding`]: zero padding at the end of fast-growing files
@@ -22,9 +23,11 @@ pub mod padding;
 pub mod platform;
 pub mod real;
 pub mod steady;
+pub mod worker;
 
 pub use descriptors::DescriptorCache;
 pub use disk::{Disk, File, OpenMode};
 pub use ottla_clock::{Clock, Random};
 pub use real::{OsRandom, RealDisk, SystemClock};
 pub use steady::SteadyClock;
+pub use worker::Worker;
