@@ -60,7 +60,9 @@ pub fn crash<Host>(host: Host) {
     IS_CRASHING.set(false);
 }
 
-pub(super) fn is_active() -> bool {
+/// Returns true if the current thread is in a simulation.
+#[must_use]
+pub fn is_active() -> bool {
     IS_ACTIVE.get()
 }
 
