@@ -126,9 +126,9 @@ fn parse(
         let mut next = first_offset;
         for same in types.chunk_by(|entry, other| entry == other) {
             let kind = kind(same[0], may_renew).ok_or(ErrorCode::InvalidRequest)?;
-            let end = if types.len() == 1 { last_offset } else { next + same.len() as i64 - 1 };
+            let end = if types.len() == 1 { last_offset } else { next + (same.len() as i64 - 1) };
             acknowledgements.push(Acknowledgement { first_offset: next, last_offset: end, kind });
-            next = end + 1;
+            next = end.saturating_add(1);
         }
     }
     Ok(acknowledgements)
@@ -148,6 +148,16 @@ fn kind(number: i8, may_renew: bool) -> Option<AcknowledgeType> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn range_that_ends_at_the_highest_offset_does_not_overflow() {
+        for types in [&[1][..], &[1, 1], &[1, 2]] {
+            let range =
+                AcknowledgedRange { first_offset: i64::MAX - 1, last_offset: i64::MAX, types };
+            let parsed = parse(&[range], false).expect("the range is well-formed");
+            assert_eq!(parsed.last().map(|last| last.last_offset), Some(i64::MAX));
+        }
+    }
 
     #[test]
     fn malformed_acknowledgements_are_rejected() {
