@@ -23,6 +23,8 @@
 //! - `failures`: reports failed loads and writes to the job monitor
 //! - [`batcher`]: batched requests to other brokers
 //! - [`metrics`]: counters and histograms
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod batcher;
 mod batches;
 mod commits;

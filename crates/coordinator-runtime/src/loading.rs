@@ -150,7 +150,7 @@ async fn replay<S: CoordinatorShard>(
     loop {
         let permit =
             Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
-        let chunk = tokio::task::spawn_blocking(move || {
+        let chunk = ottla_world::worker::spawn_blocking(move || {
             let loaded = loader.replay_chunk();
             drop(permit);
             loaded

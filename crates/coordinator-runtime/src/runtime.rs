@@ -94,7 +94,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     /// Creates a runtime with no shards.
     pub(crate) fn with_shard(shard: S, parts: RuntimeParts) -> Self {
         // Use at most half of the CPUs for loading, so that loaded shards stay responsive.
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let cpus = ottla_world::worker::available_parallelism();
         let load_permits = Arc::new(Semaphore::new((cpus / 2).max(1)));
         let tasks = Tasks { partitions: 0, by_partition: BTreeMap::new() };
         let metrics = Arc::new(ShardMetrics::new(Arc::clone(&parts.clock)));

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::Verification;
-use ottla_state_machine::{Answer, Millis, NotTaken, Runner, Token};
+use ottla_state_machine::{Answer, Machine, Millis, NotTaken, Runner, Token};
 use ottla_time::{MonotonicMillis, MonotonicTime};
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
+use ottla_world::worker::simulation;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -127,6 +128,7 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
         // Start session timers right after loading, before the first request.
         let mut outcome = self.tick();
         loop {
+            self.check_in_simulation();
             let queued_commands = commands.len() + requests.len();
             if let Err(code) = outcome.and_then(|()| self.flush_and_respond(queued_commands)) {
                 if self.context.may_write() {
@@ -157,6 +159,15 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
                 Event::DeadlineReached => self.tick(),
                 Event::HighWatermarkAdvanced => Ok(()),
             };
+        }
+    }
+
+    fn check_in_simulation(&self) {
+        if simulation::is_active()
+            && let Err(violation) = self.runner.machine().check_consistency()
+        {
+            let partition = self.context.partition.index();
+            panic!("{} coordinator {partition} is inconsistent: {violation}", S::NAME);
         }
     }
 
@@ -216,6 +227,10 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
         };
         let decided = admitted.and_then(|()| {
             let add = |records: &[_]| writes.add(records, wall_ms);
+            if responder.is_none() {
+                // Nothing retries an internal request, so it must be accepted even under overload.
+                return runner.notify_if(token, request, now, add);
+            }
             runner.submit_if(token, request, now, add).map_err(|error| match error {
                 NotTaken::Busy => ErrorCode::CoordinatorLoadInProgress,
                 NotTaken::TurnedAway(code) => code,

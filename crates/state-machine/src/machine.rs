@@ -63,6 +63,15 @@ pub trait Machine {
     /// Sets how far the wall clock is ahead of the time passed to the machine. Used by machines
     /// that track deadlines in monotonic time but store wall-clock time in records.
     fn set_wall_clock_lead(&mut self, _lead: Millis) {}
+
+    /// Checks the invariants that hold between decisions. This may visit the entire state, so only
+    /// tests and simulations call it.
+    ///
+    /// # Errors
+    /// Describes the first violation.
+    fn check_consistency(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// The outcome of a request or a deadline, as a value.

@@ -139,6 +139,24 @@ impl<M: Machine> Runner<M> {
         Ok(self.take(decision))
     }
 
+    /// Like [`Runner::submit_if`], for a request whose sender neither waits for the response nor
+    /// retries. The response is discarded instead of parked, so `parked_max` does not apply.
+    ///
+    /// # Errors
+    /// Returns the error from `admit`, and leaves the machine unchanged.
+    pub fn notify_if<E>(
+        &mut self,
+        token: Token,
+        request: M::Request,
+        now: MonotonicMillis,
+        admit: impl FnOnce(&[M::Record]) -> Result<(), E>,
+    ) -> Result<Step<M>, E> {
+        let mut decision = self.machine.decide(token, request, now);
+        admit(&decision.records)?;
+        decision.answers.retain(|answer| answer.token != token);
+        Ok(self.take(decision))
+    }
+
     /// Drops the responses waiting for a commit up to `end`, and returns their tokens in log order.
     /// The records stay in the log and may still be committed.
     pub fn abandon(&mut self, end: Offset) -> Vec<Token> {
@@ -349,6 +367,16 @@ mod tests {
         runner.submit(Token(1), Ask::Add(1), NOW).expect("not busy");
         runner.appended(1);
         assert_eq!(runner.submit(Token(2), Ask::Read, NOW).map(|_| ()), Err(Busy));
+    }
+
+    #[test]
+    fn full_runner_accepts_notifications_without_parking_them() {
+        let mut runner = Runner::new(Counter::default(), 1);
+        runner.submit(Token(1), Ask::Add(1), NOW).expect("not busy");
+        let step = runner.notify_if(Token(2), Ask::Add(2), NOW, |_| Ok::<(), ()>(()));
+        assert_eq!(step.expect("admitted").records.len(), 1);
+        runner.appended(2);
+        assert_eq!(pairs(runner.committed(2)), [(1, 1)]);
     }
 
     #[test]
