@@ -354,4 +354,15 @@ impl Machine for Controller {
     fn set_wall_clock_lead(&mut self, lead: Millis) {
         self.wall_clock_lead = lead;
     }
+
+    fn check_consistency(&self) -> Result<(), String> {
+        if let Some(error) = &self.apply_error {
+            return Err(error.to_string());
+        }
+        let expected = PartitionIndex::from_image(&self.image);
+        if self.index != expected {
+            return Err(format!("the partition index is {:?}, expected {expected:?}", self.index));
+        }
+        self.image_before_transaction().unwrap_or(&self.image).check_consistency()
+    }
 }

@@ -1,7 +1,7 @@
 //! Runs seeded random requests, both valid and invalid. After every step, the fixture asserts that
 //! all records apply and that the index matches the image.
 
-use ottla_metadata::NO_LEADER;
+use ottla_state_machine::Machine;
 use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
@@ -55,22 +55,6 @@ fn step(fixture: &mut TestController, rng: &mut SeededRng) {
     }
 }
 
-fn check(fixture: &TestController, seed: u64) {
-    for topic in fixture.controller.image().topics.iter() {
-        for (index, partition) in &topic.partitions {
-            let at = format!("seed {seed}: {}-{index}: {partition:?}", topic.name);
-            assert_eq!(partition.replicas.len(), partition.directories.len(), "{at}");
-            if partition.leader != NO_LEADER {
-                assert!(partition.isr.contains(&partition.leader), "{at}");
-                let leader = fixture.controller.image().broker(partition.leader);
-                assert!(leader.is_some_and(|leader| !leader.fenced), "{at}");
-            }
-            let both = partition.elr.iter().any(|id| partition.isr.contains(id));
-            assert!(!both, "{at}");
-        }
-    }
-}
-
 #[test]
 fn random_requests_keep_partitions_consistent() {
     for seed in 0..60 {
@@ -78,7 +62,7 @@ fn random_requests_keep_partitions_consistent() {
         let mut fixture = TestController::with_brokers(&[0, 1, 2]);
         for _ in 0..150 {
             step(&mut fixture, &mut rng);
-            check(&fixture, seed);
+            assert_eq!(fixture.controller.check_consistency(), Ok(()), "seed {seed}");
         }
     }
 }

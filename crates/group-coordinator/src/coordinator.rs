@@ -361,6 +361,18 @@ impl Machine for GroupCoordinator {
     fn set_wall_clock_lead(&mut self, lead: Millis) {
         self.wall_clock_offset = lead;
     }
+
+    fn check_consistency(&self) -> Result<(), String> {
+        let mut wakeups = BTreeSet::new();
+        for (id, group) in &self.groups {
+            group.check_consistency().map_err(|violation| format!("group {id}: {violation}"))?;
+            wakeups.extend(group.wake_at().map(|at| (at, id.clone())));
+        }
+        if self.wakeups != wakeups {
+            return Err(format!("the wake-up times are {:?}, expected {wakeups:?}", self.wakeups));
+        }
+        Ok(())
+    }
 }
 
 impl GroupCoordinator {

@@ -7,10 +7,12 @@
 //! - [`topic`], [`partition`], [`broker`], [`config`](self::config), [`security`]: the components
 //!   of an image
 //! - [`apply`]: applies each record type
+//! - [`consistency`]: the invariants that the controller maintains
 //! - [`load_snapshot`]: converts an image to records
 mod apply;
 mod broker;
 mod config;
+mod consistency;
 mod partition;
 mod security;
 mod snapshot;

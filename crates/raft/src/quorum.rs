@@ -280,6 +280,8 @@ impl Quorum {
     /// Advances the high watermark if the new value is higher.
     pub(crate) fn commit(&mut self, high_watermark: i64) {
         if Some(high_watermark) > self.high_watermark {
+            let end = self.log.end();
+            assert!(high_watermark <= end, "cannot commit {high_watermark}: the log ends at {end}");
             self.high_watermark = Some(high_watermark);
             self.effects.push(Effect::Commit(high_watermark));
         }

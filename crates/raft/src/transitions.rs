@@ -135,6 +135,7 @@ impl Quorum {
     /// Becomes the leader of the epoch in which this replica is a candidate.
     pub(crate) fn become_leader(&mut self) {
         let EpochState::Candidate { votes, .. } = &self.state else { return };
+        assert!(votes.is_won(), "a leader needs a majority in epoch {}: {votes:?}", self.epoch);
         let granting = votes.granting();
         let leader = Leader::new(
             self.config.replica,
@@ -252,8 +253,18 @@ impl Quorum {
     }
 
     fn transition_to(&mut self, epoch: LeaderEpoch, state: EpochState) {
+        // A peer can announce the highest epoch, after which the next election wraps around.
+        assert!(
+            epoch >= self.epoch || self.epoch == LeaderEpoch(i32::MAX),
+            "the epoch must not decrease from {} to {epoch}",
+            self.epoch
+        );
+        let vote = self.vote_in(epoch);
         let old = std::mem::replace(&mut self.state, state);
         self.epoch = epoch;
+        if vote.is_some() {
+            assert_eq!(self.vote_in(epoch), vote, "the vote in epoch {epoch} must not change");
+        }
         self.peers.forget_all();
         self.persist();
         if let EpochState::Leader(leader) = old {
@@ -286,7 +297,7 @@ impl Quorum {
     }
 
     /// Returns the vote that this replica cast in `epoch`.
-    fn vote_in(&self, epoch: LeaderEpoch) -> Option<ReplicaKey> {
+    pub(crate) fn vote_in(&self, epoch: LeaderEpoch) -> Option<ReplicaKey> {
         let voted = match &self.state {
             EpochState::Unattached { voted, .. } => *voted,
             EpochState::Prospective(prospective) => prospective.voted,

@@ -162,6 +162,12 @@ impl Quorum {
             }
             _ => {}
         }
+        let vote = self.vote_in(self.epoch);
+        assert!(
+            vote.is_some_and(|vote| vote.matches(candidate)),
+            "cannot vote for {candidate} in epoch {}: the recorded vote is {vote:?}",
+            self.epoch
+        );
         self.persist();
     }
 

@@ -125,6 +125,23 @@ impl Machine for ShareCoordinator {
     fn set_wall_clock_lead(&mut self, lead: Millis) {
         self.wall_clock_offset = lead;
     }
+
+    fn check_consistency(&self) -> Result<(), String> {
+        let mut needed = BTreeSet::new();
+        for (key, partition) in &self.partitions {
+            partition
+                .check_consistency()
+                .map_err(|violation| format!("{key:?}: {violation}: {partition:?}"))?;
+            needed.insert(partition.needed_from);
+        }
+        if self.needed_from != needed {
+            return Err(format!(
+                "offsets {:?} are retained, expected {needed:?}",
+                self.needed_from
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl ShareCoordinator {

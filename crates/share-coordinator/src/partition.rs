@@ -94,6 +94,20 @@ impl SharePartition {
         self.updates = self.updates.saturating_add(1);
     }
 
+    pub(crate) fn check_consistency(&self) -> Result<(), String> {
+        if self.leader_epoch > self.leader_epoch_max || self.state_epoch > self.state_epoch_max {
+            return Err("an epoch is above the highest recorded epoch".to_owned());
+        }
+        let mut next = self.start_offset;
+        for batch in self.batches.iter() {
+            if batch.first_offset < next || batch.last_offset < batch.first_offset {
+                return Err(format!("{batch:?} is empty or starts before offset {next}"));
+            }
+            next = batch.last_offset.saturating_add(1);
+        }
+        Ok(())
+    }
+
     /// Converts the state to a snapshot with the next snapshot epoch.
     pub(crate) fn to_snapshot(&self, created_at: Millis, written_at: Millis) -> ShareSnapshotValue {
         ShareSnapshotValue {

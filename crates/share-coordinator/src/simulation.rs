@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_sim::{Crash, MachineHarness, SeedGuard, SimRng, seeds};
-use ottla_state_machine::Token;
+use ottla_state_machine::{Machine, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::write_share_group_state_request::StateBatch;
 use ottla_wire::messages::{
@@ -96,6 +96,7 @@ impl World {
 
     /// Checks the available responses in request order.
     fn check_responses(&mut self) {
+        assert_eq!(self.harness.machine().check_consistency(), Ok(()));
         if std::mem::replace(&mut self.crashes, self.harness.crashes) != self.harness.crashes {
             // Requests sent before a crash never get a response.
             self.pending.clear();

@@ -56,6 +56,12 @@ impl ShareCoordinator {
         let mut decision = Decision::answer(token, Response::Initialized(response));
         if error.is_none() {
             let before = self.partitions.get(&key);
+            let state_epoch = before.map(|before| before.state_epoch);
+            assert!(
+                Some(part.state_epoch) >= state_epoch,
+                "the state epoch of {key:?} must not decrease from {state_epoch:?} to {}",
+                part.state_epoch
+            );
             let now = self.wall_time(now);
             let value = ShareSnapshotValue {
                 snapshot_epoch: before.map_or(0, |before| before.snapshot_epoch.saturating_add(1)),
@@ -153,6 +159,12 @@ impl ShareCoordinator {
         update: &StateUpdate<'_>,
         now: MonotonicMillis,
     ) -> Record {
+        assert!(
+            update.leader_epoch >= known.leader_epoch,
+            "the leader epoch of {key:?} must not decrease from {} to {}",
+            known.leader_epoch,
+            update.leader_epoch
+        );
         let start_offset = update.start_offset.max(known.start_offset);
         let delivery_complete_count = match update.start_offset.cmp(&known.start_offset) {
             std::cmp::Ordering::Less => known.delivery_complete_count,

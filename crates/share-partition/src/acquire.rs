@@ -204,6 +204,10 @@ impl SharePartition {
 impl AcquireProgress<'_> {
     /// Locks a run for the member.
     fn lock_run(&self, run: &mut Run) {
+        assert!(
+            run.state == RecordState::Available { from: None },
+            "only available records can be acquired: {run:?}"
+        );
         run.deliveries += 1;
         run.state = RecordState::Acquired(Lock {
             member: Arc::clone(&self.request.member),

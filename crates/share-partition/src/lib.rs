@@ -24,6 +24,7 @@
 //! - [`acknowledge`]: applies acknowledgments
 //! - [`dead_letters`]: records waiting for the dead-letter queue
 //! - [`storage`]: loads and writes the persisted state
+//! - `consistency`: the invariants that tests and simulations check
 //! - `stored_bounds`: detects that the persisted state was replaced
 //! - `window`: the in-flight offsets, as runs of records with the same state
 //!
@@ -31,6 +32,7 @@
 //! log.
 pub mod acknowledge;
 pub mod acquire;
+mod consistency;
 pub mod dead_letters;
 pub mod limits;
 pub mod order;

@@ -84,7 +84,7 @@ pub struct StateWrite {
 /// The write in progress.
 #[derive(Debug)]
 pub(crate) struct PendingWrite {
-    number: u64,
+    pub number: u64,
     ranges: Vec<(i64, i64)>,
     /// The bounds of the stored state once this write has succeeded.
     bounds: StoredBounds,

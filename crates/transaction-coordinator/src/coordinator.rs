@@ -129,6 +129,25 @@ impl Machine for TransactionCoordinator {
     fn set_wall_clock_lead(&mut self, lead: Millis) {
         self.wall_clock_offset = lead;
     }
+
+    fn check_consistency(&self) -> Result<(), String> {
+        let mut preparing = BTreeMap::new();
+        for (id, transaction) in &self.transactions {
+            transaction
+                .check_consistency()
+                .map_err(|violation| format!("transaction {id}: {violation}: {transaction:?}"))?;
+            if transaction.state.is_preparing() {
+                preparing.insert(transaction.recorded_at, id.clone());
+            }
+        }
+        if self.preparing != preparing {
+            return Err(format!(
+                "markers are due for {:?}, expected {preparing:?}",
+                self.preparing
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl TransactionCoordinator {
@@ -176,6 +195,9 @@ impl TransactionCoordinator {
 
     /// Returns a decision that persists `next` as the state of a transactional ID.
     pub(super) fn write(&self, transactional_id: &str, next: &Transaction) -> Decision<Self> {
+        if let Some(current) = self.find(transactional_id) {
+            current.assert_transition(next);
+        }
         let mut decision = Decision::nothing();
         let value = next.to_record();
         decision.records.push(Record::transaction(

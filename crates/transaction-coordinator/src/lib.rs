@@ -9,9 +9,11 @@
 //! - [`request`]: requests and responses
 //! - [`record`]: records and their format
 //! - `state`: one transactional ID and its state transitions
+//! - `consistency`: the invariants of states and transitions
 //! - `init_producer_id`, `partitions`, `end`, `markers`, `expire`, `describe`: one operation each
 //! - [`config`]: Kafka's transaction coordinator settings
 pub mod config;
+mod consistency;
 pub mod coordinator;
 mod describe;
 mod end;

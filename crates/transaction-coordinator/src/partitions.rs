@@ -102,7 +102,7 @@ fn contains(partitions: &Partitions, topic: &str, partition: i32) -> bool {
     partitions.get(topic).is_some_and(|known| known.contains(&partition))
 }
 
-fn is_subset(subset: &Partitions, superset: &Partitions) -> bool {
+pub(super) fn is_subset(subset: &Partitions, superset: &Partitions) -> bool {
     subset.iter().all(|(topic, subset)| {
         superset.get(topic).is_some_and(|superset| subset.is_subset(superset))
     })

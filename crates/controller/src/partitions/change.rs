@@ -150,7 +150,33 @@ impl PartitionChange<'_> {
         if self.recovery != self.partition.leader_recovery {
             record.leader_recovery_state = self.recovery.code();
         }
-        (!is_no_change(&record)).then_some(record)
+        if is_no_change(&record) {
+            return None;
+        }
+        self.assert_invariants(&record);
+        Some(record)
+    }
+
+    /// Asserts that the record keeps a consistent partition consistent.
+    fn assert_invariants(&self, record: &PartitionChangeRecord) {
+        let before = self.partition;
+        // A replayed log can contain any state, and negative IDs are reserved values in the record.
+        let has_valid_ids = before.replicas.iter().chain(&self.replicas).all(|id| id.is_valid());
+        if !has_valid_ids || before.check_consistency().is_err() {
+            return;
+        }
+        let mut after = before.clone();
+        after.merge(record);
+        assert_eq!(after.check_consistency(), Ok(()), "{record:?} must not corrupt {before:?}");
+        let keeps_replicas = before.replicas.iter().all(|id| after.replicas.contains(id));
+        assert!(
+            keeps_replicas || after.leader_epoch != before.leader_epoch,
+            "removing a replica must bump the leader epoch: {record:?} changes {before:?}"
+        );
+        assert!(
+            after.elr.iter().all(|id| before.isr.contains(id) || before.elr.contains(id)),
+            "only an in-sync replica can join the ELR: {record:?} changes {before:?}"
+        );
     }
 
     /// Completes a reassignment once every new replica is in sync. A replica added by one

@@ -17,6 +17,8 @@
 //! - `expire`: timeouts
 //! - `describe`: DescribeGroups
 //! - `offset_access`: validation of offset requests
+//! - `consistency`: the invariants that tests and simulations check
+mod consistency;
 mod describe;
 mod expire;
 mod group;

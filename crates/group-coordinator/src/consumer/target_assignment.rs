@@ -84,6 +84,7 @@ impl Draft<'_> {
             },
         };
         let next = reconciliation.reconcile(&member)?;
+        self.group.assert_may_assign(&member, &next);
         self.update_current(&member, &next);
         Ok(Arc::new(next))
     }

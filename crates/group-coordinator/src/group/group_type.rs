@@ -146,6 +146,15 @@ impl Group {
         }
     }
 
+    pub(crate) fn check_consistency(&self) -> Result<(), String> {
+        match self {
+            Self::Classic(group) => group.check_consistency(),
+            Self::Consumer(group) => group.check_membership().and_then(|()| group.check_owners()),
+            Self::Share(group) => group.check_membership(),
+            Self::Streams(group) => group.check_membership().and_then(|()| group.check_owners()),
+        }
+    }
+
     /// Returns true if members use the offsets for `topic`.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {

@@ -168,6 +168,25 @@ impl<P: Protocol> ModernGroup<P> {
         }
     }
 
+    /// Checks the order of the epochs, and that each instance ID belongs to one member.
+    pub(crate) fn check_membership(&self) -> Result<(), String> {
+        let Self { epoch, target_epoch, .. } = self;
+        if target_epoch > epoch {
+            return Err(format!("assignment epoch {target_epoch} is above group epoch {epoch}"));
+        }
+        for member in self.members.values() {
+            if member.epoch > *target_epoch {
+                return Err(format!("{member:?} is ahead of assignment epoch {target_epoch}"));
+            }
+            if let Some(instance_id) = &member.instance_id
+                && self.static_members.get(instance_id) != Some(&member.id)
+            {
+                return Err(format!("{} does not own its instance ID {instance_id}", member.id));
+            }
+        }
+        Ok(())
+    }
+
     /// Removes a member from the group and its indexes. [`ModernGroup::insert`] puts it back.
     fn take(&mut self, member_id: &str) -> Option<Member<P::Details>> {
         let member = Arc::unwrap_or_clone(self.members.remove(member_id)?);

@@ -92,6 +92,13 @@ impl<P: TopicProtocol> Draft<'_, P> {
     }
 
     pub(crate) fn write_epoch(&mut self, epoch: GroupEpoch, metadata_hash: i64) {
+        // An upgraded group starts at the classic group's generation, which can have any value.
+        assert!(
+            epoch >= self.group.epoch || self.group.epoch == GroupEpoch::INITIAL,
+            "the epoch of group {} must not decrease from {} to {epoch}",
+            self.group.id,
+            self.group.epoch
+        );
         let value = P::group_record(epoch, metadata_hash);
         self.write(P::Record::group(&self.group.id, Some(value)));
     }

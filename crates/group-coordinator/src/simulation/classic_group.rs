@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use ottla_sim::SimRng;
-use ottla_state_machine::{Millis, Token};
+use ottla_state_machine::{Machine, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
 use ottla_wire::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -474,11 +474,6 @@ impl ClassicGroupRun {
     fn check(&mut self) {
         self.check_offsets();
         super::reload_checks::check_reload(&mut self.harness);
-        let machine = self.harness.machine();
-        if let Some(Group::Classic(group)) = machine.group(GROUP) {
-            let instances = group.members().filter_map(|member| member.instance_id.as_ref());
-            let mut seen = BTreeSet::new();
-            instances.for_each(|id| assert!(seen.insert(id), "two members have instance ID {id}"));
-        }
+        assert_eq!(self.harness.machine().check_consistency(), Ok(()));
     }
 }

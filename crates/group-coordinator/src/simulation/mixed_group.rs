@@ -3,11 +3,11 @@
 //! A partition must never have two owners. Once a partition is assigned, the coordinator must treat
 //! the member as its owner until the member acknowledges the revocation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use ottla_sim::SimRng;
-use ottla_state_machine::{Millis, Token};
+use ottla_state_machine::{Machine, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use ottla_wire::messages::leave_group_request::MemberIdentity;
@@ -528,14 +528,8 @@ impl MixedGroup {
             return;
         }
         let Some(Group::Consumer(group)) = group else { return };
-        let mut taken: BTreeMap<i32, &str> = BTreeMap::new();
+        assert_eq!(self.harness.machine().check_consistency(), Ok(()));
         let owners = group.owners();
-        for (member, partitions) in &owners {
-            for partition in partitions {
-                let other = taken.insert(*partition, member);
-                assert_eq!(other, None, "partition {partition} is also owned by {member}");
-            }
-        }
         // A static member that sleeps through a classic rebalance keeps its assignment until it
         // wakes up.
         let sleeps = |client: &MixedClient| {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use ottla_sim::SimRng;
-use ottla_state_machine::Millis;
+use ottla_state_machine::{Machine, Millis};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::initialize_share_group_state_response::{
     InitializeStateResult, PartitionResult,
@@ -298,6 +298,7 @@ impl ShareGroupRun {
     }
 
     fn check_shares(&mut self) {
+        assert_eq!(self.harness.machine().check_consistency(), Ok(()));
         let request =
             ShareGroupDescribeRequest { group_ids: vec![GROUP.to_owned()], ..Default::default() };
         let described = match self.harness.call(1, Body::ShareGroupDescribe(request)) {

@@ -4,11 +4,11 @@
 //! The coordinator must treat a thread as the owner of a task until the thread reports that it has
 //! revoked it. After fault injection stops, every task must have one owner.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use ottla_sim::SimRng;
-use ottla_state_machine::Millis;
+use ottla_state_machine::{Machine, Millis};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
@@ -237,21 +237,10 @@ impl StreamsGroupRun {
         }
         let Some(group) = self.group() else { return };
         let holdings = group.holdings();
-        let mut owners = BTreeMap::new();
-        let mut on_processes = BTreeSet::new();
-        for (member_id, holding) in &holdings {
-            for task in &holding.active {
-                let other = owners.insert(task.clone(), member_id);
-                assert_eq!(other, None, "task {task:?} is also owned by {member_id}");
-            }
-            for task in holding.active.union(&holding.standby) {
-                let is_first = on_processes.insert((holding.process_id, task.clone()));
-                assert!(is_first, "{} has task {task:?} twice", holding.process_id);
-            }
-        }
+        assert_eq!(self.harness.machine().check_consistency(), Ok(()));
         for client in &self.clients {
             if let Some(holding) = holdings.get(client.id.as_str()) {
-                let foreign: Vec<_> = client.owned.active.difference(&holding.active).collect();
+                let foreign: Vec<_> = client.owned.active.difference(holding).collect();
                 assert!(
                     foreign.is_empty(),
                     "{} wrongly believes that it owns {foreign:?}",

@@ -69,6 +69,7 @@ impl Draft<'_> {
         let target = self.group.target_of(&member.id);
         let reconciliation = Reconciliation { group: &self.group, target: &target, reported };
         let next = reconciliation.reconcile(member)?;
+        self.group.assert_may_assign(member, &next);
         self.update_current(member, &next);
         Ok(next)
     }

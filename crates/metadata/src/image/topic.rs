@@ -76,6 +76,14 @@ impl Topics {
         self.by_id.diff(&next.by_id).map(|item| *diff_key(item)).collect()
     }
 
+    pub(super) fn check_name_index(&self) -> Result<(), String> {
+        let is_indexed = |topic: &Arc<TopicImage>| self.id_of(&topic.name) == Some(topic.id);
+        if self.by_name.len() != self.by_id.len() || !self.by_id.values().all(is_indexed) {
+            return Err(format!("the name index does not match the topics: {:?}", self.by_name));
+        }
+        Ok(())
+    }
+
     pub(super) fn insert(&mut self, topic: TopicImage) {
         self.by_name.insert(topic.name.clone(), topic.id);
         self.by_id.insert(topic.id, Arc::new(topic));

@@ -8,7 +8,7 @@ use super::run::{RecordState, Run};
 
 /// The in-flight offsets. Each operation takes O(log n) time per changed run, where n is the number
 /// of runs.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Window {
     start: i64,
     /// The first offset after the window.
@@ -117,7 +117,14 @@ impl Window {
         while next <= last {
             let mut run = self.take(next);
             let end = run.last;
+            let was_done = run.is_done();
+            let deliveries = run.deliveries;
             change(&mut run);
+            assert!(!was_done || run.is_done(), "a finished record must stay finished: {run:?}");
+            assert!(
+                run.deliveries >= deliveries,
+                "the delivery count must not fall below {deliveries}: {run:?}"
+            );
             assert_eq!(run.last, end, "a change must not alter the range");
             self.insert_merging(next, run);
             next = end + 1;
@@ -145,6 +152,7 @@ impl Window {
 
     /// Drops everything before `start`.
     pub fn truncate_before(&mut self, start: i64) {
+        assert!(start >= self.start, "the start must not decrease from {} to {start}", self.start);
         if start < self.end {
             self.split(start);
         }
@@ -155,6 +163,25 @@ impl Window {
         }
         self.start = start;
         self.end = self.end.max(start);
+    }
+
+    /// Checks that the runs cover the window exactly and that the indexes match them.
+    pub fn check_consistency(&self) -> Result<(), String> {
+        let mut expected = Self::new(self.start);
+        for (&first, run) in &self.runs {
+            if first != expected.end || run.last < first {
+                return Err(format!(
+                    "expected a run at {}, found {run:?} at {first}",
+                    expected.end
+                ));
+            }
+            expected.insert(first, run.clone());
+            expected.end = run.last + 1;
+        }
+        if *self != expected {
+            return Err(format!("the window is {self:?}, expected {expected:?}"));
+        }
+        Ok(())
     }
 
     /// Splits a run so that one of the parts starts at `offset`.

@@ -112,6 +112,7 @@ impl Group {
     }
 
     fn check(&mut self) {
+        assert_eq!(self.partition.check_consistency(), Ok(()));
         if self.write.is_none() {
             self.check_stored_state();
             self.write = self.partition.take_write();

@@ -1,6 +1,7 @@
 //! Consumer group state and how records are applied to it.
 mod group;
 mod member;
+mod ownership;
 mod protocol;
 
 pub use group::ConsumerGroupState;

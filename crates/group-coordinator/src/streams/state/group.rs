@@ -144,31 +144,14 @@ impl StreamsGroup {
         })
     }
 
-    /// Returns each member's process and tasks, including tasks pending revocation.
+    /// Returns each member's active tasks, including tasks pending revocation.
     #[cfg(test)]
-    pub(crate) fn holdings(&self) -> BTreeMap<&str, Holding<'_>> {
-        let names = |tasks: Vec<&TaskId>| {
-            tasks.into_iter().map(|task| (task.subtopology.to_string(), task.partition)).collect()
-        };
+    pub(crate) fn holdings(&self) -> BTreeMap<&str, BTreeSet<(String, i32)>> {
         let members = self.members.iter().map(|(id, member)| {
-            let assigned = &member.assigned;
-            let revoking = &member.revoking;
-            let holding = Holding {
-                process_id: &member.details.process_id,
-                active: names(assigned.active.keys().chain(revoking.active.keys()).collect()),
-                standby: names(assigned.standby.union(&revoking.standby).collect()),
-            };
-            (id.as_str(), holding)
+            let tasks = member.assigned.active.keys().chain(member.revoking.active.keys());
+            let names = tasks.map(|task| (task.subtopology.to_string(), task.partition));
+            (id.as_str(), names.collect())
         });
         members.collect()
     }
-}
-
-/// A member's tasks, by subtopology and partition.
-#[cfg(test)]
-#[derive(Debug)]
-pub(crate) struct Holding<'a> {
-    pub(crate) process_id: &'a str,
-    pub(crate) active: BTreeSet<(String, i32)>,
-    pub(crate) standby: BTreeSet<(String, i32)>,
 }

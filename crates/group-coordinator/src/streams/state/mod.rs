@@ -1,6 +1,7 @@
 //! Streams group state and how records are applied to it.
 mod group;
 mod member;
+mod ownership;
 mod protocol;
 
 pub use group::StreamsGroupState;
