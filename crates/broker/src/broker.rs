@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
+use ottla_connection::Network;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_coordinator_runtime::{
     GroupCoordinators, GroupsSnapshot, RequestBatcher, ShareCoordinators, TransactionCoordinators,
@@ -53,6 +54,7 @@ pub struct BrokerParts {
     pub settings: Settings,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
+    pub network: Arc<dyn Network>,
     pub controller: Arc<dyn ControllerChannel>,
     pub replicas: Arc<ReplicaManager>,
     pub groups: Arc<GroupCoordinators>,
@@ -72,6 +74,7 @@ pub struct Broker {
     pub(crate) cluster_id: String,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
+    pub(crate) network: Arc<dyn Network>,
     pub(crate) controller: Arc<dyn ControllerChannel>,
     pub replicas: Arc<ReplicaManager>,
     pub(crate) fetch_sessions: Arc<FetchSessions>,
@@ -161,6 +164,7 @@ impl Broker {
             cluster_id: parts.cluster_id,
             clock: parts.clock,
             random: parts.random,
+            network: parts.network,
             controller: parts.controller,
             transaction_partitions: RequestBatcher::new(Arc::clone(&parts.replicas)),
             persister: Arc::new(persister),

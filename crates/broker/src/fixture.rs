@@ -102,6 +102,7 @@ impl PartitionHost for Broker {
             settings: Settings::new(values),
             clock,
             random,
+            network: Arc::new(ottla_connection::Tcp),
             controller: Arc::new(AuthorizingController::new(
                 Arc::new(FakeController::default()),
                 Box::new(move || Some(Arc::clone(&committed))),

@@ -19,6 +19,8 @@
 //! - [`forward`]: the channel to the controller
 //! - [`log_levels`]: the log levels of this process
 //! - [`metrics`]: request, partition and coordinator metrics
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod accounts;
 pub mod activity;
 pub mod authorization;

@@ -121,7 +121,7 @@ async fn alter_quotas(
         let request = RequestBody::AlterClientQuotas(request);
         return error_response(&request, context.version, ErrorCode::ClusterAuthorizationFailed);
     }
-    let rejected = quota_addresses::take_unresolvable(&mut request).await;
+    let rejected = quota_addresses::take_unresolvable(broker.network.as_ref(), &mut request).await;
     let mut response = Box::<AlterClientQuotasResponse>::default();
     if !request.entries.is_empty() {
         match send_to_controller(broker, context, RequestBody::AlterClientQuotas(request)).await? {

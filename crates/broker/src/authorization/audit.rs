@@ -9,10 +9,11 @@ use std::fmt;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_security::acl::Verdict;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tracing::Level;
 
 use super::permissions::{Action, Client};

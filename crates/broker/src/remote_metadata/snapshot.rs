@@ -94,7 +94,9 @@ impl SnapshotFile {
 
     async fn blocking(self: &Arc<Self>, work: impl FnOnce(&Self, &mut i64) + Send + 'static) {
         let file = Arc::clone(self);
-        let done = tokio::task::spawn_blocking(move || work(&file, &mut file.written.lock())).await;
+        let done =
+            ottla_world::worker::spawn_blocking(move || work(&file, &mut file.written.lock()))
+                .await;
         if let Some(panic) = done.err().and_then(|error| error.try_into_panic().ok()) {
             std::panic::resume_unwind(panic);
         }

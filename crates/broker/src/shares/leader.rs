@@ -25,6 +25,7 @@ use ottla_share_partition::{
 use ottla_supervision::panics::CriticalMutex;
 use ottla_time::MonotonicTime;
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
+use ottla_world::worker::simulation;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -346,6 +347,7 @@ impl ShareLeader {
         }
         let isolation = isolation(&active.config);
         let found = acquire(self, &mut active.records, isolation, fetch, self.now());
+        self.check_in_simulation(&active.records);
         let next = active.records.next_timeout();
         let is_sooner =
             next.is_some_and(|next| active.sleeps_until.is_none_or(|until| next < until));
@@ -386,7 +388,9 @@ impl ShareLeader {
             Phase::Active(active) => active,
             Phase::Closed(code) => return AcknowledgeOutcome::Failed(*code),
         };
-        match active.records.acknowledge(member_id, acknowledgements, self.now()) {
+        let outcome = active.records.acknowledge(member_id, acknowledgements, self.now());
+        self.check_in_simulation(&active.records);
+        match outcome {
             Err(error) => AcknowledgeOutcome::Rejected(error),
             Ok(None) => AcknowledgeOutcome::Done,
             Ok(Some(write)) => {
@@ -439,6 +443,7 @@ impl ShareLeader {
         let mut phase = self.phase.lock();
         let Phase::Active(active) = &mut *phase else { return None };
         let has_expired = active.records.expire(self.now());
+        self.check_in_simulation(&active.records);
         active.sleeps_until = active.records.next_timeout();
         let until = active.sleeps_until.map(|until| self.since + until.0);
         drop(phase);
@@ -478,6 +483,7 @@ impl ShareLeader {
             let mut phase = self.phase.lock();
             let Phase::Active(active) = &mut *phase else { return };
             active.records.complete_write(write, outcome.is_ok(), self.now());
+            self.check_in_simulation(&active.records);
             if active.records.undeliverable().next().is_some() {
                 self.has_undeliverable.notify_one();
             }
@@ -511,6 +517,14 @@ impl ShareLeader {
             undeliverable.iter().for_each(|range| active.records.archive(range));
         }
         self.has_work.notify_one();
+    }
+
+    fn check_in_simulation(&self, records: &SharePartition) {
+        if simulation::is_active()
+            && let Err(violation) = records.check_consistency()
+        {
+            panic!("share partition {self} is inconsistent: {violation}");
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use ottla_connection::Network;
 use ottla_security::quota::limits::IP;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_client_quotas_request::EntryData;
@@ -11,12 +12,13 @@ use ottla_wire::messages::{AlterClientQuotasRequest, alter_client_quotas_respons
 /// Removes the entries whose host cannot be resolved. Returns the original index and an error
 /// result for each.
 pub(in crate::api) async fn take_unresolvable(
+    network: &dyn Network,
     request: &mut AlterClientQuotasRequest,
 ) -> Vec<(usize, response::EntryData)> {
     let mut rejected = Vec::new();
     for (index, entry) in request.entries.iter().enumerate() {
         if let Some(host) = host(entry)
-            && !is_resolvable(host).await
+            && !is_resolvable(network, host).await
         {
             rejected.push((index, unresolvable_result(entry, host)));
         }
@@ -40,12 +42,13 @@ fn host(entry: &EntryData) -> Option<&str> {
     }
 }
 
-async fn is_resolvable(host: &str) -> bool {
+async fn is_resolvable(network: &dyn Network, host: &str) -> bool {
     if host.parse::<IpAddr>().is_ok() {
         return true;
     }
-    let found = tokio::net::lookup_host((host, 0)).await;
-    found.is_ok_and(|mut addresses| addresses.next().is_some())
+    // With a port appended, a bracketed IPv6 address would be accepted as a host name.
+    !host.starts_with('[')
+        && network.resolve(&format!("{host}:0")).await.is_ok_and(|found| !found.is_empty())
 }
 
 fn unresolvable_result(entry: &EntryData, host: &str) -> response::EntryData {

@@ -90,7 +90,8 @@ async fn checkpoint(
     response: &mut DeleteRecordsResponse,
 ) {
     let partitions = Arc::clone(&broker.replicas);
-    let written = tokio::task::spawn_blocking(move || partitions.checkpoint_log_starts()).await;
+    let written =
+        ottla_world::worker::spawn_blocking(move || partitions.checkpoint_log_starts()).await;
     for ((topic, partition), directory) in to_checkpoint {
         let is_persisted = written.as_ref().is_ok_and(|unwritten| !unwritten.contains(directory));
         if !is_persisted {
