@@ -26,6 +26,8 @@
 //! - `lineage`: compares a local log with a stored log
 //! - `rebuild`: downloads missing records
 //! - `sweep`: garbage collection
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod batches;
 mod error;
 mod format;

@@ -9,7 +9,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_log::Log;
 use ottla_object_store::{Object, ObjectStore, StoreError};
 use ottla_tiered::{Catalog, LockedLog};
-use ottla_world::{Clock, Random};
+use ottla_world::{Clock, Random, worker};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -54,7 +54,6 @@ pub struct LogStore {
     pub(crate) pinned_objects_max: u64,
     memory: Semaphore,
     next_leadership_id: AtomicU64,
-    has_threads: bool,
 }
 
 impl std::fmt::Debug for LogStore {
@@ -74,16 +73,15 @@ impl LogStore {
             pinned_objects_max: PINNED_OBJECTS_MAX,
             memory: Semaphore::new(MEMORY_BYTES_MAX),
             next_leadership_id: AtomicU64::new(0),
-            has_threads: true,
         }
     }
 
-    /// Creates a store for simulations, which uses no other threads, writes objects of
-    /// `object_bytes` bytes, and keeps journals short.
+    /// Creates a store for simulations, which writes objects of `object_bytes` bytes and keeps
+    /// journals short.
     #[must_use]
     pub fn simulated(parts: LogStoreDependencies, object_bytes: usize) -> Self {
         let object_bytes = object_bytes.max(1);
-        Self { object_bytes, pinned_objects_max: 8, has_threads: false, ..Self::new(parts) }
+        Self { object_bytes, pinned_objects_max: 8, ..Self::new(parts) }
     }
 
     /// Returns an increasing number that uniquely identifies a [`crate::Leader`] on this node.
@@ -178,10 +176,7 @@ impl LogStore {
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        if !self.has_threads {
-            return work();
-        }
-        tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
+        worker::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
             // The runtime is shutting down.
             Err(_) => Error::Cancelled,

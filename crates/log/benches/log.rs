@@ -7,7 +7,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendOrigin, CleanerMemory, CleanupPolicy, Isolation, LeaderAppendOptions, Log, LogConfig,
-    OpenLogOptions, ReadOptions, Unthrottled, Verification,
+    OpenLogOptions, ReadOptions, Verification,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_world::memory::MemoryDisk;
@@ -113,7 +113,7 @@ fn compact(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("compact");
     group.throughput(Throughput::Elements(10_000));
     group.bench_function("distinct-keys", |bencher| {
-        bencher.iter(|| plan.run(black_box(&memory), 0, &Unthrottled).expect("compacted"));
+        bencher.iter(|| plan.run(black_box(&memory), 0).expect("compacted"));
     });
     group.finish();
 }

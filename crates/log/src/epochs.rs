@@ -46,10 +46,12 @@ impl EpochStart {
         let mut lines = std::str::from_utf8(text).ok()?.strip_prefix("0\n")?.lines();
         let count: usize = lines.next()?.parse().ok()?;
         let entries: Vec<EpochStart> = lines.map(EpochStart::parse_line).collect::<Option<_>>()?;
-        let ascends = entries.is_sorted_by(|one, next| {
-            one.leader_epoch < next.leader_epoch && one.start_offset <= next.start_offset
-        });
+        let ascends = entries.is_sorted_by(EpochStart::precedes);
         (entries.len() == count && ascends).then_some(entries)
+    }
+
+    pub(crate) fn precedes(&self, next: &EpochStart) -> bool {
+        self.leader_epoch < next.leader_epoch && self.start_offset <= next.start_offset
     }
 
     fn line(&self) -> String {

@@ -15,6 +15,8 @@
 //! - `cleaner`: compaction
 //!
 //! Tests are in `log/tests`. `tests/golden/log` contains a log directory written by Apache Kafka.
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 pub mod append;
 pub mod checkpoint;
 pub mod cleaner;
@@ -31,7 +33,7 @@ mod segment;
 
 pub use append::{AppendOrigin, AppendPolicy, AppendRejection, RecordError, ValidatedBatches};
 pub use cleaner::{
-    CleanedSegments, CleanerMemory, CleanerStats, Compaction, DirtyStats, IoThrottle, Unthrottled,
+    CleanedSegments, CleanerMemory, CleanerStats, Compaction, DirtyStats, IoThrottle,
 };
 pub use config::{BrokerCompression, CleanupPolicy, Durability, LogConfig};
 pub use directory::{

@@ -18,6 +18,7 @@
 //! - [`waiters`]: wakes long polls and `acks=all` requests
 //! - [`cleaner`]: log compaction
 //! - `fixture`: test fixtures on an in-memory disk
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod cleaner;
 mod cluster;
@@ -41,7 +42,8 @@ pub use object_storage::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTo
 pub use partition::{
     AppendOptions, Counters, Counts, DeleteRecordsOutcome, Fetch, FetchResult, FutureUsage,
     IsrDecision, IsrProposal, LogUsage, OffsetQuery, Partition, PartitionAppendError,
-    PartitionRequest, ReadableFollower, SettingsSource, Tier, TopicSettings, Traffic, timestamp,
+    PartitionRequest, ReadableFollower, ReplicaRole, ReplicaStatus, SettingsSource, Tier,
+    TopicSettings, Traffic, timestamp,
 };
 pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendOrigin, CleanerMemory, CleanupPolicy, LeaderAppendOptions, Log, LogConfig,
-    OpenLogOptions, Unthrottled, Verification,
+    OpenLogOptions, Verification,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions, BatchViews};
 use ottla_world::memory::{ManualClock, MemoryDisk};
@@ -77,9 +77,8 @@ impl TestLog {
         if let Some(plan) =
             self.log.plan_compaction(self.cleaned_to, now_ms).expect("no faults are injected")
         {
-            let cleaned = plan
-                .run(&CleanerMemory::default(), now_ms, &Unthrottled)
-                .expect("no faults are injected");
+            let cleaned =
+                plan.run(&CleanerMemory::default(), now_ms).expect("no faults are injected");
             let to = cleaned.cleaned_to();
             assert!(self.log.install_compaction(cleaned, now_ms).expect("no faults are injected"));
             self.cleaned_to = Some(to);

@@ -18,6 +18,8 @@
 //! - `reader`: fetches and timestamp lookups
 //! - `discovery`: discovers segments by listing the bucket, for a restore
 //! - `unlisted`: reconciles the bucket with `__remote_log_metadata`
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod deletion;
 mod discovery;
 mod error;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 use ottla_log::Log;
 use ottla_object_store::{ObjectStore, StoreError};
-use ottla_world::{Clock, Random};
+use ottla_world::{Clock, Random, worker};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
@@ -39,7 +39,6 @@ pub struct RemoteStorage {
     pub(crate) parts: TieredStorageParts,
     pub(crate) cache: Mutex<IndexCache>,
     pub(crate) part_bytes: usize,
-    has_threads: bool,
 }
 
 impl std::fmt::Debug for RemoteStorage {
@@ -56,13 +55,13 @@ impl RemoteStorage {
     /// pool.
     #[must_use]
     pub fn new(parts: TieredStorageParts) -> Self {
-        Self { parts, cache: Mutex::default(), part_bytes: PART_BYTES, has_threads: true }
+        Self { parts, cache: Mutex::default(), part_bytes: PART_BYTES }
     }
 
-    /// Creates a single-threaded instance for simulations. It uploads in parts of `part_bytes`.
+    /// Creates an instance for simulations. It uploads in parts of `part_bytes`.
     #[must_use]
     pub fn simulated(parts: TieredStorageParts, part_bytes: usize) -> Self {
-        Self { part_bytes: part_bytes.max(1), has_threads: false, ..Self::new(parts) }
+        Self { part_bytes: part_bytes.max(1), ..Self::new(parts) }
     }
 
     /// Returns the node's catalog.
@@ -121,10 +120,7 @@ impl RemoteStorage {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        if !self.has_threads {
-            return Ok(work());
-        }
-        tokio::task::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
+        worker::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
             // The runtime is shutting down.
             Err(_) => Error::Cancelled,

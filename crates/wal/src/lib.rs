@@ -18,6 +18,8 @@
 //! - `reader`: reads the files at startup
 //! - `file`: a file that is open for writing
 //! - `wal`: state shared by the logs and the commit thread
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
+
 mod buffer;
 mod error;
 mod file;

@@ -13,8 +13,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_wire::{TopicIdPartition, Uuid};
-use ottla_world::Disk;
-use parking_lot::{Condvar, Mutex};
+use ottla_world::{Disk, worker};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::buffer::{CommitQueue, PendingCommit, WalAppend, WalEvent};
 use super::file::WalFile;
@@ -39,7 +40,7 @@ pub struct Wal {
     size: WalSize,
     shared: Mutex<Shared>,
     /// Signaled when entries arrive, a file becomes free, or the WAL stops.
-    changed: Condvar,
+    changed: Notify,
     ring: Mutex<Ring>,
     /// Held while a commit is written.
     writer: Mutex<Writer>,
@@ -140,7 +141,7 @@ impl Wal {
                 is_disk_full: false,
                 is_stopped: false,
             }),
-            changed: Condvar::new(),
+            changed: Notify::new(),
             ring: Mutex::new(ring),
             writer: Mutex::default(),
             has_failed: AtomicBool::new(false),
@@ -240,7 +241,6 @@ impl Wal {
     /// Marks the WAL as failed after a log that relies on it has lost records.
     pub fn fail(&self) {
         self.has_failed.store(true, Ordering::Release);
-        drop(self.shared.lock());
         self.changed.notify_one();
     }
 
@@ -258,32 +258,32 @@ impl Wal {
         }
     }
 
-    /// Blocks until there is something to commit. Returns false once the WAL has been stopped and
-    /// drained.
-    pub fn wait(&self) -> bool {
-        let mut shared = self.shared.lock();
-        loop {
-            if self.has_failed() {
-                return true;
-            }
-            let is_idle = shared.queue.is_empty() || !shared.is_ready;
-            if shared.is_stopped && (is_idle || shared.is_full) {
-                return false;
-            }
+    /// Waits until there is something to commit. Returns false once the WAL has been stopped and
+    /// drained. Only one caller may wait at a time.
+    pub async fn wait(&self) -> bool {
+        while !self.has_failed() {
+            let (is_idle, is_full) = {
+                let shared = self.shared.lock();
+                let is_idle = shared.queue.is_empty() || !shared.is_ready;
+                if shared.is_stopped && (is_idle || shared.is_full) {
+                    return false;
+                }
+                (is_idle, shared.is_full)
+            };
+            let changed = self.changed.notified();
             if is_idle {
-                self.changed.wait(&mut shared);
-            } else if !shared.is_full
-                || self.changed.wait_for(&mut shared, FLUSH_REQUEST_INTERVAL).timed_out()
-            {
-                return true;
+                changed.await;
+            } else if !is_full || worker::timeout(FLUSH_REQUEST_INTERVAL, changed).await.is_none() {
+                break;
             }
         }
+        true
     }
 
     /// Makes [`Wal::wait`] return false once the WAL is drained.
     pub fn stop(&self) {
         self.shared.lock().is_stopped = true;
-        self.changed.notify_all();
+        self.changed.notify_one();
     }
 
     /// Writes the buffered entries with a single sync, and returns the logs whose records became

@@ -12,13 +12,14 @@ use ottla_diskless::{
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{
     AppendError, AppendOrigin, CleanerMemory, CleanupPolicy, LeaderAppendOptions, Log, LogConfig,
-    OpenLogOptions, TieringConfig, Unthrottled, Verification,
+    OpenLogOptions, TieringConfig, Verification,
 };
 use ottla_object_store::MemoryStore;
 use ottla_tiered::{Activity, Catalog, Observer, RemoteStorage};
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, EndTransactionMarker};
 use ottla_world::memory::{MemoryDisk, SeededRandom};
+use ottla_world::worker::simulation;
 use ottla_world::{Clock, Disk, Random};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -100,6 +101,10 @@ pub fn partition(index: usize) -> PartitionId {
 
 impl World {
     pub fn new(seed: u64, kinds: &[Kind], object_bytes: usize) -> Self {
+        if !simulation::is_active() {
+            // Blocking work runs on the test's thread, in a reproducible order, until the test ends.
+            std::mem::forget(simulation::enter(|| None));
+        }
         Self {
             store: MemoryStore::new(seed, START_MS),
             kinds: kinds.to_vec(),
@@ -365,9 +370,7 @@ impl Node {
             let memory =
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
             match log.plan_compaction(None, now_ms)? {
-                Some(plan) => {
-                    log.install_compaction(plan.run(&memory, now_ms, &Unthrottled)?, now_ms)
-                }
+                Some(plan) => log.install_compaction(plan.run(&memory, now_ms)?, now_ms),
                 None => Ok(false),
             }
         };

@@ -19,16 +19,16 @@ impl Default for CleanerMemory {
 
 /// An I/O throttle that a compaction calls before it reads or writes more bytes.
 pub trait IoThrottle {
-    /// Accounts for `bytes`, blocking if necessary. Returns false to abort the compaction.
-    fn acquire(&self, bytes: u64) -> bool;
+    /// Accounts for `bytes`, waiting if necessary. Returns false to abort the compaction.
+    fn acquire(&self, bytes: u64) -> impl Future<Output = bool> + Send;
 }
 
 /// No throttle.
 #[derive(Clone, Copy, Debug)]
-pub struct Unthrottled;
+pub(super) struct Unthrottled;
 
 impl IoThrottle for Unthrottled {
-    fn acquire(&self, _bytes: u64) -> bool {
+    async fn acquire(&self, _bytes: u64) -> bool {
         true
     }
 }

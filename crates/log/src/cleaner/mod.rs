@@ -25,7 +25,7 @@ mod transactions;
 mod tests;
 
 pub use dirty_stats::DirtyStats;
-pub use limits::{CleanerMemory, IoThrottle, Unthrottled};
+pub use limits::{CleanerMemory, IoThrottle};
 pub(crate) use rewrite::SourceSegment;
 pub use rewrite::{CleanedSegments, CleanerStats, Compaction};
 pub(crate) use swap::{complete_swap, discard, rename_all};

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use ottla_ids::ProducerEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
-use ottla_world::{DescriptorCache, Disk};
+use ottla_world::{DescriptorCache, Disk, worker};
 
 use super::filter::{Filter, FilterOutcome};
+use super::limits::Unthrottled;
 use super::offset_map::OffsetMap;
 use super::swap::{discard, rename_all};
 use super::transactions::CleanedTransactions;
@@ -91,9 +92,8 @@ impl CleanedSegments {
 }
 
 /// The throttle and read size.
-#[derive(Clone, Copy)]
-struct IoBudget<'a> {
-    throttle: &'a dyn IoThrottle,
+struct IoBudget<'a, Throttle> {
+    throttle: &'a Throttle,
     chunk_bytes: usize,
 }
 
@@ -103,20 +103,25 @@ impl Compaction {
         self.first_dirty
     }
 
+    /// Like [`Compaction::run_throttled`], but runs to completion at full speed.
+    pub fn run(&self, memory: &CleanerMemory, now_ms: i64) -> Result<CleanedSegments> {
+        worker::block_on(self.run_throttled(memory, now_ms, &Unthrottled))
+    }
+
     /// Writes and syncs the new segments, leaving the old segments in place.
     ///
     /// # Errors
     /// Returns [`Error::Stopped`] if `throttle` aborts the run. The new files are removed after any
     /// error.
-    pub fn run(
+    pub async fn run_throttled(
         &self,
         memory: &CleanerMemory,
         now_ms: i64,
-        throttle: &dyn IoThrottle,
+        throttle: &impl IoThrottle,
     ) -> Result<CleanedSegments> {
         let mut map = OffsetMap::new(memory);
-        let budget = IoBudget { throttle, chunk_bytes: memory.io_bytes.max(1) };
-        let cleaned_to = self.build_offset_map(&mut map, budget)?;
+        let budget = &IoBudget { throttle, chunk_bytes: memory.io_bytes.max(1) };
+        let cleaned_to = self.build_offset_map(&mut map, budget).await?;
         let mut stats =
             CleanerStats { map_utilization: map.utilization(), ..CleanerStats::default() };
         let mut filter = Filter {
@@ -133,7 +138,7 @@ impl Compaction {
         let mut groups: Vec<Vec<i64>> = Vec::new();
         for group in self.groups(cleaned_to) {
             stats.bytes_read += group.iter().map(|source| source.bytes).sum::<u64>();
-            match self.rewrite(group, &mut filter, budget, now_ms) {
+            match self.rewrite(group, &mut filter, budget, now_ms).await {
                 Ok(bytes) => stats.bytes_written += bytes,
                 Err(error) => {
                     let partial_base = group.first().map(|source| source.base_offset);
@@ -161,8 +166,12 @@ impl Compaction {
     }
 
     /// Charges `bytes` to the throttle, and fails if the throttle aborts the run.
-    fn throttle_io(&self, budget: IoBudget<'_>, bytes: usize) -> Result<()> {
-        if budget.throttle.acquire(bytes as u64) {
+    async fn throttle_io(
+        &self,
+        budget: &IoBudget<'_, impl IoThrottle>,
+        bytes: usize,
+    ) -> Result<()> {
+        if budget.throttle.acquire(bytes as u64).await {
             return Ok(());
         }
         Err(Error::Stopped { path: self.directory.clone() })
@@ -196,7 +205,11 @@ impl Compaction {
 
     /// Builds the offset map from the dirty section until the map is full. Returns the offset
     /// reached.
-    fn build_offset_map(&self, map: &mut OffsetMap, budget: IoBudget<'_>) -> Result<i64> {
+    async fn build_offset_map(
+        &self,
+        map: &mut OffsetMap,
+        budget: &IoBudget<'_, impl IoThrottle>,
+    ) -> Result<i64> {
         let dirty = || self.sources.iter().filter(|source| source.next_base > self.first_dirty);
         let start = dirty().next().map_or(self.first_dirty, |source| source.base_offset);
         let aborted = self.aborted.iter().filter(|range| range.last_offset >= start);
@@ -206,7 +219,7 @@ impl Compaction {
             let scan = Scan::batches(&source.records, 0, source.bytes);
             let mut scan = scan.with_chunk_size(budget.chunk_bytes);
             while let Some(located) = scan.next()? {
-                self.throttle_io(budget, located.header.size())?;
+                self.throttle_io(budget, located.header.size()).await?;
                 let bytes = scan.borrow(&located)?;
                 if !self.add_batch_keys(map, &mut transactions, bytes, source, &located)? {
                     tracing::info!(directory = %self.directory.display(), end, "offset map is full: the rest is left for the next compaction");
@@ -281,11 +294,11 @@ impl Compaction {
     }
 
     /// Compacts a group of segments into one segment and returns the number of bytes written.
-    fn rewrite(
+    async fn rewrite(
         &self,
         group: &[SourceSegment],
         filter: &mut Filter<'_>,
-        budget: IoBudget<'_>,
+        budget: &IoBudget<'_, impl IoThrottle>,
         now_ms: i64,
     ) -> Result<u64> {
         let first = group.first().expect("never empty");
@@ -299,7 +312,7 @@ impl Compaction {
         let config = LogConfig { preallocate: false, ..(*self.config).clone() };
         let mut cleaned = Segment::create(&location, first.base_offset, &config, now_ms)?;
         for source in group {
-            self.copy(source, &mut cleaned, filter, budget)?;
+            self.copy(source, &mut cleaned, filter, budget).await?;
         }
         cleaned.seal()?;
         let modified_ms = last.records.modified_ms()?;
@@ -314,18 +327,18 @@ impl Compaction {
         Ok(cleaned.bytes())
     }
 
-    fn copy(
+    async fn copy(
         &self,
         source: &SourceSegment,
         cleaned: &mut Segment,
         filter: &mut Filter<'_>,
-        budget: IoBudget<'_>,
+        budget: &IoBudget<'_, impl IoThrottle>,
     ) -> Result<()> {
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         let scan = Scan::batches(&source.records, 0, source.bytes);
         let mut scan = scan.with_chunk_size(budget.chunk_bytes);
         while let Some(located) = scan.next()? {
-            self.throttle_io(budget, located.header.size())?;
+            self.throttle_io(budget, located.header.size()).await?;
             let bytes = scan.borrow(&located)?;
             let batch =
                 BatchView::first(bytes).map_err(|error| corrupt_batch(source, &located, error))?;
@@ -340,11 +353,11 @@ impl Compaction {
             match outcome {
                 FilterOutcome::Dropped => {}
                 FilterOutcome::Retained => {
-                    self.throttle_io(budget, bytes.len())?;
+                    self.throttle_io(budget, bytes.len()).await?;
                     append(cleaned, batch.header(), bytes, interval)?;
                 }
                 FilterOutcome::Rewritten(bytes) => {
-                    self.throttle_io(budget, bytes.len())?;
+                    self.throttle_io(budget, bytes.len()).await?;
                     let header = BatchHeader::read(&bytes)
                         .map_err(|error| corrupt_batch(source, &located, error))?;
                     append(cleaned, &header, &bytes, interval)?;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_wire::TopicPartition;
+use ottla_world::worker;
 use parking_lot::Mutex;
 
 use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS};
@@ -164,11 +165,6 @@ fn in_parallel<K: Clone + Ord + Send, V: Send>(
             done.lock().insert(item, outcome);
         }
     };
-    std::thread::scope(|scope| {
-        for _ in 1..threads {
-            scope.spawn(run);
-        }
-        run();
-    });
+    worker::run_in_parallel("log-recovery", threads, &run);
     done.into_inner()
 }

@@ -134,6 +134,10 @@ impl Log {
         let mut batch = *batches.batches.first().expect("validation rejects empty input");
         batch.header.base_offset = self.log_end;
         batch.header.partition_leader_epoch = options.leader_epoch.0;
+        if batch.header.next_offset() < self.log_end {
+            // The offsets have overflowed.
+            return Err(self.unexpected_offset(&batch.header, &batch.header));
+        }
         let bytes = batches.bytes.len();
         self.check_fits_in_segment(bytes)?;
         if batch.header.has_producer_id() {
@@ -148,6 +152,7 @@ impl Log {
         let header = batch.header.encode();
         let pieces = [&header[..], &batches.bytes[HEADER_BYTES..]];
         self.mutate(Requirement::FreeSpace, |log| log.write(pieces, &[batch], options.now_ms))?;
+        self.assert_applied(&batch.header);
         let log_append_time = self.config.timestamp_type == TimestampType::LogAppendTime;
         Ok(AppendInfo {
             base_offset: batch.header.base_offset,
@@ -405,6 +410,7 @@ impl Log {
         )?;
         self.log_end = last.header.next_offset();
         self.records_end = self.log_end;
+        self.assert_offsets_ordered();
         self.update_inventory();
         Ok(())
     }

@@ -18,12 +18,16 @@
 //! - `history`: producer state and epochs for a log rebuilt from another log's batches
 //! - `tiering`: records in remote storage
 //! - `memory_slice`: slices of records read from remote storage
+//! - `consistency`: assertions and the consistency check
+//! - `inspect`: a read-only view for the simulator
 mod append;
 mod compact;
+mod consistency;
 mod durability;
 mod full_disk;
 mod history;
 mod identity;
+mod inspect;
 mod memory_slice;
 mod offsets;
 mod open;

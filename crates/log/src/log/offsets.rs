@@ -116,6 +116,7 @@ impl Log {
     pub(super) fn move_log_start(&mut self, offset: i64) -> Result<()> {
         self.log_start = self.log_start.max(offset);
         self.high_watermark = self.high_watermark.max(self.log_start);
+        self.assert_offsets_ordered();
         let remote_start = self.remote.start.map(|start| start.max(offset));
         self.remote.start = remote_start.filter(|start| *start < self.log_start);
         let start = self.retained_start_offset();

@@ -64,6 +64,7 @@ impl Log {
         self.epochs.truncate_from_end(offset)?;
         self.set_log_end(offset);
         self.log_start = self.log_start.min(offset);
+        self.assert_offsets_ordered();
         self.write_wal_event(WalEvent::Truncated(offset));
         self.reload_producers(now_ms)
     }

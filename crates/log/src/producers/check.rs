@@ -53,7 +53,15 @@ pub(super) fn check(
             .and_then(|()| check_data(producer, pending, append)),
     };
     match checked {
-        Ok(()) => ProducerCheck::Append,
+        Ok(()) => {
+            let header = append.header;
+            assert!(
+                header.is_control() || ProducerEpoch(header.producer_epoch) >= producer.epoch,
+                "accepted {header:?} from a producer that epoch {} has fenced",
+                producer.epoch
+            );
+            ProducerCheck::Append
+        }
         Err(rejection) => ProducerCheck::Rejected(rejection),
     }
 }

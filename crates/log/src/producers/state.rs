@@ -319,6 +319,19 @@ impl Producers {
         self.verifications.expire(now_ms, self.expiration_ms);
     }
 
+    /// Checks that the index of open transactions matches the producers.
+    pub(crate) fn check_consistency(&self) -> std::result::Result<(), String> {
+        let open: BTreeMap<i64, i64> = self
+            .producers
+            .values()
+            .filter_map(|producer| Some((producer.transaction_start?, producer.producer_id)))
+            .collect();
+        if open != self.ongoing {
+            return Err(format!("open transactions {open:?} are indexed as {:?}", self.ongoing));
+        }
+        Ok(())
+    }
+
     /// Returns all producers, sorted by ID.
     pub(crate) fn active(&self) -> Vec<ActiveProducer> {
         let mut active: Vec<ActiveProducer> =

@@ -101,7 +101,7 @@ impl Schedule {
         for partition in partitions.all() {
             // Clean a rebuilt log from the start. Otherwise, tombstones could be removed while
             // older values of their keys remain.
-            if !partition.is_being_cleaned()
+            if partition.can_begin_cleaning()
                 && partition.take_rebuilt()
                 && self.cleaned_to(&partition).is_some()
             {
@@ -110,7 +110,7 @@ impl Schedule {
             let Some(need) = self.dirty_stats(&partition, now_ms) else { continue };
             scan_summary.dirty_ratio_max = scan_summary.dirty_ratio_max.max(need.ratio());
             scan_summary.delay_ms_max = scan_summary.delay_ms_max.max(need.delay_ms);
-            if need.is_eligible() && !partition.is_being_cleaned() {
+            if need.is_eligible() && partition.can_begin_cleaning() {
                 waiting.push((need.ratio(), partition));
             }
         }

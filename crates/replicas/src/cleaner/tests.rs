@@ -215,7 +215,7 @@ async fn deleted_topics_stop_their_compaction() {
     write(&fixture, "slow", 3, 40);
     let partition = fixture.partition("slow", 0);
     fixture.broker.cleaner.start().expect("the threads should start");
-    while !partition.is_being_cleaned() {
+    while partition.can_begin_cleaning() {
         std::thread::yield_now();
     }
     fixture.delete(id);

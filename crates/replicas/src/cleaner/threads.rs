@@ -2,11 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use ottla_metadata::config::BrokerValues;
-use ottla_world::Clock;
-use parking_lot::{Condvar, Mutex};
+use ottla_world::{Clock, Worker};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::metrics::{CleanerMetrics, CleanerReport};
 use super::schedule::Schedule;
@@ -19,7 +19,7 @@ use crate::replica_manager::ReplicaManager;
 #[derive(Debug)]
 pub struct Cleaner {
     shared: Arc<Shared>,
-    threads: Mutex<Vec<JoinHandle<()>>>,
+    threads: Mutex<Vec<Worker>>,
 }
 
 /// State shared by the threads.
@@ -30,7 +30,7 @@ pub(crate) struct Shared {
     pub(super) throttle: Mutex<Throttle>,
     pub(super) metrics: CleanerMetrics,
     pub(super) control: Mutex<Control>,
-    pub(super) changed: Condvar,
+    pub(super) changed: Notify,
 }
 
 /// The state that controls the threads.
@@ -63,7 +63,7 @@ impl Cleaner {
                 is_started: false,
                 threads: 0,
             }),
-            changed: Condvar::new(),
+            changed: Notify::new(),
         };
         Self { shared: Arc::new(shared), threads: Mutex::default() }
     }
@@ -105,17 +105,16 @@ impl Cleaner {
             control.threads = if should_run { control.settings.threads } else { 0 };
             control.threads
         };
-        self.shared.changed.notify_all();
+        self.shared.changed.notify_waiters();
         let kept = target_count.min(threads.len());
-        let surplus = threads.split_off(kept);
-        surplus.into_iter().for_each(join);
+        for thread in threads.drain(kept..) {
+            thread.join();
+        }
         while threads.len() < target_count {
             let number = threads.len();
             let shared = Arc::clone(&self.shared);
-            let thread = std::thread::Builder::new()
-                .name(format!("log-cleaner-{number}"))
-                .spawn(move || worker::run(&shared, number))?;
-            threads.push(thread);
+            let work = async move { worker::run(&shared, number).await };
+            threads.push(Worker::spawn(format!("log-cleaner-{number}"), work)?);
         }
         Ok(())
     }
@@ -129,8 +128,10 @@ impl Cleaner {
             control.threads = 0;
             control.is_started = false;
         }
-        self.shared.changed.notify_all();
-        threads.drain(..).for_each(join);
+        self.shared.changed.notify_waiters();
+        for thread in threads.drain(..) {
+            thread.join();
+        }
     }
 
     /// Returns the cleaner's metrics.
@@ -149,7 +150,7 @@ impl Cleaner {
     /// Cleans the next log, if one is due; for tests.
     #[cfg(test)]
     pub(crate) fn clean_once(&self) -> bool {
-        worker::clean_next(&self.shared, &|| false, 0)
+        ottla_world::worker::block_on(worker::clean_next(&self.shared, &|| false, 0))
     }
 }
 
@@ -161,11 +162,5 @@ impl Shared {
     /// Returns true if thread `number` should exit.
     pub(super) fn should_exit(&self, number: usize) -> bool {
         number >= self.control.lock().threads
-    }
-}
-
-fn join(thread: JoinHandle<()>) {
-    if thread.join().is_err() {
-        tracing::error!("a thread of the log cleaner panicked");
     }
 }

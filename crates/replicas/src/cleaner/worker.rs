@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use ottla_log::{Error, IoThrottle};
+use ottla_world::worker::{timeout, yield_point};
 
 use super::metrics::CleanerRun;
 use super::threads::Shared;
@@ -12,43 +13,49 @@ use crate::partition::Partition;
 
 /// How often a throttled thread checks whether it should stop.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Keeps an idle thread from spinning if `log.cleaner.backoff.ms` is zero.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
 
 /// Cleans logs until the thread is stopped.
-pub(super) fn run(shared: &Shared, number: usize) {
+pub(super) async fn run(shared: &Shared, number: usize) {
     while !shared.should_exit(number) {
-        if !clean_next(shared, &|| shared.should_exit(number), number) {
-            back_off(shared, number);
+        if !clean_next(shared, &|| shared.should_exit(number), number).await {
+            back_off(shared, number).await;
         }
     }
 }
 
 /// Waits for `log.cleaner.backoff.ms`, or until settings change.
-fn back_off(shared: &Shared, number: usize) {
-    let mut control = shared.control.lock();
-    if number < control.threads {
-        let backoff = control.settings.backoff;
-        let _ = shared.changed.wait_for(&mut control, backoff);
+async fn back_off(shared: &Shared, number: usize) {
+    let changed = shared.changed.notified();
+    if !shared.should_exit(number) {
+        timeout(shared.settings().backoff.max(BACKOFF_MIN), changed).await;
     }
 }
 
 /// Cleans one log. Returns false if no log needs cleaning.
-pub(super) fn clean_next(shared: &Shared, is_stopped: &dyn Fn() -> bool, number: usize) -> bool {
+pub(super) async fn clean_next(
+    shared: &Shared,
+    is_stopped: &(dyn Fn() -> bool + Sync),
+    number: usize,
+) -> bool {
     let now_ms = shared.clock.now_ms();
     let Some(partition) = shared.schedule.next(&shared.partitions, now_ms) else { return false };
     // Another thread claimed the log first, so select again.
     let Some(cleaning_guard) = partition.begin_cleaning() else { return true };
     let run_control = RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped };
-    clean(&run_control, &partition, number, now_ms);
+    clean(&run_control, &partition, number, now_ms).await;
     true
 }
 
-fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i64) {
+async fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i64) {
     let RunControl { shared, cleaning_guard, .. } = *run_control;
     let Some(plan) = shared.schedule.plan(partition, cleaning_guard, now_ms) else { return };
     let topic = partition.topic();
     let index = partition.index();
     let started_at = shared.clock.monotonic_time();
-    let cleaned = match plan.run(&shared.settings().memory(), now_ms, run_control) {
+    yield_point().await;
+    let cleaned = match plan.run_throttled(&shared.settings().memory(), now_ms, run_control).await {
         Ok(cleaned) => cleaned,
         Err(Error::Stopped { .. }) => return,
         // The partition was deleted along with its files.
@@ -65,6 +72,7 @@ fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now
         // the WAL.
         shared.partitions.checkpoint_recovery_points();
     }
+    yield_point().await;
     match partition.with_log(|log| log.install_compaction(cleaned, now_ms)) {
         Some(Ok(true)) => {}
         Some(Ok(false)) | None => {
@@ -81,6 +89,7 @@ fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now
     if to <= plan.first_dirty() {
         return shared.schedule.mark_uncleanable(partition, &MapTooSmall);
     }
+    yield_point().await;
     shared.schedule.on_cleaned(&shared.partitions, partition, to);
     tracing::info!(
         %topic, partition = index, cleaned_to = to, ?took,
@@ -100,11 +109,11 @@ struct MapTooSmall;
 struct RunControl<'a> {
     shared: &'a Shared,
     cleaning_guard: &'a CleaningGuard<'a>,
-    is_stopped: &'a dyn Fn() -> bool,
+    is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
 
 impl IoThrottle for RunControl<'_> {
-    fn acquire(&self, bytes: u64) -> bool {
+    async fn acquire(&self, bytes: u64) -> bool {
         let limit = self.shared.settings().bytes_per_second_max;
         let now = self.shared.clock.monotonic_time();
         let mut delay = self.shared.throttle.lock().record_bytes(bytes, limit, now);
@@ -116,8 +125,7 @@ impl IoThrottle for RunControl<'_> {
                 return true;
             }
             let step = delay.min(STOP_CHECK_INTERVAL);
-            let mut control = self.shared.control.lock();
-            let _ = self.shared.changed.wait_for(&mut control, step);
+            timeout(step, self.shared.changed.notified()).await;
             delay -= step;
         }
     }

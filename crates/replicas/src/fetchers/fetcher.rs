@@ -89,10 +89,14 @@ impl Fetcher {
                     self.report(&error);
                     self.all_failed(&partitions, &error);
                     self.reset_connection();
-                    self.wait_until(Some(Instant::now() + self.shared.config.backoff)).await;
+                    self.back_off().await;
                 }
             }
         }
+    }
+
+    async fn back_off(&self) {
+        self.wait_until(Some(Instant::now() + self.shared.config.backoff)).await;
     }
 
     /// Waits until `at`, or until a metadata update changes the partitions.
@@ -225,7 +229,13 @@ impl Fetcher {
             let code = ErrorCode::from_code(response.error_code);
             tracing::debug!(leader = self.leader.0, code = code.name(), "fetch session ended");
             self.all_failed(partitions, &code.name());
+            // A full fetch can replace a lost session at once, but a rejected full fetch is likely
+            // to be rejected again.
+            let was_incremental = self.session.is_established();
             self.session.on_failure();
+            if !was_incremental {
+                self.back_off().await;
+            }
             return;
         }
         self.session.on_response(response.session_id);
@@ -368,5 +378,53 @@ impl Fetcher {
 async fn wait_until_empty(followed: &FollowedPartitions) {
     while !followed.is_empty() {
         followed.changed().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ottla_connection::Tcp;
+
+    use super::*;
+    use crate::fetchers::connections::{BrokerConnections, BrokerListener};
+    use crate::fetchers::manager::FetcherConfig;
+    use crate::fixture::Fixture;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_session_is_retried_at_once_and_a_rejected_full_fetch_after_a_backoff() {
+        let fixture = Fixture::new();
+        let partitions = fixture.partitions();
+        let config = FetcherConfig {
+            fetchers: 1,
+            backoff: Duration::from_millis(50),
+            wait_max_ms: 0,
+            bytes_min: 1,
+            partition_bytes_max: 1,
+            response_bytes_max: 1,
+            request_timeout: Duration::ZERO,
+        };
+        let cluster = Arc::clone(&partitions.cluster);
+        let connections =
+            BrokerConnections::new(Arc::clone(&cluster), BrokerListener::default(), Arc::new(Tcp));
+        let shared = Shared {
+            config,
+            connections: Arc::new(connections),
+            cluster,
+            clock: fixture.clock.clone(),
+            jobs: partitions.jobs().clone(),
+        };
+        let mut fetcher = Fetcher::new(NodeId(2), 0, Arc::default(), Arc::new(shared));
+        fetcher.session.on_response(77);
+        for (error, delay) in [
+            (ErrorCode::FetchSessionIdNotFound, Duration::ZERO),
+            (ErrorCode::UnknownServerError, config.backoff),
+        ] {
+            let start = Instant::now();
+            let response = FetchResponse { error_code: error.code(), ..FetchResponse::default() };
+            fetcher.process_response(&RequestedPartitions::new(), response).await;
+            assert_eq!(start.elapsed(), delay);
+        }
     }
 }

@@ -38,12 +38,17 @@ pub(super) struct FetchSession {
 }
 
 impl FetchSession {
+    /// Returns true if requests are incremental.
+    pub(super) fn is_established(&self) -> bool {
+        self.epoch != INITIAL_EPOCH
+    }
+
     /// Builds the next request for the given partitions.
     pub(super) fn request(
         &mut self,
         requested: BTreeMap<TopicIdPartition, RequestedPartition>,
     ) -> SessionRequest {
-        let is_new = self.epoch == INITIAL_EPOCH;
+        let is_new = !self.is_established();
         let has_changed = |(id, partition): &(&TopicIdPartition, &RequestedPartition)| {
             is_new || self.sent.get(*id) != Some(*partition)
         };

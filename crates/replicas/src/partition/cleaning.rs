@@ -1,17 +1,19 @@
 //! Allows only one compaction of a log at a time, and none once the log is being closed or removed.
 
-use parking_lot::{Condvar, Mutex};
+use ottla_world::worker::WorkerRef;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 /// A log's compaction lock.
 #[derive(Debug, Default)]
 pub(super) struct CleaningLock {
     state: Mutex<State>,
-    ended: Condvar,
+    ended: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    is_running: bool,
+    holder: Option<WorkerRef>,
     /// True once the log is being closed or removed, after which no compaction may begin.
     is_cancelled: bool,
 }
@@ -23,24 +25,38 @@ pub(crate) struct CleaningGuard<'a>(&'a CleaningLock);
 impl CleaningLock {
     pub(super) fn try_acquire(&self) -> Option<CleaningGuard<'_>> {
         let mut state = self.state.lock();
-        if state.is_running || state.is_cancelled {
+        if state.holder.is_some() || state.is_cancelled {
             return None;
         }
-        state.is_running = true;
+        state.holder = Some(WorkerRef::current());
         Some(CleaningGuard(self))
     }
 
-    pub(super) fn is_running(&self) -> bool {
-        self.state.lock().is_running
+    /// Waits for the lock. Returns `None` only if the log is being closed or removed.
+    pub(super) async fn acquire(&self) -> Option<CleaningGuard<'_>> {
+        loop {
+            let ended = self.ended.notified();
+            let guard = self.try_acquire();
+            if guard.is_some() || self.state.lock().is_cancelled {
+                return guard;
+            }
+            ended.await;
+        }
+    }
+
+    pub(super) fn is_available(&self) -> bool {
+        let state = self.state.lock();
+        state.holder.is_none() && !state.is_cancelled
     }
 
     /// Prevents further compactions and waits for the current compaction to stop.
     pub(super) fn cancel_and_wait(&self) {
         let mut state = self.state.lock();
         state.is_cancelled = true;
-        while state.is_running {
-            self.ended.wait(&mut state);
-        }
+        let Some(holder) = state.holder.clone() else { return };
+        let ended = self.ended.notified();
+        drop(state);
+        holder.wait_for(ended);
     }
 }
 
@@ -53,8 +69,10 @@ impl CleaningGuard<'_> {
 
 impl Drop for CleaningGuard<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().is_running = false;
-        self.0.ended.notify_all();
+        let mut state = self.0.state.lock();
+        state.holder = None;
+        // Notify under the lock, so that this cannot end a wait for the next holder.
+        self.0.ended.notify_waiters();
     }
 }
 
@@ -63,7 +81,22 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
+    use ottla_world::worker::{block_on, run_in_parallel};
+
     use super::*;
+
+    #[test]
+    fn a_waiter_gets_the_lock_however_its_wait_overlaps_a_release() {
+        let cleaning = CleaningLock::default();
+        let contend = || {
+            for _ in 0..10_000 {
+                assert!(block_on(cleaning.acquire()).is_some());
+            }
+        };
+        run_in_parallel("contender", 2, &contend);
+        cleaning.cancel_and_wait();
+        assert!(block_on(cleaning.acquire()).is_none());
+    }
 
     #[test]
     fn one_compaction_runs_at_a_time_and_none_after_the_end() {

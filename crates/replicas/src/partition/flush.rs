@@ -7,15 +7,15 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Weak};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use ottla_log::Log;
-use ottla_world::Clock;
+use ottla_log::{FlushedTo, PendingFlush};
+use ottla_world::{Clock, Worker, worker};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::Partition;
+use crate::replica_manager::DirectorySlot;
 
 /// How often padded logs are checked for trimming.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
@@ -36,7 +36,7 @@ pub(super) struct QueuedTasks {
 
 /// A handle to the flush thread, which exits when the last handle is dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct Flusher(Sender<Task>);
+pub(crate) struct Flusher(UnboundedSender<Task>);
 
 impl Flusher {
     /// Starts the thread.
@@ -44,9 +44,8 @@ impl Flusher {
     /// # Errors
     /// Fails if the thread cannot be spawned.
     pub(crate) fn start(clock: Arc<dyn Clock>) -> io::Result<Self> {
-        let (queue, receiver) = channel();
-        let work = move || FlushThread { clock, receiver, untrimmed: Vec::new() }.run();
-        thread::Builder::new().name("ottla-flush".to_owned()).spawn(work)?;
+        let (queue, receiver) = unbounded_channel();
+        Worker::spawn("ottla-flush", FlushThread { clock, receiver, untrimmed: Vec::new() }.run())?;
         Ok(Self(queue))
     }
 }
@@ -54,38 +53,45 @@ impl Flusher {
 /// The thread's queued work.
 struct FlushThread {
     clock: Arc<dyn Clock>,
-    receiver: Receiver<Task>,
+    receiver: UnboundedReceiver<Task>,
     untrimmed: Vec<Weak<Partition>>,
 }
 
 impl FlushThread {
-    fn run(mut self) {
-        let mut trim_at = Instant::now();
+    async fn run(mut self) {
+        let mut trim_at = worker::now();
         loop {
             let task = if self.untrimmed.is_empty() {
-                trim_at = Instant::now() + TRIM_INTERVAL;
-                self.receiver.recv().map_err(RecvTimeoutError::from)
+                trim_at = worker::now() + TRIM_INTERVAL;
+                Some(self.receiver.recv().await)
             } else {
-                self.receiver.recv_timeout(trim_at.saturating_duration_since(Instant::now()))
+                let remaining = trim_at.saturating_duration_since(worker::now());
+                worker::timeout(remaining, self.receiver.recv()).await
             };
             match task {
-                Ok(Task::Flush(partition)) => {
-                    if let Some(partition) = partition.upgrade() {
-                        partition.flush(self.clock.now_ms());
-                    }
-                }
-                Ok(Task::Trim(partition)) => self.untrimmed.push(partition),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
+                Some(Some(Task::Flush(partition))) => self.flush(&partition).await,
+                Some(Some(Task::Trim(partition))) => self.untrimmed.push(partition),
+                Some(None) => return,
+                None => {}
             }
-            if Instant::now() >= trim_at {
+            if worker::now() >= trim_at {
                 let now_ms = self.clock.now_ms();
                 self.untrimmed.retain(|partition| {
                     partition.upgrade().is_some_and(|partition| partition.trim_padding(now_ms))
                 });
-                trim_at = Instant::now() + TRIM_INTERVAL;
+                trim_at = worker::now() + TRIM_INTERVAL;
             }
         }
+    }
+
+    async fn flush(&self, partition: &Weak<Partition>) {
+        let Some(partition) = partition.upgrade() else { return };
+        let now_ms = self.clock.now_ms();
+        let Some((pending, slot)) = partition.prepare_flush() else { return };
+        worker::yield_point().await;
+        let outcome = pending.run();
+        worker::yield_point().await;
+        partition.finish_flush(outcome, &slot, now_ms);
     }
 }
 
@@ -137,32 +143,56 @@ impl Partition {
     /// Flushes the log without holding its lock during the sync. A failure takes the partition
     /// offline.
     pub fn flush(&self, now_ms: i64) {
+        if let Some((pending, slot)) = self.prepare_flush() {
+            self.finish_flush(pending.run(), &slot, now_ms);
+        }
+    }
+
+    /// Returns the flush to run, if any, and the slot of the log that it belongs to.
+    fn prepare_flush(&self) -> Option<(PendingFlush, Arc<DirectorySlot>)> {
         self.queued_tasks.flush.store(false, Ordering::Release);
-        let prepared = self.with_log(Log::prepare_flush);
-        let finished = match prepared {
-            None | Some(Ok(None)) => return,
-            Some(Err(error)) => Err(error),
-            Some(Ok(Some(pending))) => {
-                let outcome = pending.run();
-                match self.with_log(|log| log.finish_flush(outcome, now_ms)) {
-                    Some(finished) => finished,
-                    None => return,
-                }
+        let (prepared, slot) = self.with_log(|log| (log.prepare_flush(), self.slot.load_full()))?;
+        match prepared {
+            Ok(pending) => Some((pending?, slot)),
+            Err(error) => {
+                self.on_flush_failure(&error);
+                None
             }
-        };
+        }
+    }
+
+    fn finish_flush(
+        &self,
+        outcome: ottla_log::Result<FlushedTo>,
+        slot: &Arc<DirectorySlot>,
+        now_ms: i64,
+    ) {
+        let finished = self.with_log(|log| {
+            if Arc::ptr_eq(slot, &self.slot.load()) {
+                return log.finish_flush(outcome, now_ms);
+            }
+            // A move has replaced the log with a synced copy, to which the outcome does not apply.
+            if let Err(error) = outcome {
+                slot.report(&error);
+            }
+            Ok(())
+        });
         match finished {
-            Ok(()) => {
+            Some(Ok(())) => {
                 self.jobs.flush.succeeded(self.name());
                 self.on_durable_end_moved(u64::MAX);
                 let high_watermark = self.with_log(|log| log.high_watermark());
                 self.waiters.committed(high_watermark.unwrap_or(i64::MAX));
             }
-            Err(error) => {
-                if error.is_disk_full() {
-                    self.jobs.flush.failed(self.name(), &error);
-                }
-                self.on_failure(&error);
-            }
+            Some(Err(error)) => self.on_flush_failure(&error),
+            None => {}
         }
+    }
+
+    fn on_flush_failure(&self, error: &ottla_log::Error) {
+        if error.is_disk_full() {
+            self.jobs.flush.failed(self.name(), error);
+        }
+        self.on_failure(error);
     }
 }

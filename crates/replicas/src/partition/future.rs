@@ -10,6 +10,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions,
 };
+use ottla_world::worker;
 
 use super::Partition;
 use crate::replica_manager::DirectorySlot;
@@ -134,14 +135,19 @@ impl Partition {
     }
 
     /// Flushes the future log, so that little remains to sync while promotion blocks the partition.
-    pub(crate) fn flush_future(&self, now_ms: i64) -> Result<(), CopyError> {
-        let prepared = match self.future.lock().as_mut() {
-            Some(future) => future.with_log(Log::prepare_flush)?,
-            None => None,
+    pub(crate) async fn flush_future(&self, now_ms: i64) -> Result<(), CopyError> {
+        let (prepared, path) = match self.future.lock().as_mut() {
+            Some(future) => {
+                (future.with_log(Log::prepare_flush)?, future.log.directory().to_owned())
+            }
+            None => return Ok(()),
         };
         let Some(pending) = prepared else { return Ok(()) };
+        worker::yield_point().await;
         let outcome = pending.run();
-        match self.future.lock().as_mut() {
+        worker::yield_point().await;
+        // A request for another destination may have replaced the future log during the sync.
+        match self.future.lock().as_mut().filter(|future| future.log.directory() == path) {
             Some(future) => future.with_log(|log| log.finish_flush(outcome, now_ms)),
             None => Ok(()),
         }
@@ -158,6 +164,10 @@ impl Partition {
     ) -> Result<PromoteOutcome, CopyError> {
         let mut guard = self.future.lock();
         let Some(future) = guard.as_mut() else { return Ok(PromoteOutcome::Cancelled) };
+        if future.log.directory().parent() != Some(directory.path()) {
+            // A request for another destination has replaced the future log and queued a new move.
+            return Ok(PromoteOutcome::Cancelled);
+        }
         let mut state = self.state.lock();
         let leader_epoch = state.leadership.leader_epoch();
         // A follower's latest epoch must come from its records, because the leader uses that epoch

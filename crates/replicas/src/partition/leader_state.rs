@@ -156,6 +156,20 @@ impl LeaderState {
         Some(reached)
     }
 
+    /// Asserts that every follower in the maximal ISR has the records below `high_watermark`.
+    pub(super) fn assert_replicated(&self, assignment: &Assignment, high_watermark: i64) {
+        for replica in assignment.isr.iter().copied().chain(self.joining()) {
+            if replica == assignment.leader || !assignment.replicas.contains(&replica) {
+                continue;
+            }
+            let log_end = self.follower(replica).map(|follower| follower.log_end);
+            assert!(
+                log_end >= Some(high_watermark),
+                "high watermark {high_watermark} is past in-sync replica {replica} at {log_end:?}"
+            );
+        }
+    }
+
     /// Returns the replica that the pending proposal adds.
     pub(super) fn joining(&self) -> Option<NodeId> {
         self.proposal.as_ref().and_then(|proposal| proposal.joining)
@@ -239,6 +253,16 @@ impl LeaderState {
         joining: Option<NodeId>,
         own_broker_epoch: BrokerEpoch,
     ) {
+        let Assignment { leader, isr, .. } = assignment;
+        assert!(self.proposal.is_none(), "an ISR change is already pending: {:?}", self.proposal);
+        assert!(
+            brokers.contains(leader) || !isr.contains(leader),
+            "the proposed ISR {brokers:?} removes leader {leader}"
+        );
+        assert!(
+            brokers.iter().all(|broker| isr.contains(broker) != (joining == Some(*broker))),
+            "the proposed ISR {brokers:?} must add exactly {joining:?} to {isr:?}"
+        );
         let epoch = |broker: NodeId| match self.followers.get(&broker) {
             _ if broker == assignment.leader => own_broker_epoch,
             Some(follower) => follower.broker_epoch,

@@ -10,12 +10,12 @@
 //! what makes it an eligible leader replica.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_log::Log;
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
+use tokio::time::Instant;
 
 use super::Partition;
 use super::consumers::ReadableFollower;
@@ -54,7 +54,7 @@ pub(super) enum Role {
 
 #[derive(Debug)]
 pub(super) struct Leadership {
-    assignment: Assignment,
+    pub(super) assignment: Assignment,
     pub(super) role: Role,
     /// The leader epoch in which this broker's current leadership began. Later epochs are
     /// re-elections of the same leader.
@@ -241,7 +241,10 @@ impl PartitionState {
             },
         );
         match reached.filter(|reached| *reached > log.high_watermark()) {
-            Some(reached) => log.update_high_watermark(reached).map(Some),
+            Some(reached) => {
+                leader_state.assert_replicated(&self.leadership.assignment, reached);
+                log.update_high_watermark(reached).map(Some)
+            }
             None => Ok(None),
         }
     }
@@ -464,7 +467,7 @@ impl Partition {
     /// Proposes removing lagging followers from the ISR. Returns false if the partition could not
     /// be locked by `deadline`.
     pub(crate) fn maybe_shrink_isr(&self, deadline: Instant) -> bool {
-        let Some(mut state) = self.state.try_lock_until(deadline) else { return false };
+        let Some(mut state) = self.state.try_lock_until(deadline.into_std()) else { return false };
         self.propose_isr_shrink(&mut state);
         // Retry the report, which the controller rejects while the broker is fenced.
         self.report_recovery(&mut state);

@@ -21,6 +21,7 @@
 //! - [`cleaning`]: the compaction lock
 //! - [`settings`]: topic configuration
 //! - [`counters`], [`traffic`]: cumulative counters and recent rates
+//! - `inspect`: a read-only view for the simulator
 mod append;
 mod cleaning;
 mod consumers;
@@ -29,6 +30,7 @@ mod diskless;
 mod flush;
 mod following;
 mod future;
+mod inspect;
 mod leader_state;
 mod leadership;
 mod offsets;
@@ -62,6 +64,7 @@ pub(crate) use diskless::LeaderLogHandle;
 pub(crate) use flush::Flusher;
 pub(crate) use following::{FetchedRecords, FollowPosition, FollowerError};
 pub(crate) use future::{CopyError, CopyOutcome, PromoteOutcome};
+pub use inspect::{ReplicaRole, ReplicaStatus};
 pub(crate) use leadership::Assignment;
 pub(crate) use settings::{KnownReplica, SnapshotSettings};
 pub(crate) use state::{PartitionIdentity, Services};

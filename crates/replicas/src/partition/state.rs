@@ -247,9 +247,14 @@ impl Partition {
         self.cleaning.try_acquire()
     }
 
-    /// Returns true while the log is being compacted.
-    pub(crate) fn is_being_cleaned(&self) -> bool {
-        self.cleaning.is_running()
+    /// Waits for the compaction lock. Returns `None` if the log has been detached.
+    pub(crate) async fn wait_to_begin_cleaning(&self) -> Option<CleaningGuard<'_>> {
+        self.cleaning.acquire().await
+    }
+
+    /// Returns true unless the log is being compacted, moved or detached.
+    pub(crate) fn can_begin_cleaning(&self) -> bool {
+        self.cleaning.is_available()
     }
 
     /// Detaches the log for deletion or shutdown. Stops any running compaction first, and wakes all

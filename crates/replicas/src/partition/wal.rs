@@ -7,12 +7,11 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use ottla_log::{CommitOutcome, Error, Log, Wal, WalStats};
 use ottla_wire::TopicIdPartition;
-use ottla_world::Clock;
+use ottla_world::{Clock, Worker, worker};
 use parking_lot::Mutex;
 
 use super::Partition;
@@ -31,7 +30,7 @@ pub(crate) struct Wals {
 struct Committer {
     wal: Arc<Wal>,
     commit_nanos: Arc<AtomicU64>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Mutex<Option<Worker>>,
 }
 
 /// The partitions, by WAL key.
@@ -72,7 +71,7 @@ impl Wals {
                 clock: Arc::clone(clock),
             };
             let name = format!("ottla-journal-{directory}");
-            let thread = thread::Builder::new().name(name).spawn(move || work.run())?;
+            let thread = Worker::spawn(name, work.run())?;
             let thread = Mutex::new(Some(thread));
             committers.push(Some(Committer { wal, commit_nanos, thread }));
         }
@@ -117,23 +116,23 @@ impl Drop for Wals {
 impl Committer {
     fn stop(&self) {
         self.wal.stop();
-        if let Some(thread) = self.thread.lock().take()
-            && thread.join().is_err()
-        {
-            tracing::error!("a write-ahead log thread panicked");
+        if let Some(thread) = self.thread.lock().take() {
+            thread.join();
         }
     }
 }
 
 impl CommitThread {
-    fn run(self) {
-        while self.wal.wait() {
+    async fn run(self) {
+        while self.wal.wait().await {
+            worker::yield_point().await;
             let started_at = self.clock.monotonic_time();
             match self.wal.commit() {
                 Ok(commit) => {
                     let took = self.clock.monotonic_time().duration_since(started_at);
                     let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
                     self.commit_nanos.fetch_add(nanos, Ordering::Relaxed);
+                    worker::yield_point().await;
                     self.notify_partitions(&commit);
                 }
                 Err(error) => return self.fail(&error.into()),

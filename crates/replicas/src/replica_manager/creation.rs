@@ -7,9 +7,9 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use ottla_wire::{TopicIdPartition, Uuid};
+use ottla_world::{Worker, worker};
 use parking_lot::Mutex;
 
 use super::reconcile::Target;
@@ -34,7 +34,7 @@ pub(super) struct CreationQueue {
 #[derive(Debug, Default)]
 struct State {
     planned: VecDeque<TopicIdPartition>,
-    thread: Option<JoinHandle<()>>,
+    thread: Option<Worker>,
     is_running: bool,
     is_stopped: bool,
 }
@@ -65,8 +65,12 @@ impl ReplicaManager {
             return;
         }
         let partitions = Arc::clone(self);
-        let run = move || partitions.create_all_planned();
-        match std::thread::Builder::new().name("log-creation".to_owned()).spawn(run) {
+        let work = async move {
+            while partitions.create_next_planned() {
+                worker::yield_point().await;
+            }
+        };
+        match Worker::spawn("log-creation", work) {
             Ok(thread) => {
                 state.is_running = true;
                 state.thread = Some(thread);
@@ -77,12 +81,13 @@ impl ReplicaManager {
         }
     }
 
-    fn create_all_planned(&self) {
-        while let Some(key) = self.creation.next() {
-            if let Some(topic) = self.topic_by_id(key.topic_id) {
-                self.replica_of(&topic, key.partition);
-            }
+    /// Creates one planned log. Returns false if none is left.
+    fn create_next_planned(&self) -> bool {
+        let Some(key) = self.creation.next() else { return false };
+        if let Some(topic) = self.topic_by_id(key.topic_id) {
+            self.replica_of(&topic, key.partition);
         }
+        true
     }
 
     /// Returns the state of a local replica, first creating its log if it is planned.
@@ -116,10 +121,10 @@ impl ReplicaManager {
     /// inventory, the next startup would treat them as lost.
     pub(super) fn finish_creating(&self) {
         let thread = self.creation.state.lock().thread.take();
-        if thread.is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the thread that creates logs panicked");
+        if let Some(thread) = thread {
+            thread.join();
         }
-        self.create_all_planned();
+        while self.create_next_planned() {}
         self.creation.state.lock().is_stopped = true;
         // Acquire the lock to wait for any request that is still creating a log.
         drop(self.state_change_lock.lock());

@@ -2,7 +2,9 @@
 //! controller, and supports leadership handover.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use ottla_world::worker;
 
 use super::ReplicaManager;
 use crate::partition::{IsrProposal, Partition};
@@ -15,7 +17,7 @@ impl ReplicaManager {
     /// this at half that interval.
     pub fn maybe_shrink_isrs(&self) {
         let mut partitions = self.all();
-        let now = Instant::now();
+        let now = worker::now();
         // A write to a slow disk keeps its partition locked, which must not delay the other
         // partitions.
         for deadline in [now, now + BUSY_TIMEOUT] {

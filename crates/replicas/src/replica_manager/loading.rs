@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_log::{
@@ -18,7 +17,9 @@ use ottla_log::{
 };
 use ottla_metadata::MetadataImage;
 use ottla_wire::TopicPartition;
-use parking_lot::{Condvar, Mutex};
+use ottla_world::{Worker, worker};
+use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::{LoadError, ReplicaManager};
 
@@ -34,9 +35,8 @@ pub(super) struct LogLoader {
     directories: Vec<LoadingDirectory>,
     /// Number of logs whose files have not been listed yet, and whose recovery cost is therefore
     /// unknown.
-    unlisted: Mutex<usize>,
-    progress: Condvar,
-    threads: Mutex<Vec<JoinHandle<()>>>,
+    unlisted: watch::Sender<usize>,
+    threads: Mutex<Vec<Worker>>,
 }
 
 /// A log directory's state.
@@ -101,12 +101,7 @@ impl LogLoader {
         let directories: Vec<LoadingDirectory> =
             listings.into_iter().map(directory_state).collect();
         let unlisted = directories.iter().map(|directory_state| directory_state.total).sum();
-        Self {
-            directories,
-            unlisted: Mutex::new(unlisted),
-            progress: Condvar::new(),
-            threads: Mutex::default(),
-        }
+        Self { directories, unlisted: watch::Sender::new(unlisted), threads: Mutex::default() }
     }
 
     /// Returns true if a log is on disk but not open yet.
@@ -162,21 +157,13 @@ impl LogLoader {
         })
     }
 
-    /// Waits up to `wait_max` for the logs that need little recovery to be opened.
-    fn wait_for_quick(&self, wait_max: Duration) {
-        let mut unlisted = self.unlisted.lock();
-        self.progress.wait_while_for(&mut unlisted, |unlisted| *unlisted > 0, wait_max);
-    }
-
     /// Stops loading before the next segment, leaving unopened logs untouched.
     fn stop(&self) {
         for directory_state in &self.directories {
             directory_state.watches.iter().for_each(RecoveryProgress::stop);
         }
         for thread in std::mem::take(&mut *self.threads.lock()) {
-            if thread.join().is_err() {
-                tracing::error!("a thread that opens logs panicked");
-            }
+            thread.join();
         }
     }
 
@@ -188,8 +175,10 @@ impl LogLoader {
     }
 
     fn on_log_listed(&self) {
-        *self.unlisted.lock() -= 1;
-        self.progress.notify_all();
+        self.unlisted.send_if_modified(|unlisted| {
+            *unlisted -= 1;
+            *unlisted == 0
+        });
     }
 }
 
@@ -237,10 +226,8 @@ impl ReplicaManager {
                     now_ms: self.environment.clock.now_ms(),
                     last: None,
                 };
-                let thread = std::thread::Builder::new()
-                    .name(format!("log-recovery-{directory}-{thread}"))
-                    .spawn(move || opener.run())
-                    .map_err(LoadError::Thread)?;
+                let name = format!("log-recovery-{directory}-{thread}");
+                let thread = Worker::spawn(name, opener.run()).map_err(LoadError::Thread)?;
                 self.loading.threads.lock().push(thread);
             }
         }
@@ -248,8 +235,9 @@ impl ReplicaManager {
     }
 
     /// Waits up to `wait_max` for the logs that need little recovery to be opened.
-    pub fn wait_for_quick_logs(&self, wait_max: Duration) {
-        self.loading.wait_for_quick(wait_max);
+    pub async fn wait_for_quick_logs(&self, wait_max: Duration) {
+        let mut unlisted = self.loading.unlisted.subscribe();
+        worker::timeout(wait_max, unlisted.wait_for(|unlisted| *unlisted == 0)).await;
     }
 
     /// Waits until every log is open.
@@ -314,7 +302,7 @@ impl ReplicaManager {
 }
 
 impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
-    fn run(mut self) {
+    async fn run(mut self) {
         let partitions = Arc::clone(&self.partitions);
         let directory_state = &partitions.loading.directories[self.directory];
         loop {
@@ -323,7 +311,7 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
             }
             let unlisted = directory_state.queues.lock().unlisted.next();
             if let Some(name) = unlisted {
-                self.open_or_defer(directory_state, &name);
+                self.open_or_defer(directory_state, &name).await;
                 partitions.loading.on_log_listed();
                 continue;
             }
@@ -332,12 +320,12 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
             tracing::info!(
                 partition = %name, bytes, segments = found.segments_to_recover(), "recovering log"
             );
-            self.open(directory_state, &name, Ok(found));
+            self.open(directory_state, &name, Ok(found)).await;
         }
     }
 
     /// Opens a log if it needs little recovery, and defers it otherwise.
-    fn open_or_defer(&mut self, directory_state: &LoadingDirectory, name: &TopicPartition) {
+    async fn open_or_defer(&mut self, directory_state: &LoadingDirectory, name: &TopicPartition) {
         let config = self.config(name);
         let found =
             self.log_directory().find_log(name, &directory_state.listing, config, self.now_ms);
@@ -346,11 +334,11 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
                 let sort_key = (found.bytes_to_recover(), name.clone());
                 directory_state.queues.lock().large.insert(sort_key, found);
             }
-            found => self.open(directory_state, name, found),
+            found => self.open(directory_state, name, found).await,
         }
     }
 
-    fn open(
+    async fn open(
         &self,
         directory_state: &LoadingDirectory,
         name: &TopicPartition,
@@ -358,6 +346,7 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
     ) {
         let watch = &directory_state.watches[self.thread];
         let outcome = found.and_then(|found| self.log_directory().open_log(found, watch));
+        worker::yield_point().await;
         self.partitions.log_opened(self.directory, name, outcome);
         (self.opened)(name);
     }

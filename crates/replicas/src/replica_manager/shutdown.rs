@@ -5,6 +5,7 @@ use ottla_ids::BrokerEpoch;
 use ottla_log::{Log, OffsetsByPartition};
 use ottla_metadata::MetadataImage;
 use ottla_wire::TopicPartition;
+use ottla_world::worker;
 use parking_lot::Mutex;
 
 use super::deletion::UnclaimedLog;
@@ -169,18 +170,11 @@ impl ShutdownOutcome {
 
 /// Runs `work` on each task with that task's number of threads, and waits for all of them.
 fn on_threads<T: Sync>(tasks: &[(usize, T)], work: &(impl Fn(&T) + Sync)) {
-    std::thread::scope(|scope| {
-        for (threads, task) in tasks {
-            for _ in 0..*threads {
-                let builder = std::thread::Builder::new().name("log-closing".to_owned());
-                if let Err(error) = builder.spawn_scoped(scope, move || work(task)) {
-                    tracing::warn!(%error, "cannot start a thread: closing logs with fewer threads");
-                }
-            }
-        }
+    let waiting = Mutex::new(tasks.iter());
+    worker::run_in_parallel("log-closing", tasks.len(), &|| loop {
+        let Some((threads, task)) = waiting.lock().next() else { return };
+        worker::run_in_parallel("log-closing", *threads, &|| work(task));
     });
-    // Finish any tasks for which no thread could be spawned.
-    tasks.iter().for_each(|(_, task)| work(task));
 }
 
 #[cfg(test)]

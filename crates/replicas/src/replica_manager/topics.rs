@@ -1,18 +1,28 @@
 //! Lock-free lookup, by name or ID, of the topics that have a replica on this broker.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
+use foldhash::fast::FixedState;
 use ottla_wire::Uuid;
 
 use super::TopicReplicas;
 
-type Table<Key> = papaya::HashMap<Key, Arc<TopicReplicas>, foldhash::fast::RandomState>;
+type Table<Key> = papaya::HashMap<Key, Arc<TopicReplicas>, FixedState>;
 
 /// The topics with a local replica. Supports concurrent readers and one writer at a time.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Topics {
     by_name: Table<Arc<str>>,
     by_id: Table<Uuid>,
+}
+
+impl Default for Topics {
+    fn default() -> Self {
+        // foldhash derives its own seeds from addresses, which a simulation cannot reproduce.
+        let hasher = || FixedState::with_seed(RandomState::new().hash_one(0_u8));
+        Self { by_name: Table::with_hasher(hasher()), by_id: Table::with_hasher(hasher()) }
+    }
 }
 
 impl Topics {

@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_log::{CleanerMemory, CleanupPolicy, Durability, Log, LogConfig, Unthrottled};
+use ottla_log::{CleanerMemory, CleanupPolicy, Durability, Log, LogConfig};
 
 use crate::batches::read_all;
 use crate::check::last_write_per_key;
@@ -222,7 +222,7 @@ impl Simulation {
         // Any work that the cleaner completes before a crash takes effect.
         let seen_to = log.recovery_point();
         history.cleaner_runs.push(CleanerRun { to: seen_to, seen_to, now_ms });
-        let cleaned = match plan.run(&memory, now_ms, &Unthrottled) {
+        let cleaned = match plan.run(&memory, now_ms) {
             Ok(cleaned) => cleaned,
             Err(error) => return Err(self.fault("compacting", &error)),
         };

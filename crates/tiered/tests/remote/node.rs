@@ -18,6 +18,7 @@ use ottla_tiered::{
 use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_world::memory::{MemoryDisk, SeededRandom};
+use ottla_world::worker::simulation;
 use ottla_world::{Clock, Disk};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -62,6 +63,10 @@ pub struct World {
 
 impl World {
     pub fn new(seed: u64) -> Self {
+        if !simulation::is_active() {
+            // Blocking work runs on the test's thread, in a reproducible order, until the test ends.
+            std::mem::forget(simulation::enter(|| None));
+        }
         let store = MemoryStore::new(seed, START_MS);
         let topic = Topic::new(!seed);
         Self {

@@ -95,7 +95,7 @@ fn records(log: &Log) -> Vec<ReadRecord> {
 fn compact(log: &mut Log, cleaned_to: Option<i64>, now_ms: i64) -> Option<i64> {
     log.flush(now_ms).unwrap();
     let plan = log.plan_compaction(cleaned_to, now_ms).unwrap()?;
-    let cleaned = plan.run(&CleanerMemory::default(), now_ms, &Unthrottled).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), now_ms).unwrap();
     let to = cleaned.cleaned_to();
     assert!(log.install_compaction(cleaned, now_ms).unwrap());
     log.remove_deleted_files(now_ms).unwrap();
@@ -263,7 +263,7 @@ fn full_offset_map_leaves_the_rest_for_the_next_run() {
     let memory =
         CleanerMemory { dedupe_bytes: 24 * 7, load_factor: 1.0, ..CleanerMemory::default() };
     while let Some(plan) = log.plan_compaction(cleaned_to, NOW).unwrap() {
-        let cleaned = plan.run(&memory, NOW, &Unthrottled).unwrap();
+        let cleaned = plan.run(&memory, NOW).unwrap();
         assert!(Some(cleaned.cleaned_to()) > cleaned_to, "every run should make progress");
         cleaned_to = Some(cleaned.cleaned_to());
         assert!(log.install_compaction(cleaned, NOW).unwrap());
@@ -316,7 +316,7 @@ fn compaction_of_truncated_log_is_discarded() {
     let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
     log.truncate_to(3, NOW).unwrap();
     let before = records(&log);
-    let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled);
+    let cleaned = plan.run(&CleanerMemory::default(), NOW);
     if let Ok(cleaned) = cleaned {
         assert!(!log.install_compaction(cleaned, NOW).unwrap());
     }
@@ -337,11 +337,11 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
     let lowered = LogConfig { max_decompressed_message_bytes: 50, ..config() };
     log.update_config(Arc::new(lowered));
     let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
-    let failed = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap_err();
+    let failed = plan.run(&CleanerMemory::default(), NOW).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     // The batch is in the clean section, so it is not read until it is rewritten.
     let plan = log.plan_compaction(Some(1), NOW).unwrap().unwrap();
-    let failed = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap_err();
+    let failed = plan.run(&CleanerMemory::default(), NOW).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     log.update_config(Arc::new(config()));
     assert!(compact(&mut log, None, NOW).is_some());
@@ -351,10 +351,10 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
 struct StopAfter(std::cell::Cell<u64>);
 
 impl IoThrottle for StopAfter {
-    fn acquire(&self, bytes: u64) -> bool {
+    fn acquire(&self, bytes: u64) -> impl Future<Output = bool> + Send {
         let left = self.0.get().checked_sub(bytes);
         self.0.set(left.unwrap_or(0));
-        left.is_some()
+        std::future::ready(left.is_some())
     }
 }
 
@@ -377,7 +377,11 @@ fn stopped_compaction_leaves_no_files() {
     for bytes in (0..).step_by(97) {
         let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
         let throttle = StopAfter(std::cell::Cell::new(bytes));
-        match plan.run(&CleanerMemory::default(), NOW, &throttle) {
+        match ottla_world::worker::block_on(plan.run_throttled(
+            &CleanerMemory::default(),
+            NOW,
+            &throttle,
+        )) {
             Err(crate::Error::Stopped { .. }) => stopped += 1,
             Err(error) => panic!("{error}"),
             Ok(_) => break,
@@ -404,7 +408,7 @@ fn compaction_survives_crashes() {
         log.flush(NOW).unwrap();
         let recovery_point = log.recovery_point();
         let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
-        let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
+        let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
         if random.below(3) > 0 {
             log.install_compaction(cleaned, NOW).unwrap();
             if random.below(2) == 0 {

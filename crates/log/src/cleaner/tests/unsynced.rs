@@ -22,7 +22,7 @@ fn end(log: &mut Log, epoch: i16, is_commit: bool) {
 /// Compacts the part of the log that is on disk.
 fn compact_flushed(log: &mut Log, now_ms: i64) -> Option<i64> {
     let plan = log.plan_compaction(None, now_ms).unwrap()?;
-    let cleaned = plan.run(&CleanerMemory::default(), now_ms, &Unthrottled).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), now_ms).unwrap();
     let to = cleaned.cleaned_to();
     assert!(log.install_compaction(cleaned, now_ms).unwrap());
     Some(to)
@@ -185,7 +185,7 @@ fn compacted_files_do_not_outlive_their_segments() {
         put(&mut log, &[pair("b", Some("x"))]);
         log.flush(NOW).unwrap();
         let plan = log.plan_compaction(None, NOW).unwrap().expect("something to compact");
-        plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
+        plan.run(&CleanerMemory::default(), NOW).unwrap();
         change(&mut log);
         drop(log);
         disk.kill();

@@ -2,7 +2,7 @@
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
-use crate::cleaner::{CleanerMemory, Unthrottled};
+use crate::cleaner::CleanerMemory;
 use crate::{CleanupPolicy, DescriptorCache, RecoveryProgress, UnopenedLog};
 
 /// Configures two batches per segment.
@@ -50,10 +50,10 @@ fn log_works_with_two_open_files() {
     // Retention may rename the source segments before the compaction runs. They are still found.
     assert!(log.increment_log_start_offset(30).unwrap());
     assert!(log.delete_old_segments(NOW).unwrap() > 2);
-    let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
     assert!(!log.install_compaction(cleaned, NOW).unwrap(), "the source segments are gone");
     let plan = log.plan_compaction(None, NOW).unwrap().expect("the whole log is dirty");
-    let cleaned = plan.run(&CleanerMemory::default(), NOW, &Unthrottled).unwrap();
+    let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
     assert!(log.install_compaction(cleaned, NOW).unwrap());
     assert!(log.segment_count() < segments);
     log.delete_old_segments(NOW + log.config().retention_ms + 1).unwrap();

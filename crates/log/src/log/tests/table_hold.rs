@@ -4,7 +4,7 @@ use ottla_ids::LeaderEpoch;
 
 use super::*;
 use crate::names::FileKind;
-use crate::{CleanerMemory, CleanupPolicy, TablePosition, Unthrottled};
+use crate::{CleanerMemory, CleanupPolicy, TablePosition};
 
 const HOLD_MS: i64 = 60_000;
 
@@ -72,7 +72,7 @@ fn compaction_waits_for_the_table_until_the_limit() {
     });
     let compacted_to = |log: &Log, cleaned_to, now_ms| {
         let plan = log.plan_compaction(cleaned_to, now_ms).unwrap()?;
-        Some(plan.run(&CleanerMemory::default(), now_ms, &Unthrottled).unwrap().cleaned_to())
+        Some(plan.run(&CleanerMemory::default(), now_ms).unwrap().cleaned_to())
     };
     assert_eq!(compacted_to(&log, None, NOW), None);
     log.set_table_position(at(7));

@@ -58,6 +58,7 @@ impl Log {
             self.keep_producers_at(next, now_ms)?;
             self.remote.start = Some(self.log_start_offset());
             self.log_start = next;
+            self.assert_offsets_ordered();
             self.retire_segment(base_offset, now_ms)?;
             deleted += 1;
         }

@@ -2,7 +2,8 @@
 //! available.
 
 use std::sync::Arc;
-use std::sync::mpsc::Receiver;
+
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::states::DirectoryEvent;
 use crate::replica_manager::failed_logs::FailedLog;
@@ -10,7 +11,7 @@ use crate::replica_manager::{ReplicaManager, ReplicaState, TopicReplicas};
 
 impl ReplicaManager {
     /// Takes the receiver for log directory events. Returns `None` if it has already been taken.
-    pub fn directory_events(&self) -> Option<Receiver<DirectoryEvent>> {
+    pub fn directory_events(&self) -> Option<UnboundedReceiver<DirectoryEvent>> {
         self.states.take_event_receiver()
     }
 

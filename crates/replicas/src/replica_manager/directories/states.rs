@@ -6,11 +6,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
 
 use ottla_log::Error;
 use ottla_world::Disk;
 use parking_lot::Mutex;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// An event for the node's log directory thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,8 +40,8 @@ struct State {
 pub(crate) struct DirectoryStates {
     disk: Arc<dyn Disk>,
     states: Vec<State>,
-    events: Sender<DirectoryEvent>,
-    waiting: Mutex<Option<Receiver<DirectoryEvent>>>,
+    events: UnboundedSender<DirectoryEvent>,
+    waiting: Mutex<Option<UnboundedReceiver<DirectoryEvent>>>,
 }
 
 /// A guard that counts a log toward its directory's total until it is released.
@@ -63,7 +63,7 @@ impl DirectoryStates {
             is_cordoned: AtomicBool::new(false),
             logs: AtomicUsize::new(0),
         };
-        let (events, waiting) = channel();
+        let (events, waiting) = unbounded_channel();
         Self {
             disk,
             states: paths.map(state).collect(),
@@ -75,7 +75,7 @@ impl DirectoryStates {
     /// Takes the event receiver. Returns `None` if it has already been taken.
     pub(in crate::replica_manager) fn take_event_receiver(
         &self,
-    ) -> Option<Receiver<DirectoryEvent>> {
+    ) -> Option<UnboundedReceiver<DirectoryEvent>> {
         self.waiting.lock().take()
     }
 
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn broken_disks_fail_their_directory_once_and_full_ones_never() {
         let states = states();
-        let receiver = states.take_event_receiver().expect("not taken yet");
+        let mut receiver = states.take_event_receiver().expect("not taken yet");
         states.report(0, &error("/a/t-0/0.log", 28));
         states.report(0, &error("/a/t-0/0.log", 2));
         assert!(!states.is_offline(0), "the directory still exists");
@@ -220,7 +220,7 @@ mod tests {
         states.report(1, &error("/b/t-0/0.log", 2));
         assert!(states.is_offline(0) && states.is_offline(1), "there is no /b");
         assert_eq!(states.offline_count(), 2);
-        let events: Vec<_> = receiver.try_iter().collect();
+        let events: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
         assert_eq!(events, [DirectoryEvent::Failed(0), DirectoryEvent::Failed(1)]);
     }
 

@@ -10,7 +10,8 @@ use std::sync::{Arc, Weak};
 use ottla_log::{Error, FutureLog, Log, LogConfig, can_move};
 use ottla_metadata::MetadataImage;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::partition::Partition;
 use crate::replica_manager::{ReplicaManager, ReplicaState};
@@ -19,7 +20,7 @@ use crate::replica_manager::{ReplicaManager, ReplicaState};
 #[derive(Debug, Default)]
 pub(in crate::replica_manager) struct Moves {
     state: Mutex<State>,
-    changed: Condvar,
+    changed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -33,39 +34,46 @@ struct State {
 impl Moves {
     pub(in crate::replica_manager) fn begin(&self, partition: &Arc<Partition>) {
         self.state.lock().waiting.push_back(Arc::downgrade(partition));
-        self.changed.notify_one();
+        self.changed.notify_waiters();
     }
 
     /// Waits for the next partition to move. Returns `None` once the threads should exit.
-    pub(in crate::replica_manager) fn next(&self) -> Option<Arc<Partition>> {
-        let mut state = self.state.lock();
+    pub(in crate::replica_manager) async fn next(&self) -> Option<Arc<Partition>> {
         loop {
-            if state.is_stopped {
+            let changed = self.changed.notified();
+            if self.is_stopped() {
                 return None;
             }
-            match state.waiting.pop_front() {
+            let next = self.state.lock().waiting.pop_front();
+            match next {
                 Some(partition) => {
                     if let Some(partition) = partition.upgrade() {
                         return Some(partition);
                     }
                 }
-                None => self.changed.wait(&mut state),
+                None => changed.await,
             }
         }
     }
 
     pub(in crate::replica_manager) fn stop(&self) {
         self.state.lock().is_stopped = true;
-        self.changed.notify_all();
+        self.changed.notify_waiters();
     }
 
-    /// Waits up to `limit` for the stop signal, and returns true if it has been given.
-    pub(in crate::replica_manager) fn is_stopped_within(&self, limit: std::time::Duration) -> bool {
-        let mut state = self.state.lock();
-        if !state.is_stopped && !limit.is_zero() {
-            self.changed.wait_for(&mut state, limit);
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state.lock().is_stopped
+    }
+
+    /// Waits for the stop signal.
+    pub(super) async fn stopped(&self) {
+        loop {
+            let changed = self.changed.notified();
+            if self.is_stopped() {
+                return;
+            }
+            changed.await;
         }
-        state.is_stopped
     }
 
     pub(in crate::replica_manager) fn add_leftovers(

@@ -8,12 +8,11 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_log::Log;
 use ottla_metadata::config::BrokerValues;
-use ottla_world::Clock;
+use ottla_world::{Clock, Worker, worker};
 use parking_lot::Mutex;
 
 use crate::cleaner::Throttle;
@@ -33,7 +32,7 @@ const NO_LIMIT: i64 = i64::MAX;
 #[derive(Debug)]
 pub struct Copiers {
     shared: Arc<Shared>,
-    threads: Mutex<Vec<JoinHandle<()>>>,
+    threads: Mutex<Vec<Worker>>,
 }
 
 struct Shared {
@@ -67,9 +66,8 @@ impl Copiers {
         let thread_count = threads.unwrap_or_else(|| self.shared.partitions.directories.len());
         for number in 0..thread_count {
             let shared = Arc::clone(&self.shared);
-            let thread = std::thread::Builder::new()
-                .name(format!("log-mover-{number}"))
-                .spawn(move || shared.run())?;
+            let work = async move { shared.run().await };
+            let thread = Worker::spawn(format!("log-mover-{number}"), work)?;
             self.threads.lock().push(thread);
         }
         Ok(())
@@ -86,18 +84,16 @@ impl Copiers {
     pub fn stop(&self) {
         self.shared.partitions.moves.stop();
         for thread in std::mem::take(&mut *self.threads.lock()) {
-            if thread.join().is_err() {
-                tracing::error!("a thread that moves logs panicked");
-            }
+            thread.join();
         }
     }
 }
 
 impl Shared {
-    fn run(&self) {
-        while let Some(partition) = self.partitions.moves.next() {
-            let Some(cleaning_guard) = self.begin(&partition) else { continue };
-            if let Err(failure) = self.fill(&partition, &cleaning_guard) {
+    async fn run(&self) {
+        while let Some(partition) = self.partitions.moves.next().await {
+            let Some(cleaning_guard) = self.begin(&partition).await else { continue };
+            if let Err(failure) = self.fill(&partition, &cleaning_guard).await {
                 let topic = partition.topic();
                 let index = partition.index();
                 let error = &failure as &dyn std::error::Error;
@@ -111,34 +107,29 @@ impl Shared {
 
     /// Waits for the compaction lock. Returns `None` if the log is gone or the threads are
     /// stopping.
-    fn begin<'a>(&self, partition: &'a Partition) -> Option<CleaningGuard<'a>> {
-        loop {
-            if let Some(cleaning_guard) = partition.begin_cleaning() {
-                return Some(cleaning_guard);
-            }
-            let is_over = !partition.is_being_cleaned();
-            if is_over || self.partitions.moves.is_stopped_within(CHECK_INTERVAL) {
-                return None;
-            }
+    async fn begin<'a>(&self, partition: &'a Partition) -> Option<CleaningGuard<'a>> {
+        tokio::select! {
+            biased;
+            () = self.partitions.moves.stopped() => None,
+            cleaning_guard = partition.wait_to_begin_cleaning() => cleaning_guard,
         }
     }
 
     /// Fills the future log and promotes it.
-    fn fill(
+    async fn fill(
         &self,
         partition: &Partition,
         cleaning_guard: &CleaningGuard<'_>,
     ) -> Result<(), CopyError> {
-        while !cleaning_guard.is_cancelled()
-            && !self.partitions.moves.is_stopped_within(Duration::ZERO)
-        {
+        while !cleaning_guard.is_cancelled() && !self.partitions.moves.is_stopped() {
+            worker::yield_point().await;
             let now_ms = self.clock.now_ms();
             match partition.copy_chunk(STEP_BYTES, now_ms)? {
                 CopyOutcome::Cancelled => return Ok(()),
-                CopyOutcome::Bytes(bytes) => self.throttle_copy(bytes, cleaning_guard),
+                CopyOutcome::Bytes(bytes) => self.throttle_copy(bytes, cleaning_guard).await,
                 CopyOutcome::CaughtUp => {
-                    partition.flush_future(now_ms)?;
-                    if self.partitions.finish_move(partition, LAST_STEP_BYTES, now_ms)? {
+                    partition.flush_future(now_ms).await?;
+                    if self.partitions.finish_move(partition, LAST_STEP_BYTES, now_ms).await? {
                         return Ok(());
                     }
                 }
@@ -148,7 +139,7 @@ impl Shared {
     }
 
     /// Sleeps as long as the throttle requires, returning early if the rate changes.
-    fn throttle_copy(&self, bytes: u64, cleaning_guard: &CleaningGuard<'_>) {
+    async fn throttle_copy(&self, bytes: u64, cleaning_guard: &CleaningGuard<'_>) {
         let mut left = bytes;
         loop {
             let limit = self.bytes_per_second_max.load(Ordering::Relaxed);
@@ -168,7 +159,7 @@ impl Shared {
                 let left = until.duration_since(self.clock.monotonic_time()).min(CHECK_INTERVAL);
                 if is_changed
                     || cleaning_guard.is_cancelled()
-                    || self.partitions.moves.is_stopped_within(left)
+                    || worker::timeout(left, self.partitions.moves.stopped()).await.is_some()
                 {
                     return;
                 }
@@ -182,7 +173,7 @@ impl Shared {
 
 impl ReplicaManager {
     /// Promotes the future log if it has caught up. Returns true if the move is over.
-    fn finish_move(
+    async fn finish_move(
         &self,
         partition: &Partition,
         bytes_max: usize,
@@ -193,6 +184,7 @@ impl ReplicaManager {
             // Deleted records must not reappear from the future log.
             self.checkpoint_log_starts();
         }
+        worker::yield_point().await;
         let open = &self.directories[destination];
         let retire = |old: Log, directory| {
             let to = open.log_directory.path().display();

@@ -3,6 +3,7 @@
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_ids::{BrokerEpoch, LeaderEpoch};
 use ottla_metadata::MetadataImage;
@@ -10,6 +11,7 @@ use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::BatchOptions;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::memory::{ManualClock, MemoryDisk};
+use ottla_world::worker::simulation;
 use ottla_world::{Disk, OpenMode};
 
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
@@ -156,6 +158,24 @@ async fn move_starts_the_current_epoch_only_on_the_leader() {
             assert_eq!(position.last_fetched_epoch, written_epoch);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sync_of_an_abandoned_copy_does_not_apply_to_its_replacement() {
+    let fixture = fixture();
+    let partition = fixture.partition("t", 0);
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    partition.copy_chunk(1 << 20, START_MS).expect("copied");
+    let _simulation = simulation::enter(|| Some(Duration::from_secs(1)));
+    let restart_move = async {
+        assert_eq!(request_move(&fixture, "/a"), Ok(()));
+        assert_eq!(request_move(&fixture, "/b"), Ok(()));
+        partition.copy_chunk(1 << 20, START_MS).expect("copied");
+    };
+    let (flushed, ()) = tokio::join!(biased; partition.flush_future(START_MS), restart_move);
+    flushed.expect("flushed");
+    let (copy, _) = partition.take_future(|_| true).expect("a copy");
+    assert_eq!(copy.recovery_point(), 0);
 }
 
 /// The future log may still have segments that the current log has deleted.

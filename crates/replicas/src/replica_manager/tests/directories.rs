@@ -30,10 +30,14 @@ fn directories(fixture: &Fixture, topic: &str, count: i32) -> Vec<usize> {
 #[tokio::test]
 async fn new_logs_go_to_the_directory_with_the_fewest_and_are_reported() {
     let mut fixture = fixture(&["/a", "/b", "/c"]);
-    let events = fixture.partitions().directory_events().expect("not taken yet");
+    let mut events = fixture.partitions().directory_events().expect("not taken yet");
     let id = fixture.create("t", 5, &[]);
     assert_eq!(directories(&fixture, "t", 5), [0, 1, 2, 0, 1]);
-    assert_eq!(events.try_iter().collect::<Vec<_>>(), [DirectoryEvent::Assignments], "sent once");
+    assert_eq!(
+        std::iter::from_fn(|| events.try_recv().ok()).collect::<Vec<_>>(),
+        [DirectoryEvent::Assignments],
+        "sent once"
+    );
     let assignments = fixture.partitions().next_assignments().expect("three directories");
     let reported: Vec<(Uuid, Uuid, usize)> = assignments
         .iter()
@@ -90,10 +94,13 @@ async fn failed_directories_take_only_their_own_partitions_offline() {
     fixture.create("t", 4, &[]);
     let waiting = fixture.partition("t", 1);
     let partitions = fixture.partitions();
-    let events = partitions.directory_events().expect("not taken yet");
+    let mut events = partitions.directory_events().expect("not taken yet");
     waiting.report(&broken());
     waiting.report(&broken());
-    assert!(events.try_iter().any(|events| events == DirectoryEvent::Failed(1)));
+    assert!(
+        std::iter::from_fn(|| events.try_recv().ok())
+            .any(|events| events == DirectoryEvent::Failed(1))
+    );
     assert_eq!(partitions.take_offline(1), 2);
     for (index, expected) in [(0, true), (1, false), (2, true), (3, false)] {
         let found = partitions.find("t", index, &fixture.image);

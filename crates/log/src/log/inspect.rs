@@ -1,0 +1,50 @@
+//! Lets the simulator read a log without affecting it.
+//!
+//! The normal read path loads indexes and caches descriptors, which would hide bugs in that lazy
+//! work. This module opens the segment files separately and scans them.
+use std::io;
+
+use ottla_wire::records::BatchHeader;
+use ottla_world::OpenMode;
+use ottla_world::disk::read_exact_at;
+
+use super::Log;
+
+impl Log {
+    /// Returns the number of truncations and compactions since the log was opened.
+    pub fn rewrites(&self) -> u64 {
+        self.truncations + self.compactions
+    }
+
+    /// Reads the batch headers from byte `position` of the segment with `base_offset` to the end of
+    /// the log.
+    ///
+    /// # Errors
+    /// A segment cannot be read or parsed.
+    pub fn scan_headers(&self, base_offset: i64, position: u64) -> io::Result<Vec<BatchHeader>> {
+        let mut headers = Vec::new();
+        for (base, segment) in self.segments.range(base_offset..) {
+            let start = if *base == base_offset { position } else { 0 };
+            if start >= segment.bytes() {
+                continue;
+            }
+            let file = self.disk.open(&segment.records().path(), OpenMode::Read)?;
+            let mut bytes = vec![0; (segment.bytes() - start) as usize];
+            read_exact_at(file.as_ref(), &mut bytes, start)?;
+            let mut next = 0;
+            while next < bytes.len() {
+                let header = BatchHeader::read(&bytes[next..]).map_err(io::Error::other)?;
+                next += header.size();
+                headers.push(header);
+            }
+        }
+        Ok(headers)
+    }
+
+    /// Returns the active segment's base offset and size. A later [`Log::scan_headers`] can resume
+    /// there as long as [`Log::rewrites`] is unchanged.
+    pub fn end_position(&self) -> (i64, u64) {
+        let active = self.active();
+        (active.base_offset(), active.bytes())
+    }
+}
