@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use ottla_clock::{Clock, OsRandom, Random, SystemClock};
+use ottla_clock::{Clock, OsRandom, Random};
 use ottla_connection::ExpectedPeer;
 use ottla_wire::api::{ListenerScope, Request};
 use ottla_wire::{ErrorCode, Message};
@@ -89,7 +89,9 @@ impl Cluster {
     /// Creates a handle that connects on the first request. Must be used inside a tokio runtime.
     /// Fails if the bootstrap list is empty or malformed.
     pub fn new(config: ClientConfig) -> Result<Cluster, Error> {
-        Self::in_world(config, Arc::new(SystemClock::new()), Arc::new(OsRandom), Arc::new(Tcp))
+        #[expect(clippy::disallowed_types, reason = "selects the real clock")]
+        let clock = Arc::new(ottla_clock::SystemClock::new());
+        Self::in_world(config, clock, Arc::new(OsRandom), Arc::new(Tcp))
     }
 
     /// Like [`new`](Self::new), but with a custom clock, random number source and network.
@@ -335,7 +337,7 @@ impl Cluster {
     }
 
     async fn bootstrap_connection(&self) -> Result<Connection, Error> {
-        let addresses = target::bootstrap_addresses(&self.inner.config).await?;
+        let addresses = target::bootstrap_addresses(&self.inner.config, &self.inner.pool).await?;
         if !self.inner.config.bootstrap_resolve_timeout.is_zero() {
             self.check_resolve_timeout(&addresses).await?;
         }

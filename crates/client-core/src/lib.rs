@@ -8,7 +8,7 @@
 //! - `admin`: typed admin operations
 //! - `members`: member subscriptions and assignments, used by consumers and to describe groups
 //! - `metrics`: client metrics for brokers that request them
-
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 #![warn(missing_docs)]
 
 pub mod admin;

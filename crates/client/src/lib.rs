@@ -41,6 +41,7 @@
 //! - [`producer`] (`ottla-producer`)
 //! - [`consumer`] (`ottla-consumer`)
 //! - [`wire`] (`ottla-wire`): Kafka protocol messages, for requests that have no dedicated method
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 #![warn(missing_docs)]
 

@@ -1,4 +1,5 @@
 //! Resolves `host:port` and connects to its addresses, with a separate timeout for each.
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the real `Network`")]
 
 use std::collections::VecDeque;
 use std::fmt;

@@ -15,6 +15,7 @@
 //! - `throttle`: throttle times in responses (no I/O)
 //! - `versions`: ApiVersions and version selection
 //! - `options`, `error`: connection settings and errors
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod connection;
 mod dial;

@@ -14,6 +14,7 @@
 //! - [`group`], `assignors`: group membership and client-side assignors
 //! - `share`: the share consumer
 //! - `config`, `record`: configuration and record types
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 #![warn(missing_docs)]
 

@@ -6,14 +6,12 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_replicas::{DirectoryEvent, ReplicaManager};
 use ottla_time::MonotonicTime;
-use ottla_world::Clock;
-use tokio::runtime::Handle;
+use ottla_world::{Clock, Worker, worker};
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
@@ -50,49 +48,47 @@ impl DirectoryWatch {
     ///
     /// # Errors
     /// The thread cannot be spawned.
-    pub fn start(self, stopper: NodeStopper) -> Result<JoinHandle<()>, StartError> {
-        let runtime = Handle::current();
+    pub fn start(self, stopper: NodeStopper) -> Result<Worker, StartError> {
         let events = self
             .partitions
             .directory_events()
             .ok_or_else(|| StartError::new("cannot watch log directories", "twice"))?;
-        std::thread::Builder::new()
-            .name("directories".to_owned())
-            .spawn(move || DirectoryMonitor { watch: self, stopper }.run(&events, &runtime))
-            .map_err(|error| {
-                StartError::new("cannot start the thread that watches log directories", error)
-            })
+        Worker::spawn("directories", DirectoryMonitor { watch: self, stopper }.run(events)).map_err(
+            |error| StartError::new("cannot start the thread that watches log directories", error),
+        )
     }
 }
 
 impl DirectoryMonitor {
-    fn run(&self, events: &Receiver<DirectoryEvent>, runtime: &Handle) {
+    async fn run(self, mut events: UnboundedReceiver<DirectoryEvent>) {
         let mut unreported: Vec<UnreportedFailure> = Vec::new();
         let mut is_assigning = false;
         let mut is_cordoning = false;
         loop {
-            let next = if unreported.is_empty() && !is_assigning && !is_cordoning {
-                events.recv().map_err(|_| RecvTimeoutError::Disconnected)
+            let next = async { events.recv().await.unwrap_or(DirectoryEvent::Stop) };
+            let event = if unreported.is_empty() && !is_assigning && !is_cordoning {
+                Some(next.await)
             } else {
-                events.recv_timeout(REPORT_INTERVAL)
+                worker::timeout(REPORT_INTERVAL, next).await
             };
-            match next {
-                Ok(DirectoryEvent::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(DirectoryEvent::Failed(directory)) => {
+            worker::yield_point().await;
+            match event {
+                Some(DirectoryEvent::Stop) => return,
+                Some(DirectoryEvent::Failed(directory)) => {
                     let due = self.watch.clock.monotonic_time() + self.watch.failure_timeout;
                     if self.handle_failure(directory) {
                         unreported.push(UnreportedFailure { directory, due });
                     }
                 }
-                Ok(DirectoryEvent::Assignments) => is_assigning = true,
-                Ok(DirectoryEvent::Cordoned) => is_cordoning = true,
-                Err(RecvTimeoutError::Timeout) => {}
+                Some(DirectoryEvent::Assignments) => is_assigning = true,
+                Some(DirectoryEvent::Cordoned) => is_cordoning = true,
+                None => {}
             }
-            if (!unreported.is_empty() || is_cordoning) && self.heartbeat(runtime) {
+            if (!unreported.is_empty() || is_cordoning) && self.heartbeat().await {
                 unreported.clear();
                 is_cordoning = false;
             }
-            is_assigning = is_assigning && !self.report_assignments(runtime);
+            is_assigning = is_assigning && !self.report_assignments().await;
             let now = self.watch.clock.monotonic_time();
             if let Some(late) = unreported.iter().find(|failure| failure.due <= now) {
                 let path = self.watch.partitions.path(late.directory).to_owned();
@@ -123,36 +119,30 @@ impl DirectoryMonitor {
 
     /// Reports the state of the directories in a heartbeat. Returns true if the controller accepted
     /// it.
-    fn heartbeat(&self, runtime: &Handle) -> bool {
-        let reporting = async {
-            tokio::time::timeout(REPORT_INTERVAL, self.watch.registration.heartbeat(false)).await
-        };
-        match runtime.block_on(reporting) {
-            Ok(Ok(_)) => true,
-            Ok(Err(code)) => {
+    async fn heartbeat(&self) -> bool {
+        match worker::timeout(REPORT_INTERVAL, self.watch.registration.heartbeat(false)).await {
+            Some(Ok(_)) => true,
+            Some(Err(code)) => {
                 tracing::warn!(
                     code = code.name(),
                     "could not report the state of log directories to the controller, will retry"
                 );
                 false
             }
-            Err(_) => false,
+            None => false,
         }
     }
 
     /// Reports replica-to-directory assignments. Returns true if the controller accepted all of
     /// them.
-    fn report_assignments(&self, runtime: &Handle) -> bool {
+    async fn report_assignments(&self) -> bool {
         while let Some(directories) = self.watch.partitions.next_assignments() {
             // The timeout ensures that directory failures are noticed even while the controller is
             // unresponsive.
-            let reporting = async {
-                let assigning = self.watch.registration.assign_replicas(directories.clone());
-                tokio::time::timeout(REPORT_INTERVAL, assigning).await
-            };
-            match runtime.block_on(reporting) {
-                Ok(Ok(())) => self.watch.partitions.assignments_accepted(&directories),
-                Ok(Err(code)) => {
+            let assigning = self.watch.registration.assign_replicas(directories.clone());
+            match worker::timeout(REPORT_INTERVAL, assigning).await {
+                Some(Ok(())) => self.watch.partitions.assignments_accepted(&directories),
+                Some(Err(code)) => {
                     let code = code.name();
                     tracing::warn!(
                         code,
@@ -160,7 +150,7 @@ impl DirectoryMonitor {
                     );
                     return false;
                 }
-                Err(_) => return false,
+                None => return false,
             }
         }
         true

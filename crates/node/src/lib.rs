@@ -2,6 +2,8 @@
 //!
 //! # Layout
 //! - [`node`]: starts the components in sequence and stops them in reverse order
+//! - `environment`: the disk, clock, network and object storage, real or simulated
+//! - [`inspect`]: a read-only view of a node, for the simulator's checks
 //! - `running_broker`, `running_controller`: the two roles of a node
 //! - [`storage`]: opens, validates and formats the log directories
 //! - `properties`: `meta.properties`
@@ -23,9 +25,11 @@
 //! - `otlp`: forwards client metrics to a collector
 //! - [`error`]: startup errors
 //! - `fatal_error`: errors that shut down a running node
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 pub mod authentication;
 pub mod controller;
 mod directories;
+mod environment;
 pub mod error;
 mod fatal_error;
 mod health;
@@ -49,11 +53,12 @@ pub mod storage;
 mod table_progress;
 mod waits;
 
+pub use environment::{Environment, FixedLogLevels, StoreOpener};
 pub use error::StartError;
 pub use fatal_error::FatalError;
 pub use known_topics::KnownTopics;
 pub use membership::{has_role, node_id};
-pub use node::{Environment, Node};
+pub use node::{Node, inspect};
 pub use ottla_broker::log_levels::{LogLevels, ROOT};
 pub use properties::MetaProperties;
 pub use remote_storage::{Restore, RestoreReport, store_settings};

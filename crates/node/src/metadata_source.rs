@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_broker::{AuthorizingController, ControllerChannel};
-use ottla_connection::{Network, Security, Tcp};
+use ottla_connection::{Network, Security};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_raft::ReplicaKey;
@@ -92,7 +92,7 @@ impl MetadataSource {
             random: Arc::clone(&environment.random),
             jobs: environment.jobs.clone(),
         };
-        let network: Arc<dyn Network> = Arc::new(Tcp);
+        let network: Arc<dyn Network> = Arc::clone(&environment.network) as _;
         let failed = move |error: LogError| stopper.stop(error.into());
         let security = controller_security.clone();
         let quorum = quorum::start(replica, Arc::clone(&network), security.clone(), failed)?;
@@ -157,9 +157,9 @@ impl MetadataSource {
         }
     }
 
-    /// Stops the quorum thread and closes the metadata log, blocking until both are done.
-    pub(crate) fn stop(&self) {
-        self.quorum.stop();
+    /// Stops the quorum thread and closes the metadata log.
+    pub(crate) async fn stop(&self) {
+        self.quorum.stop().await;
     }
 
     /// Describes the controllers that this node is waiting for in order to load the metadata.

@@ -6,6 +6,8 @@
 //! listeners, the coordinators, the metadata log and the partitions, and writes Kafka's clean
 //! shutdown marker.
 
+pub mod inspect;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -13,7 +15,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use ottla_broker::log_levels::LogLevels;
 use ottla_http_server::{HttpListener, tls_settings};
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
@@ -21,10 +22,10 @@ use ottla_object_store::ObjectStore;
 use ottla_replicas::BrokerListener;
 use ottla_supervision::JobMonitor;
 use ottla_world::platform::uses_portable_io;
-use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk, SystemClock};
 use tokio::sync::mpsc;
 
 use crate::authentication::{NodeAuthentication, SecurityProtocol};
+use crate::environment::Environment;
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::health::NodeHealth;
@@ -33,7 +34,7 @@ use crate::known_topics::KnownTopics;
 use crate::membership::{Membership, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{
-    BoundListener, Endpoint, Endpoints, NetworkOptions, NodeLimits, SocketOptions,
+    BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
 };
 use crate::remote_storage::{Bucket, ControllerTasks, Tiering};
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
@@ -50,31 +51,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 const ABANDON_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// A node's disk, clock, randomness, log levels and job monitor.
-#[derive(Clone)]
-pub struct Environment {
-    pub disk: Arc<dyn Disk>,
-    pub clock: Arc<dyn Clock>,
-    pub random: Arc<dyn Random>,
-    pub log_levels: Arc<dyn LogLevels>,
-    pub jobs: JobMonitor,
-}
-
-impl Environment {
-    /// Returns an environment with the real disk, clock and random number generator.
-    #[must_use]
-    pub fn real(log_levels: Arc<dyn LogLevels>) -> Self {
-        let clock = Arc::new(SystemClock::default());
-        Self {
-            disk: Arc::new(RealDisk),
-            jobs: JobMonitor::new(clock.clone()),
-            clock,
-            random: Arc::new(OsRandom),
-            log_levels,
-        }
-    }
-}
 
 /// Context passed to each component at startup.
 #[derive(Clone, Copy)]
@@ -153,12 +129,17 @@ impl Node {
         }
         let node_id = node_id(&config)?;
         require_controllers(&config)?;
-        let endpoints = Endpoints::from_config(&config)?;
-        let membership = Membership::from_config(&config, node_id, &endpoints)?;
-        let mut tiering = if membership.is_broker { Tiering::from_config(&config)? } else { None };
+        let network = environment.network.as_ref();
+        let endpoints = Endpoints::from_config(&config, network)?;
+        let membership = Membership::from_config(&config, node_id, &endpoints, network)?;
+        let mut tiering = if membership.is_broker {
+            Tiering::from_config(&config, &environment.open_store)?
+        } else {
+            None
+        };
         // Bind first, so that a port conflict is reported before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
-            bind(&config, &endpoints)?.into_iter().partition(|bound| bound.is_controller);
+            bind(&config, &endpoints, network)?.into_iter().partition(|bound| bound.is_controller);
         let http_bound = bind_http(&config).await?;
         let first = broker_bound.first().map(|bound| bound.endpoint.protocol);
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
@@ -188,7 +169,7 @@ impl Node {
         });
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);
-        let limits = NodeLimits::new(&config, node_id, &endpoints);
+        let limits = NodeLimits::new(node, &endpoints);
         let network_options = network_options(&config, node_id);
         let controller = (!controller_bound.is_empty()).then(|| {
             let bound = authentication.secure(controller_bound);
@@ -246,7 +227,7 @@ impl Node {
         let tables = TableReports::default();
         let table_progress = serving.map(|broker| {
             let quorum = Arc::clone(&metadata.quorum);
-            let store = bucket.as_ref().and_then(|bucket| bucket.table_store(&config));
+            let store = bucket.as_ref().and_then(|bucket| bucket.table_store(node));
             TableProgress::start(node, quorum, Arc::clone(&broker.replicas), store, tables.clone())
         });
         let health = NodeHealth {
@@ -332,16 +313,11 @@ impl Node {
         if let Some(bucket) = self.bucket {
             bucket.stop().await;
         }
-        let metadata = self.metadata;
-        let closing = tokio::task::spawn_blocking(move || {
-            metadata.stop();
-            if let Some(broker) = stopping {
-                broker.close();
-            }
-        });
-        if let Err(error) = closing.await {
-            tracing::error!(%error, "closing the logs panicked");
+        self.metadata.stop().await;
+        if let Some(logs) = stopping {
+            logs.close().await;
         }
+        drop(self.metadata);
         // The other controllers need responses from this controller until the very end.
         if let Some(controller) = self.controller {
             controller.stop().await;
@@ -359,15 +335,19 @@ async fn abort_startup(metadata: MetadataSource, controller: Option<RunningContr
     }
     // Without an active controller there is no handover to wait for.
     let is_active = metadata.quorum.state().borrow().controller.is_some();
-    let closing = tokio::task::spawn_blocking(move || metadata.stop());
     let wait_max = if is_active { CLOSE_TIMEOUT } else { ABANDON_TIMEOUT };
-    let _ = tokio::time::timeout(wait_max, closing).await;
+    let _ = tokio::time::timeout(wait_max, metadata.stop()).await;
+    drop(metadata);
     if let Some(controller) = controller {
         controller.stop().await;
     }
 }
 
-fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<BoundListener>, StartError> {
+fn bind(
+    config: &ServerConfig,
+    endpoints: &Endpoints,
+    network: &dyn HostNetwork,
+) -> Result<Vec<BoundListener>, StartError> {
     let options = SocketOptions {
         send_buffer_bytes: buffer_bytes(config, "socket.send.buffer.bytes"),
         receive_buffer_bytes: buffer_bytes(config, "socket.receive.buffer.bytes"),
@@ -381,7 +361,10 @@ fn bind(config: &ServerConfig, endpoints: &Endpoints) -> Result<Vec<BoundListene
     in_bind_order.sort_by_key(|(_, (endpoint, _))| endpoint.host == "0.0.0.0");
     let mut bound = BTreeMap::new();
     for (position, (endpoint, is_controller)) in in_bind_order {
-        bound.insert(position, BoundListener::bind(endpoint.clone(), is_controller, options)?);
+        bound.insert(
+            position,
+            BoundListener::bind(endpoint.clone(), is_controller, options, network)?,
+        );
     }
     Ok(bound.into_values().collect())
 }

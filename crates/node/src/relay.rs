@@ -3,11 +3,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use ottla_metadata::{MetadataDelta, MetadataImage};
-use parking_lot::{Condvar, Mutex};
-use tokio::sync::oneshot;
+use ottla_world::{Worker, worker};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
 
 use crate::error::StartError;
 use crate::metadata_log::Publish;
@@ -19,7 +19,7 @@ const QUEUED_MAX: usize = 1_000;
 #[derive(Default)]
 struct DeltaQueue {
     changes: Mutex<Changes>,
-    arrived: Condvar,
+    arrived: Notify,
 }
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ struct Changes {
 /// The sending side. Dropping it stops the thread.
 struct Relay {
     waiting: Arc<DeltaQueue>,
-    thread: Option<JoinHandle<()>>,
+    worker: Option<Worker>,
 }
 
 /// Wraps `publish` so that it runs on a separate thread. The returned receiver is notified when the
@@ -45,20 +45,20 @@ pub(crate) fn spawn_relay(
     let waiting = Arc::<DeltaQueue>::default();
     let (first, published) = oneshot::channel();
     let source = Arc::clone(&waiting);
-    let body = move || {
+    let body = async move {
         let mut first = Some(first);
-        while let Some((image, change)) = source.next() {
+        while let Some((image, change)) = source.next().await {
+            worker::yield_point().await;
             publish(&image, &change);
             if let Some(first) = first.take() {
                 let _ = first.send(());
             }
         }
     };
-    let thread =
-        std::thread::Builder::new().name("publisher".to_owned()).spawn(body).map_err(|error| {
-            StartError::new("cannot start the thread that publishes metadata", error)
-        })?;
-    let relay = Relay { waiting, thread: Some(thread) };
+    let worker = Worker::spawn("publisher", body).map_err(|error| {
+        StartError::new("cannot start the thread that publishes metadata", error)
+    })?;
+    let relay = Relay { waiting, worker: Some(worker) };
     let publish = move |image: &Arc<MetadataImage>, change: &MetadataDelta| {
         relay.waiting.add(image, change);
     };
@@ -69,8 +69,8 @@ impl Drop for Relay {
     fn drop(&mut self) {
         self.waiting.changes.lock().is_closed = true;
         self.waiting.arrived.notify_one();
-        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the thread that publishes metadata panicked");
+        if let Some(worker) = self.worker.take() {
+            worker.join();
         }
     }
 }
@@ -93,15 +93,19 @@ impl DeltaQueue {
     }
 
     /// Waits for the next change; `None` when there are no more.
-    fn next(&self) -> Option<(Arc<MetadataImage>, MetadataDelta)> {
-        let mut changes = self.changes.lock();
-        while !changes.is_closed {
-            if let Some(next) = changes.queue.pop_front() {
-                return Some(next);
+    async fn next(&self) -> Option<(Arc<MetadataImage>, MetadataDelta)> {
+        loop {
+            {
+                let mut changes = self.changes.lock();
+                if changes.is_closed {
+                    return None;
+                }
+                if let Some(next) = changes.queue.pop_front() {
+                    return Some(next);
+                }
             }
-            self.arrived.wait(&mut changes);
+            self.arrived.notified().await;
         }
-        None
     }
 }
 
@@ -133,7 +137,7 @@ mod tests {
         let mut count = 0;
         let mut last = Provenance::EMPTY;
         while count < 5 {
-            let (image, change) = waiting.next().expect("a change");
+            let (image, change) = worker::block_on(waiting.next()).expect("a change");
             assert_eq!(image.topics.iter().count(), created + change.changes().topics.len());
             created += change.changes().topics.len();
             last = image.provenance;

@@ -2,11 +2,9 @@
 //! controlled shutdown.
 
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_broker::{Broker, BrokerParts, ControllerChannel, Settings};
-use ottla_connection::Tcp;
 use ottla_coordinator_runtime::{
     CoordinatorLogConfig, GroupCoordinators, MarkerWriter, ShareCoordinators,
     TransactionCoordinators, TransactionParts,
@@ -24,7 +22,7 @@ use ottla_replicas::{
 };
 use ottla_wire::Uuid;
 use ottla_wire::messages::BrokerRegistrationRequest;
-use ottla_world::Clock;
+use ottla_world::{Clock, Worker, worker};
 
 use crate::authentication::NodeAuthentication;
 use crate::directories::DirectoryWatch;
@@ -105,7 +103,7 @@ pub(crate) struct RunningLogs {
     partitions: Arc<ReplicaManager>,
     registration: Arc<BrokerRegistration>,
     scheduler: Scheduler,
-    watch: JoinHandle<()>,
+    watch: Worker,
     clock: Arc<dyn Clock>,
 }
 
@@ -185,7 +183,7 @@ impl RunningBroker {
         let _ = broker.controller_jobs.set(Box::new(move || registered.controller_jobs()));
         if membership.may_have_peers {
             let config = FetcherConfig::from_config(&broker.values());
-            partitions.follow_leaders(config, inter_broker, Arc::new(Tcp));
+            partitions.follow_leaders(config, inter_broker, Arc::clone(&environment.network) as _);
         }
         let tiering = tiering
             .map(|tiering| tiering.start(&broker, environment, &metadata_directory, logs.epoch));
@@ -225,7 +223,9 @@ impl RunningBroker {
         }
         let unfenced = registration.wait_until_unfenced();
         log_while_waiting(|| "the controller to unfence this broker", unfenced).await?;
-        wait_for_quick_logs(&partitions).await;
+        // This is usually enough for the first clients to find their partitions online. Longer
+        // recoveries continue while the node serves the other partitions.
+        partitions.wait_for_quick_logs(QUICK_LOGS_TIMEOUT).await;
         authentication.apply(&image);
         let bound = authentication.secure(bound);
         let network = Network::for_broker(bound, &broker, &limits.broker, start.network_options);
@@ -259,7 +259,7 @@ impl RunningBroker {
         if !self.is_standalone {
             logs.partitions.catch_up_snapshots().await;
         }
-        let _ = tokio::task::spawn_blocking(move || heartbeats.stop()).await;
+        heartbeats.stop().await;
         if self.controlled_shutdown {
             let wait_max = if self.is_standalone { DRAIN_TIMEOUT } else { HANDOVER_TIMEOUT };
             let handed_over = logs.registration.shut_down(wait_max);
@@ -278,18 +278,20 @@ impl RunningBroker {
 }
 
 impl RunningLogs {
-    /// Stops background work on the logs, closes them, and writes the clean shutdown marker. Blocks
-    /// until done.
-    pub(crate) fn close(self) {
+    /// Stops background work on the logs, closes them, and writes the clean shutdown marker.
+    pub(crate) async fn close(self) {
         let Self { broker, partitions, registration, scheduler, watch, clock } = self;
-        scheduler.stop();
+        scheduler.stop().await;
         partitions.stop_directory_events();
-        if watch.join().is_err() {
-            tracing::error!("the thread that watches log directories panicked");
+        watch.finished().await;
+        let closing = worker::spawn_blocking(move || {
+            broker.cleaner.stop();
+            broker.copiers.stop();
+            partitions.shutdown(registration.epoch(), clock.now_ms());
+        });
+        if let Err(error) = closing.await {
+            tracing::error!(%error, "closing the logs panicked");
         }
-        broker.cleaner.stop();
-        broker.copiers.stop();
-        partitions.shutdown(registration.epoch(), clock.now_ms());
     }
 }
 
@@ -316,18 +318,6 @@ fn heartbeats(
 fn copier_threads(config: &ServerConfig) -> Option<usize> {
     let threads = config.number("num.replica.alter.log.dirs.threads")?;
     usize::try_from(threads).ok()
-}
-
-/// Waits briefly for the logs to open. This is usually enough for the first clients to find their
-/// partitions online. Longer recoveries continue while the node serves the other partitions.
-async fn wait_for_quick_logs(partitions: &Arc<ReplicaManager>) {
-    let partitions = Arc::clone(partitions);
-    let waiting = tokio::task::spawn_blocking(move || {
-        partitions.wait_for_quick_logs(QUICK_LOGS_TIMEOUT);
-    });
-    if let Err(error) = waiting.await {
-        tracing::error!(%error, "waiting for logs panicked");
-    }
 }
 
 /// Waits until every log is open.
@@ -392,6 +382,7 @@ fn build_broker(
         settings: Settings::new(values),
         clock: Arc::clone(&environment.clock),
         random: Arc::clone(&environment.random),
+        network: Arc::clone(&environment.network) as _,
         controller,
         replicas: Arc::clone(&partitions),
         groups,

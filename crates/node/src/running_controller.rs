@@ -39,7 +39,7 @@ impl RunningController {
     ) -> Self {
         let NodeContext { config, environment, node_id, .. } = source.node;
         let quorum = &metadata.quorum;
-        let liveness = Liveness::start(node_id, Arc::clone(quorum), config);
+        let liveness = Liveness::start(source.node, Arc::clone(quorum));
         let apis = Arc::new(ControllerApis {
             cluster_id: source.storage.cluster_id.clone(),
             node_id,

@@ -3,8 +3,6 @@
 //! followers are removed from the ISR.
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_broker::Broker;
@@ -12,7 +10,8 @@ use ottla_broker::metrics::history::SAMPLE_INTERVAL;
 use ottla_metadata::config::ServerConfig;
 use ottla_replicas::ReplicaManager;
 use ottla_time::MonotonicTime;
-use ottla_world::Clock;
+use ottla_world::{Clock, Worker, worker};
+use tokio::sync::oneshot;
 
 use crate::error::StartError;
 
@@ -41,8 +40,8 @@ enum TaskFunction {
 /// The running threads.
 #[derive(Debug)]
 pub struct Scheduler {
-    stop: Vec<Sender<()>>,
-    threads: Vec<JoinHandle<()>>,
+    stop: Vec<oneshot::Sender<()>>,
+    workers: Vec<Worker>,
 }
 
 impl Scheduler {
@@ -55,48 +54,50 @@ impl Scheduler {
         clock: Arc<dyn Clock>,
         config: &ServerConfig,
     ) -> Result<Self, StartError> {
-        let mut scheduler = Self { stop: Vec::new(), threads: Vec::new() };
+        let mut scheduler = Self { stop: Vec::new(), workers: Vec::new() };
         let (on_disks, in_memory) = tasks(&clock, config);
         for (name, tasks) in [("scheduler", on_disks), ("in-sync-sets", in_memory)] {
-            let (stop, stopped) = mpsc::channel();
+            let (stop, stopped) = oneshot::channel();
             let broker = Arc::clone(&broker);
             let clock = Arc::clone(&clock);
-            let thread = std::thread::Builder::new()
-                .name(name.to_owned())
-                .spawn(move || run(tasks, &broker, clock.as_ref(), &stopped))
+            let worker = Worker::spawn(name, run(tasks, broker, clock, stopped))
                 .map_err(|error| StartError::new("cannot start the scheduler thread", error))?;
             scheduler.stop.push(stop);
-            scheduler.threads.push(thread);
+            scheduler.workers.push(worker);
         }
         Ok(scheduler)
     }
 
     /// Stops the threads after their current tasks finish.
-    pub fn stop(self) {
+    pub async fn stop(self) {
         drop(self.stop);
-        for thread in self.threads {
-            if thread.join().is_err() {
-                tracing::error!("a scheduler thread panicked");
-            }
+        for worker in self.workers {
+            worker.finished().await;
         }
     }
 }
 
 /// Runs tasks when they are due, until `stopped` is closed.
-fn run(mut tasks: Vec<ScheduledTask>, broker: &Broker, clock: &dyn Clock, stopped: &Receiver<()>) {
+async fn run(
+    mut tasks: Vec<ScheduledTask>,
+    broker: Arc<Broker>,
+    clock: Arc<dyn Clock>,
+    mut stopped: oneshot::Receiver<()>,
+) {
     loop {
         let now = clock.monotonic_time();
         for task in tasks.iter_mut().filter(|task| task.due <= now) {
             match task.run {
                 TaskFunction::ReplicaManager(run) => run(&broker.replicas, clock.now_ms()),
-                TaskFunction::Broker(run) => run(broker, clock.now_ms()),
+                TaskFunction::Broker(run) => run(&broker, clock.now_ms()),
             }
             task.due = now.saturating_add(task.interval);
+            worker::yield_point().await;
         }
         let next = tasks.iter().map(|task| task.due).min().unwrap_or(now);
-        match stopped.recv_timeout(next.duration_since(clock.monotonic_time())) {
-            Err(RecvTimeoutError::Timeout) => {}
-            Ok(()) | Err(RecvTimeoutError::Disconnected) => return,
+        let wait_max = next.duration_since(clock.monotonic_time());
+        if worker::timeout(wait_max, &mut stopped).await.is_some() {
+            return;
         }
     }
 }

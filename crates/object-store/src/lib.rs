@@ -12,6 +12,7 @@
 //! - `s3`, `azure`, `gcs`: the cloud providers
 //! - `local_directory`: a local directory
 //! - `memory`: in-memory objects for simulations
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod azure;
 mod bucket;

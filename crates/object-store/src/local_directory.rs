@@ -50,7 +50,7 @@ async fn run_blocking<T: Send + 'static>(
     url: String,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, StoreError> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = ottla_world::worker::spawn_blocking(work).await;
     done.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| match error.kind() {
         ErrorKind::NotFound => StoreError::NotFound { url },
         ErrorKind::AlreadyExists => StoreError::AlreadyExists { url },

@@ -13,6 +13,7 @@
 //! - `transactions`, `transactional`: the transaction state machine and its requests; the public
 //!   transaction methods
 //! - `config`, `record`, `delivery`: settings, records and delivery futures
+#![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 #![warn(missing_docs)]
 

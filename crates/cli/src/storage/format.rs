@@ -1,12 +1,11 @@
 //! `storage format`: writes `meta.properties`, feature levels and voters into new directories.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use ottla_ids::NodeId;
 use ottla_java::order::sort_as_hash_map;
 use ottla_metadata::config::ServerConfig;
-use ottla_node::controller::bootstrap::{self, FIRST_SNAPSHOT, listener_name};
+use ottla_node::controller::bootstrap::{DirectoryFormat, listener_name};
 use ottla_node::{MetaProperties, node_id};
 use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
@@ -17,9 +16,6 @@ use ottla_world::{Clock as _, RealDisk, SystemClock};
 use super::directories::{directories, metadata_directory, random_id};
 use super::scram;
 use super::voters::Quorum;
-
-const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
-const METADATA_LOG: &str = "__cluster_metadata-0";
 
 /// Runs the subcommand.
 pub(super) fn format(arguments: &Arguments, config: &ServerConfig) -> Result<(), EarlyExit> {
@@ -124,41 +120,23 @@ impl Format {
             Some(voter) if is_metadata => voter.directory,
             _ => random_id(),
         };
-        let written = self.write_files(path, is_metadata).and_then(|()| {
-            let properties = MetaProperties {
-                cluster_id: Some(self.cluster_id.clone()),
-                node_id: Some(self.node_id),
-                directory_id: Some(directory_id.to_string()),
-            };
-            Ok(properties.write(&RealDisk, path)?)
-        });
-        written.map_err(|error| {
+        let format = DirectoryFormat {
+            cluster_id: &self.cluster_id,
+            node_id: self.node_id,
+            directory_id,
+            levels: &self.levels.recorded(),
+            credentials: &self.credentials,
+            kraft_version: self.levels.kraft_version,
+            voters: if is_metadata { self.quorum.voters() } else { &[] },
+            listener: &self.listener,
+            now_ms: SystemClock::default().now_ms(),
+        };
+        format.write(&RealDisk, path).map_err(|error| {
             EarlyExit::error(format!(
                 "Error while writing meta.properties file {}: {error}",
                 path.display()
             ))
         })
-    }
-
-    fn write_files(
-        &self,
-        path: &Path,
-        is_metadata: bool,
-    ) -> Result<(), Box<dyn std::error::Error>> {
-        let now_ms = SystemClock::default().now_ms();
-        std::fs::create_dir_all(path)?;
-        let levels = self.levels.recorded();
-        let records = bootstrap::bootstrap_checkpoint(levels, &self.credentials, now_ms)?;
-        store(&path.join(BOOTSTRAP_FILE), &records)?;
-        let voters = self.quorum.voters();
-        if is_metadata && !voters.is_empty() {
-            let log = path.join(METADATA_LOG);
-            std::fs::create_dir_all(&log)?;
-            let bytes =
-                bootstrap::voters(self.levels.kraft_version, voters, &self.listener, now_ms)?;
-            store(&log.join(FIRST_SNAPSHOT), &bytes)?;
-        }
-        Ok(())
     }
 
     /// Formats the bootstrap records as Java prints them.
@@ -177,10 +155,4 @@ impl Format {
             self.levels.metadata_version.0
         )
     }
-}
-
-fn store(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let mut file = std::fs::File::create(path)?;
-    file.write_all(bytes)?;
-    file.sync_all()
 }

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use ottla_java::date_pattern;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
-use ottla_node::{Restore, RestoreReport, store_settings};
+use ottla_node::{Environment, FixedLogLevels, Restore, RestoreReport, store_settings};
 use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
-use ottla_world::{OsRandom, RealDisk, SystemClock};
 
 use crate::start::{self, Options};
 
@@ -21,8 +20,8 @@ const NAMES_MAX: usize = 50;
 pub(super) fn restore(arguments: &Arguments) -> Result<(), EarlyExit> {
     let (options, config) = node(arguments)?;
     let is_dry_run = arguments.has("dry-run");
-    let clock = Arc::new(SystemClock::default());
-    let mut restore = Restore::new(&config, Arc::new(RealDisk), clock, Arc::new(OsRandom));
+    let environment = Environment::real(Arc::new(FixedLogLevels));
+    let mut restore = Restore::new(&config, &environment);
     restore.is_dry_run = is_dry_run;
     restore.skips_damaged = arguments.has("skip-damaged");
     restore.is_forced = arguments.has("force");

@@ -1,8 +1,8 @@
 //! Request targets and bootstrap addresses.
 
-use std::net::ToSocketAddrs;
 use std::sync::Arc;
 
+use super::pool::Pool;
 use crate::config::{AddressLookup, ClientConfig, ConfigError};
 use crate::error::Error;
 use crate::topic_partition::TopicPartition;
@@ -43,24 +43,24 @@ pub(super) fn check_bootstrap(servers: &[String]) -> Result<(), Error> {
 
 /// Returns the bootstrap addresses as `host:port`, resolving host names if `client.dns.lookup`
 /// requires it.
-pub(super) async fn bootstrap_addresses(config: &ClientConfig) -> Result<Vec<String>, Error> {
+pub(super) async fn bootstrap_addresses(
+    config: &ClientConfig,
+    pool: &Pool,
+) -> Result<Vec<String>, Error> {
     let servers = config.bootstrap().iter().filter_map(|server| host_and_port(server));
     let plain: Vec<String> = servers.map(|(host, port)| format!("{host}:{port}")).collect();
     if config.address_lookup == AddressLookup::AllIps {
         return Ok(plain);
     }
-    let addresses = plain.join(", ");
-    let resolved = tokio::task::spawn_blocking(move || {
-        let mut all = Vec::new();
-        for address in plain {
-            all.extend(address.to_socket_addrs()?.map(|found| found.to_string()));
-        }
-        Ok(all)
-    });
-    resolved
-        .await
-        .map_err(|_| Error::Closed)?
-        .map_err(|source: std::io::Error| Error::Resolve { addresses, source: Arc::new(source) })
+    let mut resolved = Vec::new();
+    for address in &plain {
+        let found = pool.resolve(address).await.map_err(|source| Error::Resolve {
+            addresses: plain.join(", "),
+            source: Arc::new(source),
+        })?;
+        resolved.extend(found);
+    }
+    Ok(resolved)
 }
 
 /// Splits `[PROTOCOL://]host:port`. IPv6 addresses must be in brackets.

@@ -1,5 +1,6 @@
 //! JWT assertions for the OAuth token endpoint, either read from a file or signed with a private
 //! key.
+#![expect(clippy::disallowed_types, reason = "OAuth is not simulated")]
 
 use std::fs;
 

@@ -1,5 +1,6 @@
 //! Fetches and caches OAuth access tokens. A token is refreshed after most of its lifetime. If the
 //! refresh fails, the old token is used until it expires.
+#![expect(clippy::disallowed_types, reason = "OAuth is not simulated")]
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! OAUTHBEARER token sources. A token is supplied by the caller, read from a file, generated
 //! unsigned, or fetched from a token endpoint.
+#![expect(clippy::disallowed_types, reason = "OAuth is not simulated")]
 
 use std::sync::Arc;
 

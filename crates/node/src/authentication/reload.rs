@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ottla_metadata::config::BrokerValues;
 use ottla_supervision::{JobKind, JobMonitor};
+use ottla_world::worker::spawn_blocking;
 use tokio::sync::Notify;
 
 use super::credentials::PeerStores;
@@ -65,7 +66,7 @@ pub(crate) fn spawn_reload_task(
             let values = Arc::clone(&values);
             // Loading a store reads from disk, and deriving a key from its password is
             // CPU-intensive.
-            let reloading = tokio::task::spawn_blocking(move || users.reload_if_changed(&values()));
+            let reloading = spawn_blocking(move || users.reload_if_changed(&values()));
             // Joining fails only while the runtime shuts down.
             let Ok(errors) = reloading.await else { return };
             job.finish_round(errors);

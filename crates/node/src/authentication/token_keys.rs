@@ -18,6 +18,7 @@ use ottla_time::ExponentialBackoff;
 use ottla_tls::ClientTls;
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
+use ottla_world::worker::spawn_blocking;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
@@ -223,7 +224,7 @@ impl KeySource {
                 let path = path.clone();
                 let disk = Arc::clone(disk);
                 let reading = move || read_file(disk.as_ref(), &path, FILE_BYTES_MAX);
-                let read = tokio::task::spawn_blocking(reading).await;
+                let read = spawn_blocking(reading).await;
                 let bytes = read.map_err(|error| error.to_string())?;
                 String::from_utf8(bytes.map_err(|error| error.to_string())?)
                     .map_err(|_| "the file is not valid UTF-8".to_owned())?

@@ -12,10 +12,11 @@ use ottla_controller::{Controller, Request, Response, Settings};
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance};
 use ottla_raft::{AppendPosition, LogPosition};
-use ottla_state_machine::{Answer, Runner, Step, Token};
+use ottla_state_machine::{Answer, Machine as _, Runner, Step, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{BeginTransactionRecord, MetadataRecord};
+use ottla_world::worker::simulation;
 use tokio::sync::oneshot;
 
 use crate::metadata_log::log::encode_batch;
@@ -244,6 +245,11 @@ impl ActiveController {
     fn apply_step(&mut self, step: Step<Controller>, now: Now) -> Result<(), LogError> {
         let Step { records, replies } = step;
         if !records.is_empty() {
+            if simulation::is_active()
+                && let Err(violation) = self.runner.machine().check_consistency()
+            {
+                panic!("the controller is inconsistent: {violation}");
+            }
             let level = self.runner.machine().image().metadata_version();
             let level = level.unwrap_or(MetadataVersion::LATEST);
             let position = LogPosition { epoch: self.epoch, offset: self.end };

@@ -54,13 +54,11 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::path::Path;
     use std::sync::Arc;
     use std::time::Duration;
 
     use ottla_broker::Requester;
-    use ottla_broker::log_levels::LogLevels;
     use ottla_ids::NodeId;
     use ottla_metadata::config::ServerConfig;
     use ottla_metadata::config::properties::parse;
@@ -80,11 +78,12 @@ mod tests {
 
     use super::*;
     use crate::controller::bootstrap::{self, FIRST_SNAPSHOT};
+    use crate::environment::Environment;
+    use crate::environment::FixedLogLevels;
     use crate::fatal_error::NodeStopper;
     use crate::membership::Membership;
     use crate::metadata_log::DIRECTORY as METADATA_LOG;
     use crate::metadata_source::MetadataSource;
-    use crate::node::Environment;
     use crate::storage::Storage;
 
     const PROPERTIES: &[u8] =
@@ -92,20 +91,6 @@ mod tests {
     const CHECKPOINT: &[u8] = include_bytes!(
         "../../../../tests/golden/metadata/kafka-4.4.0-formatted/00000000000000000000-0000000000.checkpoint"
     );
-
-    struct NoLevels;
-
-    impl LogLevels for NoLevels {
-        fn all(&self) -> BTreeMap<String, String> {
-            BTreeMap::new()
-        }
-
-        fn exists(&self, _target: &str) -> bool {
-            false
-        }
-
-        fn set(&self, _target: &str, _level: Option<&str>) {}
-    }
 
     /// Returns an environment with a formatted `/data` directory.
     fn formatted(checkpoint: &[u8]) -> Environment {
@@ -120,7 +105,7 @@ mod tests {
             jobs: ottla_supervision::JobMonitor::new(clock.clone()),
             clock,
             random: Arc::new(SeededRandom::new(1)),
-            log_levels: Arc::new(NoLevels),
+            ..Environment::real(Arc::new(FixedLogLevels))
         }
     }
 
@@ -153,7 +138,7 @@ mod tests {
     /// Starts and stops the controller.
     async fn run(environment: &Environment) -> Result<Arc<MetadataImage>, StartError> {
         let (source, image) = start(environment).await?;
-        source.stop();
+        source.stop().await;
         Ok(image)
     }
 
@@ -213,7 +198,7 @@ mod tests {
         for _ in 0..100 {
             send(&controller, DescribeQuorumRequest::default(), 2).await;
         }
-        controller.stop();
+        controller.stop().await;
         assert_eq!(*fenced.lock(), [false]);
     }
 

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_broker::{ControllerChannel, Requester};
 use ottla_ids::{BrokerEpoch, NodeId};
@@ -18,8 +16,10 @@ use ottla_wire::messages::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
     BrokerRegistrationRequest, RequestBody, ResponseBody,
 };
+use ottla_world::{Worker, worker};
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 
@@ -352,8 +352,8 @@ impl BrokerRegistration {
 /// Sends heartbeats until stopped. It uses a dedicated thread so that a runtime busy with requests
 /// cannot get the broker fenced.
 pub struct Heartbeats {
-    stop: Sender<()>,
-    thread: JoinHandle<()>,
+    stop: oneshot::Sender<()>,
+    worker: Worker,
 }
 
 impl Heartbeats {
@@ -365,12 +365,11 @@ impl Heartbeats {
         registration: Arc<BrokerRegistration>,
         interval: Duration,
     ) -> Result<Self, StartError> {
-        let runtime = Handle::current();
-        let (stop, stopped) = mpsc::channel();
-        let body = move || {
+        let (stop, mut stopped) = oneshot::channel();
+        let body = async move {
             let mut is_failing = false;
-            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
-                let outcome = runtime.block_on(registration.heartbeat(false)).map(drop);
+            while worker::timeout(interval, &mut stopped).await.is_none() {
+                let outcome = registration.heartbeat(false).await.map(drop);
                 let was_failing = std::mem::replace(&mut is_failing, outcome.is_err());
                 match outcome {
                     Err(ErrorCode::StaleBrokerEpoch) if !was_failing => tracing::error!(
@@ -388,19 +387,15 @@ impl Heartbeats {
                 }
             }
         };
-        let thread = std::thread::Builder::new()
-            .name("heartbeats".to_owned())
-            .spawn(body)
+        let worker = Worker::spawn("heartbeats", body)
             .map_err(|error| StartError::new("cannot start the heartbeat thread", error))?;
-        Ok(Self { stop, thread })
+        Ok(Self { stop, worker })
     }
 
-    /// Stops the thread, blocking until its last heartbeat completes.
-    pub fn stop(self) {
+    /// Stops the thread after its last heartbeat completes.
+    pub async fn stop(self) {
         drop(self.stop);
-        if self.thread.join().is_err() {
-            tracing::error!("the heartbeat thread panicked");
-        }
+        self.worker.finished().await;
     }
 }
 

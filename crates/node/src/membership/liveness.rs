@@ -22,14 +22,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connection::Network;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
-use ottla_metadata::config::ServerConfig;
 use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::listeners::{Probe, connection_to, passes_probe, wait_for_close};
+use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum backoff between probes of a broker whose connection has closed. Its
@@ -58,6 +59,7 @@ const HEARTBEAT_VERSION: i16 = 1;
 pub(crate) struct Liveness {
     node_id: NodeId,
     quorum: Arc<QuorumHandle>,
+    network: Arc<dyn Network>,
     /// True if silent brokers are probed, which is the case unless `broker.session.timeout.ms` is
     /// set.
     probes_enabled: bool,
@@ -121,10 +123,15 @@ impl Contact {
 impl Liveness {
     /// Monitors the brokers whenever this node is the active controller, until the quorum thread
     /// exits.
-    pub fn start(node_id: NodeId, quorum: Arc<QuorumHandle>, config: &ServerConfig) -> Arc<Self> {
-        let probes_enabled = !config.is_configured("broker.session.timeout.ms");
-        let liveness =
-            Arc::new(Self { node_id, quorum, probes_enabled, contacts: Mutex::default() });
+    pub fn start(node: NodeContext<'_>, quorum: Arc<QuorumHandle>) -> Arc<Self> {
+        let probes_enabled = !node.config.is_configured("broker.session.timeout.ms");
+        let liveness = Arc::new(Self {
+            node_id: node.node_id,
+            quorum,
+            network: Arc::clone(&node.environment.network) as _,
+            probes_enabled,
+            contacts: Mutex::default(),
+        });
         tokio::spawn(Arc::clone(&liveness).follow_controllers());
         liveness
     }
@@ -190,7 +197,9 @@ impl Liveness {
         // network, in which case it can rely only on the broker's session.
         let is_reachable = image.broker(self.node_id).is_some()
             || match image.broker(broker) {
-                Some(known) => passes_probe(known, Probe::Response(RESPONSE_TIMEOUT)).await,
+                Some(known) => {
+                    passes_probe(&*self.network, known, Probe::Response(RESPONSE_TIMEOUT)).await
+                }
                 None => false,
             };
         while is_reachable && self.is_active() {
@@ -289,7 +298,7 @@ impl Liveness {
         if self.fence_unless(broker, Some(probe)).await {
             return;
         }
-        if let Some(connection) = connection_to(known).await {
+        if let Some(connection) = connection_to(&*self.network, known).await {
             let mut ending = pin!(wait_for_close(connection));
             while timeout(SILENCE_MIN, &mut ending).await.is_err() {
                 if !self.is_active() || self.contact(broker, link).is_none() {
@@ -308,7 +317,7 @@ impl Liveness {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker).filter(|known| !known.fenced) else { return true };
         if let Some(probe) = probe
-            && passes_probe(known, probe).await
+            && passes_probe(&*self.network, known, probe).await
         {
             return false;
         }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use ottla_replicas::ReplicaManager;
+use ottla_world::worker::spawn_blocking;
 use tokio::task::JoinHandle;
 
 /// Handle to the task, which is aborted on drop.
@@ -20,8 +21,7 @@ impl LogStarts {
                 partitions.log_start_raised().await;
                 let partitions = Arc::clone(&partitions);
                 // Deletions that arrive in the meantime share the next checkpoint.
-                let written =
-                    tokio::task::spawn_blocking(move || partitions.checkpoint_log_starts()).await;
+                let written = spawn_blocking(move || partitions.checkpoint_log_starts()).await;
                 if let Err(error) = written {
                     tracing::error!(%error, "checkpointing log start offsets panicked");
                 }

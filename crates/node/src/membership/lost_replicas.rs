@@ -1,11 +1,12 @@
 //! Reports replicas whose logs are missing, before this broker becomes eligible for leadership.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
 use ottla_replicas::ReplicaManager;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
+use tokio::time::Instant;
 
 use super::broker_registration::{BrokerRegistration, is_transient};
 use crate::error::StartError;

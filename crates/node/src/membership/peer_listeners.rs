@@ -6,10 +6,11 @@
 //! would go down with it, and the sessions would never expire.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
+use tokio::time::Instant;
 
 use super::admission::check_listeners;
 use crate::error::StartError;

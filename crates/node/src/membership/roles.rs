@@ -1,13 +1,11 @@
 //! A node's roles and its relationship to the other configured nodes.
 
-use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
-
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 
 use crate::authentication::protocol::ProtocolMap;
 use crate::error::StartError;
-use crate::network::{Endpoint, Endpoints};
+use crate::network::{Endpoint, Endpoints, HostNetwork};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -55,6 +53,7 @@ impl Membership {
         config: &ServerConfig,
         node_id: NodeId,
         endpoints: &Endpoints,
+        network: &dyn HostNetwork,
     ) -> Result<Self, StartError> {
         let is_broker = has_role(config, "broker");
         if !has_role(config, "controller") {
@@ -73,7 +72,7 @@ impl Membership {
         let is_standalone = match voters.as_slice() {
             // Without a controller listener, a single bootstrap server can only be this node.
             [] if !has_listener => servers.len() <= 1,
-            [] => servers.iter().all(|server| is_own(server, &endpoints.controller)),
+            [] => servers.iter().all(|server| is_own(server, &endpoints.controller, network)),
             voters => voters.iter().all(|voter| voter.starts_with(&own)),
         };
         if !is_standalone && !has_listener {
@@ -100,26 +99,21 @@ impl Membership {
 }
 
 /// Returns true if `host:port` is one of this node's listeners.
-fn is_own(server: &str, listeners: &[Endpoint]) -> bool {
+fn is_own(server: &str, listeners: &[Endpoint], network: &dyn HostNetwork) -> bool {
     let Some((host, port)) = server.trim().rsplit_once(':') else { return false };
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let mut same_port = listeners.iter().filter(|listener| listener.port.to_string() == port);
     same_port.any(|listener| {
-        listener.host.eq_ignore_ascii_case(host) || is_same_host(host, &listener.host)
+        listener.host.eq_ignore_ascii_case(host) || is_same_host(host, &listener.host, network)
     })
 }
 
 /// Returns true if `name` resolves to the address that a listener binds.
-fn is_same_host(name: &str, bound: &str) -> bool {
-    let addresses = |host: &str| -> Vec<IpAddr> {
-        let found = (host, 0).to_socket_addrs();
-        found.map(|all| all.map(|address| address.ip()).collect()).unwrap_or_default()
-    };
-    let named = addresses(name);
+fn is_same_host(name: &str, bound: &str, network: &dyn HostNetwork) -> bool {
+    let named = network.addresses_of(name);
     match bound {
-        // Only a local address can be bound.
-        "" | "0.0.0.0" | "::" => named.iter().any(|address| UdpSocket::bind((*address, 0)).is_ok()),
-        bound => addresses(bound).iter().any(|address| named.contains(address)),
+        "" | "0.0.0.0" | "::" => named.iter().any(|address| network.is_local(*address)),
+        bound => network.addresses_of(bound).iter().any(|address| named.contains(address)),
     }
 }
 
@@ -149,13 +143,14 @@ pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartErro
 
 #[cfg(test)]
 mod tests {
+    use ottla_connection::Tcp;
     use ottla_metadata::config::properties::parse;
 
     use super::*;
 
     fn membership(lines: &str) -> Result<Membership, StartError> {
         let (config, _) = ServerConfig::new(parse(lines)).expect("valid values");
-        Membership::from_config(&config, NodeId(1), &Endpoints::from_config(&config)?)
+        Membership::from_config(&config, NodeId(1), &Endpoints::from_config(&config, &Tcp)?, &Tcp)
     }
 
     #[test]

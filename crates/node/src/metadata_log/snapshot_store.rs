@@ -7,14 +7,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::MonotonicMillis;
-use ottla_world::Disk;
+use ottla_world::{Disk, Worker};
 
 use super::feature_check::{first_unsupported, levels_of};
 use super::log::LogError;
@@ -90,7 +89,7 @@ pub(super) struct SnapshotStore {
     bytes_since: u64,
     last_ms: MonotonicMillis,
     cleaned_ms: MonotonicMillis,
-    writing: Option<JoinHandle<WriteResult>>,
+    writing: Option<Worker<WriteResult>>,
     job: Job,
 }
 
@@ -261,15 +260,15 @@ impl SnapshotStore {
         let directory = self.directory.clone();
         let image = image.clone();
         let quorum = quorum(id);
-        let write = move || {
+        let write = async move {
             let bytes = snapshot_file::write(disk.as_ref(), &directory, &image, &quorum)?;
             tracing::info!(snapshot = %id, bytes, "metadata snapshot written");
             let timestamp_ms = image.provenance.timestamp_ms;
             Ok((id, SnapshotSummary { bytes, timestamp_ms }))
         };
-        match std::thread::Builder::new().name("snapshot".to_owned()).spawn(write) {
-            Ok(thread) => {
-                self.writing = Some(thread);
+        match Worker::spawn("snapshot", write) {
+            Ok(worker) => {
+                self.writing = Some(worker);
                 if cfg!(test) {
                     // The simulated clock in tests does not account for other threads.
                     self.finish();
@@ -284,25 +283,25 @@ impl SnapshotStore {
 
     /// Registers the new snapshot if the writer thread has finished.
     pub(super) fn collect(&mut self) {
-        if self.writing.as_ref().is_some_and(JoinHandle::is_finished) {
+        if self.writing.as_ref().is_some_and(Worker::is_finished) {
             self.finish();
         }
     }
 
     /// Waits for any snapshot write in progress.
     pub(super) fn finish(&mut self) {
-        let Some(thread) = self.writing.take() else { return };
-        match thread.join() {
-            Ok(Ok((id, retained))) => {
+        let Some(worker) = self.writing.take() else { return };
+        let Some(written) = worker.join() else { return };
+        match written {
+            Ok((id, retained)) => {
                 self.retained.insert(id, retained);
                 self.job.succeeded(WRITING);
             }
             // The records are still in the log, and the next snapshot may succeed.
-            Ok(Err(error)) => {
+            Err(error) => {
                 tracing::error!(%error, "cannot write a metadata snapshot");
                 self.job.failed(WRITING, error);
             }
-            Err(_) => tracing::error!("the thread that writes metadata snapshots panicked"),
         }
     }
 

@@ -20,7 +20,6 @@ use ottla_broker::{Broker, Completion, Connection};
 use ottla_security::sasl::Claim;
 use ottla_time::MonotonicTime;
 use ottla_wire::ApiKey;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -31,6 +30,7 @@ use super::read_buffer::{READ_BYTES, ReadBuffer, ReadEvent, poll_once};
 use super::response_times::ResponseTimes;
 use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
+use super::socket::Socket;
 use super::write_buffer::WriteBuffer;
 
 /// Responses are written once they reach this size, even while more requests wait to be handled.
@@ -105,7 +105,7 @@ impl From<io::Error> for Disconnect {
 
 /// Serves a plaintext connection until it closes.
 pub(super) async fn serve(
-    mut stream: TcpStream,
+    mut stream: Socket,
     broker: Arc<Broker>,
     connection: Arc<Connection>,
     limits: ConnectionLimits,
@@ -126,7 +126,7 @@ pub(super) async fn serve_secured(
     let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
 
     match channel {
-        Channel::Tcp(mut stream) => {
+        Channel::Plain(mut stream) => {
             let (reader, writer) = stream.split();
             ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, sasl)
                 .serve()

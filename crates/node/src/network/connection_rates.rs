@@ -3,7 +3,7 @@
 //! When no limit is set, the check costs one relaxed atomic load per connection.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_metadata::MetadataImage;
@@ -13,6 +13,7 @@ use ottla_security::quota::{self, Decision, Windows};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::host::HostNetwork;
 use super::limits::ListenerNames;
 
 /// Can be set for the node or for an individual listener.
@@ -142,7 +143,7 @@ impl ConnectionRates {
     }
 
     /// Applies the per-IP quotas. Resolves any new hostnames, which may block.
-    pub fn publish(&self, image: &MetadataImage) {
+    pub fn publish(&self, image: &MetadataImage, network: &dyn HostNetwork) {
         let mut known = std::mem::take(&mut self.state.lock().hosts);
         let mut default = None;
         let mut limits = Vec::new();
@@ -151,7 +152,7 @@ impl ConnectionRates {
             let Some(limit) = values.get(CONNECTION_CREATION_RATE).copied() else { continue };
             match entity.get(IP) {
                 Some(Some(host)) => {
-                    let addresses = known.remove(host).unwrap_or_else(|| resolve(host));
+                    let addresses = known.remove(host).unwrap_or_else(|| resolve(host, network));
                     limits.extend(addresses.iter().map(|address| (*address, limit)));
                     hosts.insert(host.clone(), addresses);
                 }
@@ -172,12 +173,12 @@ impl ConnectionRates {
     }
 }
 
-fn resolve(host: &str) -> Vec<IpAddr> {
+fn resolve(host: &str, network: &dyn HostNetwork) -> Vec<IpAddr> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return vec![address];
     }
-    match (host, 0).to_socket_addrs() {
-        Ok(found) => found.map(|address| address.ip()).collect(),
+    match network.lookup(host, 0) {
+        Ok(found) => found.iter().map(SocketAddr::ip).collect(),
         Err(error) => {
             tracing::warn!(host, %error, "ignoring the quota for a host that cannot be resolved");
             Vec::new()
@@ -190,6 +191,7 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::sync::Arc;
 
+    use ottla_connection::Tcp;
     use ottla_ids::NodeId;
     use ottla_wire::messages::client_quota_record::EntityData;
     use ottla_wire::messages::{ClientQuotaRecord, MetadataRecord};
@@ -237,7 +239,7 @@ mod tests {
                 ..ClientQuotaRecord::default()
             };
             image.apply(&MetadataRecord::ClientQuota(record)).expect("the record applies cleanly");
-            rates.publish(&image);
+            rates.publish(&image, &Tcp);
         };
         set(None, 1.0, false);
         set(Some("127.0.0.2"), 2.0, false);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_broker::{Broker, Connection};
-use tokio::net::TcpStream;
 
 use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
 use super::halves::{Incoming, Outgoing, write_all};
@@ -13,6 +12,7 @@ use super::listener::Service;
 use super::read_buffer::ReadBuffer;
 use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
+use super::socket::Socket;
 use crate::controller::apis::ControllerApis;
 
 impl Service for Arc<ControllerApis> {
@@ -22,12 +22,12 @@ impl Service for Arc<ControllerApis> {
 
     async fn serve(
         self,
-        stream: TcpStream,
+        stream: Socket,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
     ) -> CloseReason {
         let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
-        let channel = Channel::Tcp(stream);
+        let channel = Channel::Plain(stream);
         self.serve_secured(
             AuthenticatedConnection { channel, read_buffer, connection, sasl: None },
             limits,
@@ -44,7 +44,7 @@ impl Service for Arc<ControllerApis> {
         let id = connection.id;
         let serving = ControllerConnection { apis: &self, connection, limits, read_buffer, sasl };
         let end = match channel {
-            Channel::Tcp(mut stream) => serving.run(stream.split()).await,
+            Channel::Plain(mut stream) => serving.run(stream.split()).await,
             Channel::Tls(mut stream) => serving.run(stream.split()).await,
         };
         self.liveness.connection_closed(id);

@@ -5,7 +5,7 @@ use std::fmt;
 
 use ottla_metadata::config::ServerConfig;
 
-use super::host_name::canonical_host_name;
+use super::host::HostNetwork;
 use crate::authentication::SecurityProtocol;
 use crate::authentication::protocol::ProtocolMap;
 use crate::error::StartError;
@@ -55,7 +55,10 @@ impl Endpoints {
     ///
     /// # Errors
     /// An entry is malformed or inconsistent. The hint suggests a fix.
-    pub fn from_config(config: &ServerConfig) -> Result<Self, StartError> {
+    pub fn from_config(
+        config: &ServerConfig,
+        network: &dyn HostNetwork,
+    ) -> Result<Self, StartError> {
         let protocols = ProtocolMap::new(config)?;
         let all = parse_all(config, "listeners", &protocols)?;
         let controller_names: Vec<String> =
@@ -63,7 +66,8 @@ impl Endpoints {
         check_unique(&all, "listeners")?;
         let is_controller = |endpoint: &Endpoint| controller_names.contains(&endpoint.name);
         let (controller, broker): (Vec<_>, Vec<_>) = all.into_iter().partition(is_controller);
-        let advertised_controller = advertised_controller(config, &controller, &protocols)?;
+        let mut advertised_controller = advertised_controller(config, &controller, &protocols)?;
+        fill_in_hostname(&mut advertised_controller, network);
         if !has_role(config, "broker") {
             if controller.is_empty() {
                 return Err(StartError::config("listeners", "has no listener for the controller")
@@ -85,7 +89,8 @@ impl Endpoints {
             return Err(StartError::config("listeners", "has no listener for the broker")
                 .hint("add one, for example PLAINTEXT://:9092"));
         }
-        let advertised = advertised(config, &broker, &controller_names, &protocols)?;
+        let mut advertised = advertised(config, &broker, &controller_names, &protocols)?;
+        fill_in_hostname(&mut advertised, network);
         let inter_broker = inter_broker(config, &advertised)?;
         Ok(Self { broker, controller, advertised, advertised_controller, inter_broker })
     }
@@ -116,7 +121,6 @@ fn advertised(
     if configured.is_empty() {
         configured = broker.to_vec();
     }
-    fill_in_hostname(&mut configured);
     Ok(configured)
 }
 
@@ -131,18 +135,16 @@ fn advertised_controller(
         let named = configured.iter().find(|endpoint| endpoint.name == listener.name);
         named.unwrap_or(listener).clone()
     };
-    let mut advertised: Vec<Endpoint> = controller.iter().map(advertised).collect();
-    fill_in_hostname(&mut advertised);
-    Ok(advertised)
+    Ok(controller.iter().map(advertised).collect())
 }
 
 /// Fills in this machine's hostname for endpoints without a host, as Kafka does. The lookup can be
 /// slow, so it runs at most once and only when needed.
-fn fill_in_hostname(endpoints: &mut [Endpoint]) {
+fn fill_in_hostname(endpoints: &mut [Endpoint], network: &dyn HostNetwork) {
     let mut own_name = None;
     for endpoint in endpoints {
         if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
-            endpoint.host = own_name.get_or_insert_with(canonical_host_name).clone();
+            endpoint.host = own_name.get_or_insert_with(|| network.host_name()).clone();
         }
     }
 }
@@ -228,13 +230,14 @@ fn upper(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ottla_connection::Tcp;
     use ottla_metadata::config::properties;
 
     use super::*;
 
     fn endpoints(file: &str) -> Result<Endpoints, StartError> {
         let (config, _) = ServerConfig::new(properties::parse(file)).expect("valid values");
-        Endpoints::from_config(&config)
+        Endpoints::from_config(&config, &Tcp)
     }
 
     #[test]
@@ -280,7 +283,7 @@ mod tests {
             "listeners=PLAINTEXT://h:1\nadvertised.listeners=PLAINTEXT://:9092",
         ] {
             let advertised = endpoints(file).expect("valid").advertised;
-            let expected = format!("PLAINTEXT://{}:9092", canonical_host_name());
+            let expected = format!("PLAINTEXT://{}:9092", Tcp.host_name());
             assert_eq!(advertised[0].to_string(), expected, "{file}");
         }
     }

@@ -4,20 +4,10 @@
 //! Kubernetes pod this yields the fully qualified name that other pods can resolve, whereas the
 //! hostname is only its first label.
 
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 
 /// Returns the canonical hostname, or `localhost` if the hostname does not resolve.
-pub(super) fn canonical_host_name() -> String {
-    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    canonical(&name, addresses_of, |address| dns_lookup::lookup_addr(&address).ok())
-}
-
-fn addresses_of(name: &str) -> Vec<IpAddr> {
-    let found = (name, 0).to_socket_addrs();
-    found.map(|all| all.map(|address| address.ip()).collect()).unwrap_or_default()
-}
-
-fn canonical(
+pub(super) fn canonical(
     host_name: &str,
     addresses_of: impl Fn(&str) -> Vec<IpAddr>,
     name_of: impl Fn(IpAddr) -> Option<String>,

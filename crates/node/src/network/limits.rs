@@ -5,7 +5,7 @@
 //! separately.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_metadata::config::{BrokerValues, ListenerValues};
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::connection_rates::ConnectionRates;
+use super::host::HostNetwork;
 
 /// Can be set for the node or for an individual listener.
 const COUNT: &str = "max.connections";
@@ -42,6 +43,7 @@ pub struct Limits {
     /// Notified when a connection ends or a limit changes.
     changed: Notify,
     rates: ConnectionRates,
+    network: Arc<dyn HostNetwork>,
 }
 
 #[derive(Debug)]
@@ -96,17 +98,21 @@ pub struct ConnectionPermit {
 impl Limits {
     /// Creates the limits for the given listeners.
     #[must_use]
-    pub(crate) fn new(values: &BrokerValues, names: ListenerNames) -> Arc<Self> {
+    pub(crate) fn new(
+        values: &BrokerValues,
+        names: ListenerNames,
+        network: Arc<dyn HostNetwork>,
+    ) -> Arc<Self> {
         let settings = CountSettings::new(values, &names);
         let state = State {
-            overrides: parse_overrides(&settings.overrides),
+            overrides: parse_overrides(&settings.overrides, network.as_ref()),
             settings,
             total: 0,
             by_listener: vec![0; names.all.len()],
             by_address: HashMap::new(),
         };
         let rates = ConnectionRates::new(values, &names);
-        Arc::new(Self { names, state: Mutex::new(state), changed: Notify::new(), rates })
+        Arc::new(Self { names, state: Mutex::new(state), changed: Notify::new(), rates, network })
     }
 
     /// Returns the connection creation rate limits.
@@ -126,7 +132,7 @@ impl Limits {
             self.rates.configure(values, &self.names);
         }
         if delta.changes().client_quotas {
-            self.rates.publish(image);
+            self.rates.publish(image, self.network.as_ref());
         }
     }
 
@@ -134,7 +140,8 @@ impl Limits {
         let settings = CountSettings::new(values, &self.names);
         // Resolve hostnames outside the lock, and only if the overrides changed.
         let has_overrides = self.state.lock().settings.overrides != settings.overrides;
-        let overrides = has_overrides.then(|| parse_overrides(&settings.overrides));
+        let overrides =
+            has_overrides.then(|| parse_overrides(&settings.overrides, self.network.as_ref()));
         let mut state = self.state.lock();
         state.settings = settings;
         if let Some(overrides) = overrides {
@@ -218,14 +225,14 @@ impl Drop for ConnectionPermit {
     }
 }
 
-fn parse_overrides(text: &str) -> HashMap<IpAddr, usize> {
+fn parse_overrides(text: &str, network: &dyn HostNetwork) -> HashMap<IpAddr, usize> {
     let mut overrides = HashMap::new();
     for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         let Some((host, count)) = item.rsplit_once(':') else { continue };
         let Ok(count) = count.trim().parse::<usize>() else { continue };
         let host = host.trim_matches(['[', ']']);
-        if let Ok(addresses) = (host, 0).to_socket_addrs() {
-            overrides.extend(addresses.map(|address| (address.ip().to_canonical(), count)));
+        for address in network.addresses_of(host) {
+            overrides.insert(address.to_canonical(), count);
         }
     }
     overrides
@@ -237,6 +244,7 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Waker};
 
+    use ottla_connection::Tcp;
     use ottla_ids::NodeId;
 
     use super::*;
@@ -251,7 +259,11 @@ mod tests {
 
     fn limits(pairs: &[(&str, &str)], listeners: &[&str]) -> Arc<Limits> {
         let all = listeners.iter().map(|name| (*name).to_owned()).collect();
-        Limits::new(&values(pairs), ListenerNames::new(all, listeners.first().copied()))
+        Limits::new(
+            &values(pairs),
+            ListenerNames::new(all, listeners.first().copied()),
+            Arc::new(Tcp),
+        )
     }
 
     fn has_room(limits: &Limits, listener: &str) -> bool {

@@ -5,8 +5,7 @@
 //! briefly and then resumes.
 
 use std::future::Future;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
-use std::os::fd::AsRawFd;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,8 +19,6 @@ use ottla_security::quota::Decision;
 use ottla_security::sasl::Claim;
 use ottla_supervision::panics::Scope;
 use ottla_wire::ApiKey;
-use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -29,8 +26,10 @@ use tokio::time::Instant;
 use super::connection::{self, CloseReason, ConnectionLimits};
 use super::endpoint::Endpoint;
 use super::handshake_slots::HandshakeSlots;
+use super::host::{HostNetwork, SocketOptions};
 use super::limits::Limits;
 use super::secured::{self, AuthenticatedConnection};
+use super::socket::{Listener, Socket};
 use crate::authentication::{AuthOutcome, ListenerAuthentication, SecurityProtocol};
 use crate::controller::apis::{ControllerApis, call_broker};
 use crate::error::{LIST_SOCKETS, StartError};
@@ -41,16 +40,6 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// Backoff after `accept` fails, for example because no file descriptor is free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Configured socket buffer sizes and listen backlog.
-#[derive(Clone, Copy, Debug)]
-pub struct SocketOptions {
-    /// `None` lets the operating system auto-tune the size.
-    pub send_buffer_bytes: Option<usize>,
-    /// `None` lets the operating system auto-tune the size.
-    pub receive_buffer_bytes: Option<usize>,
-    pub backlog: i32,
-}
-
 /// A bound listener that is not accepting connections yet.
 #[derive(Debug)]
 pub struct BoundListener {
@@ -59,7 +48,7 @@ pub struct BoundListener {
     pub is_controller: bool,
     /// The actual port, even if port 0 was configured.
     pub port: u16,
-    listener: TcpListener,
+    listener: Listener,
 }
 
 impl BoundListener {
@@ -71,24 +60,21 @@ impl BoundListener {
         endpoint: Endpoint,
         is_controller: bool,
         options: SocketOptions,
+        network: &dyn HostNetwork,
     ) -> Result<Self, StartError> {
         let failed = |error: &dyn std::fmt::Display| {
             StartError::new(format!("cannot listen on {endpoint}"), error)
         };
-        let address = resolve(&endpoint).map_err(|error| {
+        let address = resolve(&endpoint, network).map_err(|error| {
             failed(&error).hint(
                 "specify a host name or address of this machine, or leave the host empty for all \
                  interfaces",
             )
         })?;
-        let bound = listen(address, options).and_then(|socket| {
-            let listener = TcpListener::from_std(socket.into())?;
-            let port = listener.local_addr()?.port();
-            Ok((listener, port))
-        });
-        let (listener, port) =
-            bound.map_err(|error| failed(&error).hint(bind_hint(&endpoint, &error)))?;
-        Ok(Self { endpoint, is_controller, port, listener })
+        let listener = network
+            .listen(address, options)
+            .map_err(|error| failed(&error).hint(bind_hint(&endpoint, &error)))?;
+        Ok(Self { endpoint, is_controller, port: listener.port, listener })
     }
 }
 
@@ -112,48 +98,14 @@ fn bind_hint(endpoint: &Endpoint, error: &std::io::Error) -> String {
     format!("{cause} choose another port with --override listeners={name}://{host}:PORT")
 }
 
-fn resolve(endpoint: &Endpoint) -> std::io::Result<SocketAddr> {
+fn resolve(endpoint: &Endpoint, network: &dyn HostNetwork) -> std::io::Result<SocketAddr> {
     if endpoint.host.is_empty() {
         return Ok(SocketAddr::from((Ipv6Addr::UNSPECIFIED, endpoint.port)));
     }
-    let mut all: Vec<_> = (endpoint.host.as_str(), endpoint.port).to_socket_addrs()?.collect();
+    let mut all = network.lookup(&endpoint.host, endpoint.port)?;
     // IPv4 first: most clients resolve `localhost` to 127.0.0.1.
     all.sort_by_key(SocketAddr::is_ipv6);
     all.into_iter().next().ok_or_else(|| std::io::Error::other("the name has no address"))
-}
-
-/// Opens a listening socket. As in Java, both `0.0.0.0` and `::` accept IPv4 and IPv6 connections.
-fn listen(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> {
-    if !address.ip().is_unspecified() {
-        return open(address, options);
-    }
-    open(SocketAddr::from((Ipv6Addr::UNSPECIFIED, address.port())), options).or_else(|error| {
-        if address.is_ipv6() && error.kind() == std::io::ErrorKind::AddrInUse {
-            return Err(error);
-        }
-        // The machine has no IPv6, or the port is already bound on an IPv6 address.
-        open(SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port())), options)
-    })
-}
-
-fn open(address: SocketAddr, options: SocketOptions) -> std::io::Result<Socket> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    if address.is_ipv6() {
-        socket.set_only_v6(false)?;
-    }
-    socket.set_reuse_address(true)?;
-    // Accepted sockets inherit these options. Keepalive, as in Kafka, ends connections whose peer has vanished.
-    socket.set_keepalive(true)?;
-    if let Some(bytes) = options.receive_buffer_bytes {
-        socket.set_recv_buffer_size(bytes)?;
-    }
-    if let Some(bytes) = options.send_buffer_bytes {
-        socket.set_send_buffer_size(bytes)?;
-    }
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    socket.listen(options.backlog)?;
-    Ok(socket)
 }
 
 /// Serves a listener's connections.
@@ -164,7 +116,7 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
     /// Serves a plaintext connection until it closes.
     fn serve(
         self,
-        stream: TcpStream,
+        stream: Socket,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
     ) -> impl Future<Output = CloseReason> + Send;
@@ -195,7 +147,7 @@ impl Service for Arc<Broker> {
 
     async fn serve(
         self,
-        stream: TcpStream,
+        stream: Socket,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
     ) -> CloseReason {
@@ -341,7 +293,7 @@ async fn accept<S: Service>(
     limits: Arc<Limits>,
     connection_limits: ConnectionLimits,
 ) {
-    let BoundListener { endpoint, is_controller, listener, .. } = bound;
+    let BoundListener { endpoint, is_controller, mut listener, .. } = bound;
     let mut stopping = connection_limits.stopping.clone();
     let mut connections = JoinSet::new();
     let mut warnings = AcceptWarnings::default();
@@ -350,7 +302,7 @@ async fn accept<S: Service>(
             biased;
             _ = stopping.wait_for(|stopping| *stopping) => break,
             Some(_) = connections.join_next() => continue,
-            next = accept_within_limits(&listener, &endpoint.name, &limits) => next,
+            next = accept_within_limits(&mut listener, &endpoint.name, &limits) => next,
         };
         let (stream, peer) = match next {
             Ok(next) => next,
@@ -360,8 +312,7 @@ async fn accept<S: Service>(
                 continue;
             }
         };
-        let descriptor = u64::try_from(stream.as_raw_fd());
-        if descriptor.is_ok_and(|number| number >= connection_limits.first_reserved) {
+        if stream.descriptor().is_some_and(|number| number >= connection_limits.first_reserved) {
             warnings.warn(&endpoint, &"the last file descriptors are reserved for the logs");
             continue;
         }
@@ -390,7 +341,6 @@ async fn accept<S: Service>(
             );
             continue;
         };
-        let _ = stream.set_nodelay(true);
         let connection = Arc::new(Connection {
             id: NEXT_CONNECTION.fetch_add(1, Ordering::Relaxed),
             peer: address,
@@ -456,7 +406,7 @@ impl ListenerSecurity {
     async fn serve(
         &self,
         service: impl Service,
-        stream: TcpStream,
+        stream: Socket,
         connection: Arc<Connection>,
         limits: ConnectionLimits,
     ) {
@@ -541,10 +491,10 @@ impl AcceptWarnings {
 
 /// Waits until `max.connections` allows another connection, then accepts it.
 async fn accept_within_limits(
-    listener: &TcpListener,
+    listener: &mut Listener,
     name: &str,
     limits: &Limits,
-) -> std::io::Result<(TcpStream, SocketAddr)> {
+) -> std::io::Result<(Socket, SocketAddr)> {
     limits.wait_for_capacity(name).await;
     listener.accept().await
 }
@@ -552,51 +502,4 @@ async fn accept_within_limits(
 /// Converts an IPv4-mapped IPv6 address to IPv4.
 fn canonical(address: IpAddr) -> IpAddr {
     address.to_canonical()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn wildcard_address_accepts_every_family_that_the_machine_has() {
-        let options =
-            SocketOptions { send_buffer_bytes: None, receive_buffer_bytes: None, backlog: 2 };
-        let listener =
-            listen(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), options).expect("a port");
-        let port = listener.local_addr().expect("bound").as_socket().expect("an address").port();
-        let has_ipv6 = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
-        assert!(std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok());
-        assert_eq!(std::net::TcpStream::connect((Ipv6Addr::LOCALHOST, port)).is_ok(), has_ipv6);
-    }
-
-    #[test]
-    fn accepted_sockets_have_keepalive() {
-        let options =
-            SocketOptions { send_buffer_bytes: None, receive_buffer_bytes: None, backlog: 1 };
-        let listener = open(SocketAddr::from(([127, 0, 0, 1], 0)), options).expect("a port");
-        listener.set_nonblocking(false).expect("a socket");
-        let address = listener.local_addr().expect("bound").as_socket().expect("an address");
-        let _client = std::net::TcpStream::connect(address).expect("a connection");
-        let (accepted, _) = listener.accept().expect("a connection");
-        assert!(accepted.keepalive().expect("a readable socket option"));
-    }
-
-    #[test]
-    fn buffers_have_the_configured_or_default_size() {
-        let address = SocketAddr::from(([127, 0, 0, 1], 0));
-        let sizes = |send_buffer_bytes, receive_buffer_bytes| {
-            let options = SocketOptions { send_buffer_bytes, receive_buffer_bytes, backlog: 1 };
-            let socket = open(address, options).expect("a port");
-            let sizes = (socket.send_buffer_size(), socket.recv_buffer_size());
-            (sizes.0.expect("a size"), sizes.1.expect("a size"))
-        };
-        let untouched =
-            Socket::new(Domain::IPV4, Type::STREAM, Some(Protocol::TCP)).expect("should succeed");
-        let system = (untouched.send_buffer_size(), untouched.recv_buffer_size());
-        assert_eq!(sizes(None, None), (system.0.expect("a size"), system.1.expect("a size")));
-        // Linux doubles the requested size to account for its overhead.
-        let factor = if cfg!(target_os = "linux") { 2 } else { 1 };
-        assert_eq!(sizes(Some(10_240), Some(20_480)), (10_240 * factor, 20_480 * factor));
-    }
 }

@@ -2,6 +2,8 @@
 //!
 //! # Layout
 //! - [`endpoint`]: the configured listeners
+//! - `host`, `tcp`: the interface to the host's network, and its real implementation
+//! - `socket`, `simulated`: listening and accepted sockets, over TCP or in a simulation
 //! - `host_name`: the default advertised hostname
 //! - `listener`: binds listeners and accepts connections
 //! - [`limits`]: connection count limits
@@ -27,6 +29,7 @@ mod descriptors;
 pub mod endpoint;
 mod halves;
 mod handshake_slots;
+mod host;
 mod host_name;
 pub mod limits;
 mod listener;
@@ -36,13 +39,19 @@ mod read_buffer;
 mod response_times;
 mod sasl;
 mod secured;
+mod simulated;
+mod socket;
+mod tcp;
 mod tls_stream;
 mod transfer;
 mod write_buffer;
 
 pub(crate) use descriptors::for_logs as descriptors_for_logs;
 pub use endpoint::{Endpoint, Endpoints};
+pub use host::{HostNetwork, SocketOptions};
 pub use limits::Limits;
 pub(crate) use listener::SecuredListeners;
-pub use listener::{BoundListener, Network, NetworkOptions, SocketOptions};
+pub use listener::{BoundListener, Network, NetworkOptions};
 pub(crate) use node_limits::NodeLimits;
+pub use simulated::SimulatedConnection;
+pub use socket::Listener;

@@ -13,6 +13,7 @@ use super::connection_rates::ThrottleTimes;
 use super::endpoint::{Endpoint, Endpoints};
 use super::limits::{Limits, ListenerNames};
 use crate::metadata_log::Publish;
+use crate::node::NodeContext;
 
 /// The limits for all of a node's listeners.
 #[derive(Clone, Debug)]
@@ -23,7 +24,8 @@ pub(crate) struct NodeLimits {
 
 impl NodeLimits {
     /// Creates the limits from the static configuration, which applies until metadata is loaded.
-    pub fn new(config: &ServerConfig, node_id: NodeId, endpoints: &Endpoints) -> Self {
+    pub fn new(node: NodeContext<'_>, endpoints: &Endpoints) -> Self {
+        let NodeContext { config, environment, node_id, .. } = node;
         let file = Arc::new(config.values().clone());
         let values = BrokerValues::new(file, node_id, &MetadataImage::empty());
         let names = |endpoints: &[Endpoint]| {
@@ -33,8 +35,8 @@ impl NodeLimits {
             ListenerNames::new(names(&endpoints.broker), Some(&endpoints.inter_broker));
         let controller_names = ListenerNames::new(names(&endpoints.controller), None);
         Self {
-            broker: Limits::new(&values, broker_names),
-            controller: Limits::new(&values, controller_names),
+            broker: Limits::new(&values, broker_names, Arc::clone(&environment.network)),
+            controller: Limits::new(&values, controller_names, Arc::clone(&environment.network)),
         }
     }
 

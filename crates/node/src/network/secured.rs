@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use ottla_broker::Connection;
 use ottla_tls::TlsFailure;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
@@ -15,6 +14,7 @@ use super::handshake_slots::{HandshakeSlot, HandshakeSlots};
 use super::listener::Service;
 use super::read_buffer::ReadBuffer;
 use super::sasl::SaslAuthenticator;
+use super::socket::Socket;
 use super::tls_stream::TlsStream;
 use crate::authentication::{AuthOutcome, ListenerAuthentication};
 
@@ -23,7 +23,7 @@ const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection's stream, with or without TLS.
 pub(super) enum Channel {
-    Tcp(TcpStream),
+    Plain(Socket),
     Tls(Box<TlsStream>),
 }
 
@@ -39,7 +39,7 @@ pub(super) struct AuthenticatedConnection {
 /// Authenticates a connection and serves it until it closes.
 pub(super) async fn serve<S: Service>(
     service: S,
-    stream: TcpStream,
+    stream: Socket,
     connection: Arc<Connection>,
     security: Arc<ListenerAuthentication>,
     slots: Arc<HandshakeSlots>,
@@ -78,15 +78,18 @@ pub(super) async fn serve<S: Service>(
 
 async fn open(
     service: &impl Service,
-    mut stream: TcpStream,
+    stream: Socket,
     mut connection: Arc<Connection>,
     security: &ListenerAuthentication,
     limits: &ConnectionLimits,
     slot: &HandshakeSlot<'_>,
 ) -> Result<AuthenticatedConnection, Disconnect> {
     let mut channel = match &security.tls {
-        None => Channel::Tcp(stream),
+        None => Channel::Plain(stream),
         Some(tls) => {
+            let Socket::Tcp(mut stream) = stream else {
+                return Err(io::Error::other("a simulated network does not support TLS").into());
+            };
             let (session, arrived) = tls.open(&mut stream).await.map_err(handshake_failed)?;
             slot.record_activity();
             if security.sasl.is_none() {
@@ -103,7 +106,7 @@ async fn open(
     if let Some(listener) = &security.sasl {
         let mut authenticator = Box::new(SaslAuthenticator::new(Arc::clone(listener), connection));
         match &mut channel {
-            Channel::Tcp(stream) => {
+            Channel::Plain(stream) => {
                 let (mut reader, writer) = stream.split();
                 authenticator
                     .authenticate(

@@ -81,6 +81,7 @@ fn copy_chunk(stream: &TcpStream, file: &dyn File, position: u64, len: usize) ->
 }
 
 /// Runs work that may block on disk I/O without stalling this thread's other tasks.
+#[expect(clippy::disallowed_methods, reason = "a simulation uses single-threaded runtimes")]
 pub(super) fn run_blocking<Outcome>(work: impl FnOnce() -> Outcome) -> Outcome {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use arc_swap::ArcSwap;
 use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
@@ -13,7 +12,7 @@ use ottla_raft::SERVED_APIS;
 use ottla_security::Principal;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{RequestBody, ResponseBody};
-use ottla_world::Random;
+use ottla_world::{Random, Worker};
 use tokio::sync::{oneshot, watch};
 
 use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest};
@@ -30,7 +29,7 @@ pub struct QuorumHandle {
     pub(super) listener: String,
     pub(super) random: Arc<dyn Random>,
     pub(super) mutation_quotas: ControllerMutationQuotas,
-    pub(super) thread: parking_lot::Mutex<Option<JoinHandle<()>>>,
+    pub(super) worker: parking_lot::Mutex<Option<Worker>>,
 }
 
 impl QuorumHandle {
@@ -114,14 +113,12 @@ impl QuorumHandle {
         response.into_body().ok_or(ErrorCode::UnsupportedVersion)
     }
 
-    /// Resigns if this node is the quorum leader, stops the thread, and closes the log. Blocks
-    /// until done.
-    pub fn stop(&self) {
+    /// Resigns if this node is the quorum leader, stops the thread, and closes the log.
+    pub async fn stop(&self) {
         self.inbox.stop();
-        if let Some(thread) = self.thread.lock().take()
-            && thread.join().is_err()
-        {
-            tracing::error!("the quorum's thread panicked");
+        let worker = self.worker.lock().take();
+        if let Some(worker) = worker {
+            worker.finished().await;
         }
     }
 }

@@ -11,8 +11,9 @@ use ottla_controller::{Request, RequestBody as ControllerCall};
 use ottla_raft::SendError;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{RequestBody, ResponseBody};
-use parking_lot::{Condvar, Mutex};
-use tokio::sync::oneshot;
+use ottla_world::worker;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
 
 use crate::controller::active::Responder;
 use crate::metadata_log::Publish;
@@ -52,7 +53,7 @@ pub(super) struct ControllerRequest {
 #[derive(Default)]
 pub(super) struct Inbox {
     queues: Mutex<Queues>,
-    arrived: Condvar,
+    arrived: Notify,
 }
 
 #[derive(Default)]
@@ -129,17 +130,28 @@ impl Inbox {
     }
 
     /// Waits up to `wait_max` for something to arrive, and returns all messages.
-    pub fn wait(&self, wait_max: Duration) -> Wakeup {
-        let mut queues = self.queues.lock();
-        let is_idle = |queues: &Queues| {
-            queues.messages.is_empty()
-                && queues.heartbeats.is_empty()
-                && queues.requests.is_empty()
-                && !queues.is_stop_requested
+    pub async fn wait(&self, wait_max: Duration) -> Wakeup {
+        let arrival = async {
+            // A notification can be left over from an item that was already taken.
+            while self.is_idle() {
+                self.arrived.notified().await;
+            }
         };
-        if is_idle(&queues) && !wait_max.is_zero() {
-            self.arrived.wait_for(&mut queues, wait_max);
-        }
+        worker::timeout(wait_max, arrival).await;
+        self.take()
+    }
+
+    fn is_idle(&self) -> bool {
+        let queues = self.queues.lock();
+        queues.messages.is_empty()
+            && queues.heartbeats.is_empty()
+            && queues.requests.is_empty()
+            && !queues.is_stop_requested
+    }
+
+    /// Returns all messages without waiting.
+    pub fn take(&self) -> Wakeup {
+        let mut queues = self.queues.lock();
         Wakeup {
             messages: std::mem::take(&mut queues.messages),
             is_stop_requested: std::mem::take(&mut queues.is_stop_requested),
@@ -178,7 +190,7 @@ mod tests {
         let failed =
             Message::Response { correlation: 1, outcome: Err(SendError::ConnectionRefused) };
         inbox.send(failed).expect("messages have their own queue limit");
-        let wakeup = inbox.wait(Duration::from_secs(60));
+        let wakeup = worker::block_on(inbox.wait(Duration::from_secs(60)));
         assert_eq!((wakeup.messages.len(), wakeup.is_stop_requested), (1, false));
         assert!(inbox.next_request().is_some());
         inbox.close();
@@ -211,7 +223,7 @@ mod tests {
     fn request_to_stop_ends_one_wait() {
         let inbox = Inbox::default();
         inbox.stop();
-        assert!(inbox.wait(Duration::from_secs(60)).is_stop_requested);
-        assert!(!inbox.wait(Duration::from_millis(1)).is_stop_requested);
+        assert!(worker::block_on(inbox.wait(Duration::from_secs(60))).is_stop_requested);
+        assert!(!worker::block_on(inbox.wait(Duration::from_millis(1))).is_stop_requested);
     }
 }

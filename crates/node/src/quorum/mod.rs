@@ -40,5 +40,6 @@ pub mod state;
 
 pub use handle::QuorumHandle;
 pub use replica::ReplicaParts;
+pub(crate) use requests::host_and_port;
 pub use start::start;
 pub use state::{ControllerAddress, QuorumState};

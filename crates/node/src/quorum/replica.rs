@@ -27,7 +27,7 @@ use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::codec::Records;
 use ottla_wire::messages::ResponseBody;
-use ottla_world::{Clock, Disk, Random, SteadyClock};
+use ottla_world::{Clock, Disk, Random, SteadyClock, worker};
 use tokio::sync::{oneshot, watch};
 
 use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest, Wakeup};
@@ -228,6 +228,7 @@ impl Replica {
             let voters = self.other_controllers().into();
             self.channels.state.send_modify(|state| state.recorded_voters = voters);
         }
+        self.share_quorum_state();
         self.execute_effects(first.effects)?;
         self.process_requests()
     }
@@ -236,12 +237,12 @@ impl Replica {
     ///
     /// # Errors
     /// The log failed.
-    pub fn run(&mut self) -> Result<(), LogError> {
+    pub async fn run(&mut self) -> Result<(), LogError> {
         let mut started_ms = self.now().monotonic_ms;
         while !self.has_stopped() {
             let wait_max = self.sleep_duration();
             let iteration_ms = self.now().monotonic_ms.millis_since(started_ms);
-            let wakeup = self.channels.inbox.wait(wait_max);
+            let wakeup = self.channels.inbox.wait(wait_max).await;
             let now = self.now();
             let slept_ms = now.monotonic_ms.millis_since(started_ms) - iteration_ms;
             let late_ms = slept_ms - i64::try_from(wait_max.as_millis()).unwrap_or(i64::MAX);
@@ -252,6 +253,7 @@ impl Replica {
             }
             started_ms = now.monotonic_ms;
             self.run_once(wakeup)?;
+            worker::yield_point().await;
         }
         Ok(())
     }
@@ -423,11 +425,17 @@ impl Replica {
 
     fn step(&mut self, event: Event) -> Result<(), LogError> {
         let effects = self.quorum.step(event, self.parts.monotonic.now());
+        self.share_quorum_state();
+        self.execute_effects(effects)
+    }
+
+    fn share_quorum_state(&self) {
         let has_lost_majority = self.quorum.has_lost_majority();
         self.channels.state.send_if_modified(|state| {
+            state.voters.clear();
+            state.voters.extend(self.quorum.log().voters().iter().map(|voter| voter.key.id));
             std::mem::replace(&mut state.has_lost_majority, has_lost_majority) != has_lost_majority
         });
-        self.execute_effects(effects)
     }
 
     fn execute_effects(&mut self, effects: Vec<Effect>) -> Result<(), LogError> {

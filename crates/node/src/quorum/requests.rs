@@ -42,7 +42,7 @@ pub(super) struct QuorumRequests {
 }
 
 /// Formats an address as `host:port`.
-pub(super) fn host_and_port(address: &Address) -> String {
+pub(crate) fn host_and_port(address: &Address) -> String {
     let Address { host, port } = address;
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -12,6 +12,7 @@ use ottla_connection::{Network, Security};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
+use ottla_world::Worker;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -69,20 +70,18 @@ pub fn start(
         listener: parts.quorum.listener.clone(),
         random: Arc::clone(&parts.random),
         mutation_quotas: ControllerMutationQuotas::new(&parts.config, parts.monotonic.clone()),
-        thread: parking_lot::Mutex::default(),
+        worker: parking_lot::Mutex::default(),
     };
-    let body = move || {
+    let body = async move {
         let inbox = Arc::clone(&channels.inbox);
         let _closing = CloseOnDrop(&inbox);
-        if let Err(error) = run(replica, &parts, &channels) {
+        if let Err(error) = run(replica, &parts, &channels).await {
             failed(error);
         }
     };
-    let thread = std::thread::Builder::new()
-        .name("metadata".to_owned())
-        .spawn(body)
+    let worker = Worker::spawn("metadata", body)
         .map_err(|error| StartError::new("cannot start the metadata thread", error))?;
-    *handle.thread.lock() = Some(thread);
+    *handle.worker.lock() = Some(worker);
     Ok(handle)
 }
 
@@ -96,13 +95,13 @@ impl Drop for CloseOnDrop<'_> {
 }
 
 /// Runs a replica until the process stops, reopening it whenever its log cannot be written.
-fn run(
+async fn run(
     mut replica: Replica,
     parts: &Arc<ReplicaParts>,
     channels: &QuorumChannels,
 ) -> Result<(), LogError> {
     loop {
-        match replica.run() {
+        match replica.run().await {
             Ok(()) => return replica.close(),
             Err(error @ LogError::Write(_)) => {
                 tracing::error!(
@@ -116,7 +115,7 @@ fn run(
                 return Err(error);
             }
         }
-        match reopen(replica.hand_over(), parts, channels)? {
+        match reopen(replica.hand_over(), parts, channels).await? {
             Some(opened) => replica = opened,
             None => return Ok(()),
         }
@@ -129,13 +128,13 @@ fn run(
 ///
 /// # Errors
 /// The log can be opened but is corrupt.
-fn reopen(
+async fn reopen(
     mut handover: Handover,
     parts: &Arc<ReplicaParts>,
     channels: &QuorumChannels,
 ) -> Result<Option<Replica>, LogError> {
     loop {
-        if !reject_requests(&mut handover, parts, channels) {
+        if !reject_requests(&mut handover, parts, channels).await {
             return Ok(None);
         }
         let opened = match parts.open_log() {
@@ -160,7 +159,7 @@ fn reopen(
 }
 
 /// Rejects requests for `REOPEN_BACKOFF`. Returns false if the process shuts down first.
-fn reject_requests(
+async fn reject_requests(
     handover: &mut Handover,
     parts: &ReplicaParts,
     channels: &QuorumChannels,
@@ -180,7 +179,7 @@ fn reject_requests(
             assume_active(handover.others.front().cloned());
             guess_due = now + CONTROLLER_GUESS_TIME;
         }
-        let wakeup = inbox.wait(due.min(guess_due).duration_since(now));
+        let wakeup = inbox.wait(due.min(guess_due).duration_since(now)).await;
         if wakeup.is_stop_requested {
             return false;
         }

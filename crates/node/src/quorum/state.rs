@@ -18,6 +18,8 @@ pub struct ControllerAddress {
 /// The view of the quorum.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumState {
+    /// The latest voter set in this node's log. Changes do not notify receivers.
+    pub voters: Vec<NodeId>,
     /// The active controller, once known. A local controller may still be writing its activation
     /// records.
     pub controller: Option<ControllerAddress>,

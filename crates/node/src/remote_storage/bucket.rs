@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_object_store::ObjectStore;
 
@@ -35,11 +34,12 @@ impl Bucket {
         stopper: &NodeStopper,
     ) -> Result<Option<Self>, StartError> {
         let stores_logs = node.config.flag(SYSTEM_ENABLE);
+        let open = || segment_store(node.config, &node.environment.open_store);
         let store = if stores_logs {
-            segment_store(node.config)?
+            open()?
         } else {
             // The table server reports invalid settings itself, and the node can run without it.
-            node.config.text(STORE_URL).and_then(|_| segment_store(node.config).ok()?)
+            node.config.text(STORE_URL).and_then(|_| open().ok()?)
         };
         let Some(store) = store else { return Ok(None) };
         let quorum = &metadata.quorum;
@@ -65,9 +65,10 @@ impl Bucket {
 
     /// Returns the object store for Iceberg tables, whose keys do not use the segments' name
     /// prefix.
-    pub(crate) fn table_store(&self, config: &ServerConfig) -> Option<Arc<dyn ObjectStore>> {
+    pub(crate) fn table_store(&self, node: NodeContext<'_>) -> Option<Arc<dyn ObjectStore>> {
         // This bucket was already opened with the same settings.
-        Some(self.guard(store_settings(config).ok()??.open().ok()?))
+        let settings = store_settings(node.config).ok()??;
+        Some(self.guard((node.environment.open_store)(&settings).ok()?))
     }
 
     /// Wraps another object store in the same bucket, so that its requests fail unless the bucket

@@ -11,6 +11,7 @@ use ottla_object_store::{
 
 use super::plugin::PluginSettings;
 use super::prefixed::PrefixedStore;
+use crate::environment::StoreOpener;
 use crate::error::StartError;
 
 const OWN_ENDPOINT: &str = "ottla.remote.storage.endpoint";
@@ -46,9 +47,10 @@ pub fn store_settings(config: &ServerConfig) -> Result<Option<StoreSettings>, St
 /// Opens the object store for tiered segments.
 pub(super) fn segment_store(
     config: &ServerConfig,
+    open_store: &StoreOpener,
 ) -> Result<Option<Arc<dyn ObjectStore>>, StartError> {
     let Some(settings) = store_settings(config)? else { return Ok(None) };
-    let store = settings.open().map_err(unusable)?;
+    let store = open_store(&settings).map_err(unusable)?;
     Ok(Some(match name_prefix(config) {
         "" => store,
         prefix => Arc::new(PrefixedStore { store, prefix: prefix.to_owned() }),

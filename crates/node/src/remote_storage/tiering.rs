@@ -17,8 +17,8 @@ use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
 use super::plugin::PluginSettings;
 use super::store::{ignored_settings, segment_store};
+use crate::environment::{Environment, StoreOpener};
 use crate::error::StartError;
-use crate::node::Environment;
 
 const METADATA_MANAGER: &str = "remote.log.metadata.manager.class.name";
 const PARTITIONS: &str = "remote.log.metadata.topic.num.partitions";
@@ -50,12 +50,15 @@ impl Tiering {
     ///
     /// # Errors
     /// The configuration is invalid or has no object storage URL.
-    pub(crate) fn from_config(config: &ServerConfig) -> Result<Option<Self>, StartError> {
+    pub(crate) fn from_config(
+        config: &ServerConfig,
+        open_store: &StoreOpener,
+    ) -> Result<Option<Self>, StartError> {
         warn_about_ignored_settings(config);
         if !config.flag(SYSTEM_ENABLE) {
             return Ok(None);
         }
-        let Some(store) = segment_store(config)? else {
+        let Some(store) = segment_store(config, open_store)? else {
             let hint = format!("set {STORE_URL} to {URL_FORMS}");
             return Err(config_error(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set"))
                 .hint(hint));
@@ -182,6 +185,7 @@ fn warn_about_ignored_settings(config: &ServerConfig) {
 #[cfg(test)]
 mod tests {
     use ottla_metadata::config::properties::parse;
+    use ottla_object_store::StoreSettings;
 
     use super::*;
 
@@ -200,7 +204,8 @@ mod tests {
         ] {
             let file = format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///store\n{line}");
             let (config, _) = ServerConfig::new(parse(&file)).expect("valid");
-            match (Tiering::from_config(&config).err(), expected) {
+            let open_store: StoreOpener = Arc::new(StoreSettings::open);
+            match (Tiering::from_config(&config, &open_store).err(), expected) {
                 (None, None) => {}
                 (Some(error), Some(words)) => {
                     assert!(error.detail.contains(words), "{line}: {error}")

@@ -70,7 +70,7 @@ impl CredentialProvider for Profile {
             // A tool may be rewriting the file. Keep the previous key until the file contains a
             // complete one.
             if let Ok(Ok(Some(renewed))) =
-                tokio::task::spawn_blocking(move || read(&path, &name)).await
+                ottla_world::worker::spawn_blocking(move || read(&path, &name)).await
             {
                 cached.credential = Arc::new(renewed);
             }

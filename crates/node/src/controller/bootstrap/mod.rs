@@ -5,10 +5,13 @@
 //! - `read`: reads the bootstrap records
 //! - `encode`: encodes both files
 //! - `format`: writes the files when the node formats a directory itself
+//! - `directory`: formats a directory for `ottla storage format`
+mod directory;
 mod encode;
 mod format;
 mod read;
 
+pub use directory::DirectoryFormat;
 pub use encode::{Voter, bootstrap_checkpoint, voters};
 pub(crate) use format::KRAFT_VERSION;
 pub use format::{FIRST_SNAPSHOT, MetadataFormat, listener_name, own_voter};

@@ -17,7 +17,7 @@ use crate::error::StartError;
 use crate::metadata_log::DIRECTORY;
 use crate::metadata_log::log::decode;
 
-const LEGACY_FILE_NAME: &str = "bootstrap.checkpoint";
+pub(super) const LEGACY_FILE_NAME: &str = "bootstrap.checkpoint";
 
 /// Far more than is needed for feature levels and a few users' credentials.
 const FILE_BYTES_MAX: u64 = 16 << 20;

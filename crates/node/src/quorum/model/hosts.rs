@@ -336,7 +336,7 @@ impl Hosts {
         let Some(process) = self.hosts.get_mut(&id).and_then(|host| host.process.as_mut()) else {
             return;
         };
-        let wakeup = process.channels.inbox.wait(Duration::ZERO);
+        let wakeup = process.channels.inbox.take();
         match process.replica.run_once(wakeup) {
             Ok(()) if process.replica.has_stopped() => {
                 self.crash(id, false, rng);

@@ -7,6 +7,7 @@
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_wire::Uuid;
+use ottla_world::worker::spawn_blocking;
 
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
 use crate::remote_storage::requests::with_request_timeout;
@@ -62,7 +63,7 @@ impl StoredImage {
                 .map_err(|error| error.to_string())?;
             Ok(replayer.image().clone())
         };
-        Ok(tokio::task::spawn_blocking(decode).await.unwrap_or_else(|error| Err(error.to_string())))
+        Ok(spawn_blocking(decode).await.unwrap_or_else(|error| Err(error.to_string())))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
 use ottla_object_store::{ObjectStore, StoreError};
+use ottla_world::worker::spawn_blocking;
 use tokio::time::Instant;
 
 use super::stored::{IMAGES, StoredImage};
@@ -81,7 +82,7 @@ impl ImageWriter {
             return Err(WriteError::Stale { url, directory });
         }
         let encoded = Arc::clone(&image);
-        let bytes = tokio::task::spawn_blocking(move || snapshot_file::to_bytes(&encoded))
+        let bytes = spawn_blocking(move || snapshot_file::to_bytes(&encoded))
             .await
             .map_err(|error| WriteError::Encoding(error.to_string()))?
             .map_err(|error| WriteError::Encoding(error.to_string()))?;

@@ -12,7 +12,6 @@ use ottla_object_store::{ObjectStore, StoreError};
 use ottla_replicas::SettingsSource;
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::Uuid;
-use ottla_world::{Clock, Disk, Random};
 
 use super::directories::Directories;
 use super::download::Source;
@@ -20,10 +19,11 @@ use super::listing::SnapshotDirectories;
 use super::logs::Logs;
 use super::metadata::{SingleNode, dropped_settings, with_segments_topic, write_log};
 use super::report::RestoreReport;
+use crate::environment::Environment;
 use crate::error::StartError;
 use crate::membership::{Membership, node_id};
 use crate::metadata_log::feature_check::first_unsupported;
-use crate::network::Endpoints;
+use crate::network::{Endpoints, HostNetwork};
 use crate::remote_storage::identity::{IDENTITY, Identity, RecordedIdentity};
 use crate::remote_storage::images::{StoredImage, running_controller};
 use crate::remote_storage::store::segment_store;
@@ -33,9 +33,7 @@ use crate::storage::random_id;
 /// Restores a cluster from the configured bucket into the configured directories.
 pub struct Restore<'a> {
     config: &'a ServerConfig,
-    disk: Arc<dyn Disk>,
-    clock: Arc<dyn Clock>,
-    random: Arc<dyn Random>,
+    environment: &'a Environment,
     /// Only inspects the bucket and writes nothing.
     pub is_dry_run: bool,
     /// Continues without the records in damaged or missing objects.
@@ -47,21 +45,8 @@ pub struct Restore<'a> {
 impl<'a> Restore<'a> {
     /// Prepares a restore for the node that will be started with `config`.
     #[must_use]
-    pub fn new(
-        config: &'a ServerConfig,
-        disk: Arc<dyn Disk>,
-        clock: Arc<dyn Clock>,
-        random: Arc<dyn Random>,
-    ) -> Self {
-        Self {
-            config,
-            disk,
-            clock,
-            random,
-            is_dry_run: false,
-            skips_damaged: false,
-            is_forced: false,
-        }
+    pub fn new(config: &'a ServerConfig, environment: &'a Environment) -> Self {
+        Self { config, environment, is_dry_run: false, skips_damaged: false, is_forced: false }
     }
 
     /// Runs the restore. Requires a tokio runtime and blocks its thread during disk I/O.
@@ -72,14 +57,15 @@ impl<'a> Restore<'a> {
     /// disk fails.
     pub async fn run(&self) -> Result<RestoreReport, StartError> {
         let config = self.config;
+        let Environment { disk, clock, random, network, open_store, .. } = self.environment;
         let node_id = node_id(self.config)?;
         if !self.is_dry_run {
-            require_single_node(config, node_id)?;
+            require_single_node(config, node_id, network.as_ref())?;
         }
-        let store =
-            segment_store(config)?.ok_or_else(|| StartError::config(STORE_URL, "is not set"))?;
+        let store = segment_store(config, open_store)?
+            .ok_or_else(|| StartError::config(STORE_URL, "is not set"))?;
         if !self.is_dry_run && !self.is_forced {
-            require_stopped(store.as_ref(), self.clock.now_ms()).await?;
+            require_stopped(store.as_ref(), clock.now_ms()).await?;
         }
         let (cluster_id, lost) = newest_image(store.as_ref()).await?;
         let lost = self.completed(lost)?;
@@ -98,25 +84,19 @@ impl<'a> Restore<'a> {
             ..RestoreReport::default()
         };
         let bucket = self.identity(store.as_ref(), &lost, &mut report).await?;
-        let claim = || Directories::claim(config, &self.disk, self.random.as_ref());
+        let claim = || Directories::claim(config, disk, random.as_ref());
         let directories = (!self.is_dry_run).then(claim).transpose()?;
         let logs = LogStore::new(LogStoreDependencies {
             store: Arc::clone(&store),
-            clock: Arc::clone(&self.clock),
-            random: Arc::clone(&self.random),
+            clock: Arc::clone(clock),
+            random: Arc::clone(random),
             cluster_id: cluster_id.clone(),
             catalog: None,
         });
         let settings =
             SettingsSource { broker_id: node_id, file: Arc::new(config.values().clone()) };
-        let source = Source {
-            store,
-            logs,
-            snapshot_dirs,
-            lost: &lost,
-            settings,
-            now_ms: self.clock.now_ms(),
-        };
+        let source =
+            Source { store, logs, snapshot_dirs, lost: &lost, settings, now_ms: clock.now_ms() };
         let logs = Logs::new(&source, directories.as_ref(), self.skips_damaged, &mut report);
         let replicas = logs.restore().await?;
         let Some(directories) = directories else { return Ok(report) };
@@ -174,13 +154,18 @@ impl<'a> Restore<'a> {
         if !is_tiered || lost.topics.by_name(METADATA_TOPIC).is_some() {
             return Ok(lost);
         }
-        let topic_id = Uuid::from_bytes(random_id(self.random.as_ref()));
+        let topic_id = Uuid::from_bytes(random_id(self.environment.random.as_ref()));
         with_segments_topic(&lost, topic_id).map_err(|error| unusable(&error))
     }
 }
 
-fn require_single_node(config: &ServerConfig, node_id: NodeId) -> Result<(), StartError> {
-    let membership = Membership::from_config(config, node_id, &Endpoints::from_config(config)?)?;
+fn require_single_node(
+    config: &ServerConfig,
+    node_id: NodeId,
+    network: &dyn HostNetwork,
+) -> Result<(), StartError> {
+    let endpoints = Endpoints::from_config(config, network)?;
+    let membership = Membership::from_config(config, node_id, &endpoints, network)?;
     if membership.is_standalone && membership.is_broker {
         return Ok(());
     }

@@ -1,0 +1,158 @@
+//! Listening and accepted sockets, over TCP or in a simulation.
+//!
+//! These are enums rather than trait objects, so that TCP needs no allocation or indirect call and
+//! can use `sendfile`.
+
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ottla_world::File;
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+
+use super::halves::{Incoming, Outgoing};
+use super::simulated::{SimulatedConnection, SimulatedReader, SimulatedSocket, SimulatedWriter};
+
+/// A listening socket. Dropping it closes the port.
+#[derive(Debug)]
+pub struct Listener {
+    pub(super) port: u16,
+    backlog: Transport<TcpListener, mpsc::Receiver<SimulatedConnection>>,
+}
+
+/// A socket, or one half of a socket, on either kind of network.
+#[derive(Debug)]
+pub(super) enum Transport<T, S> {
+    Tcp(T),
+    Simulated(S),
+}
+
+/// An accepted connection.
+pub(super) type Socket = Transport<TcpStream, Box<SimulatedSocket>>;
+type Reader<'a> = Transport<ReadHalf<'a>, &'a mut SimulatedReader>;
+type Writer<'a> = Transport<WriteHalf<'a>, &'a SimulatedWriter>;
+
+impl Listener {
+    pub(super) fn tcp(listener: TcpListener) -> io::Result<Self> {
+        Ok(Self { port: listener.local_addr()?.port(), backlog: Transport::Tcp(listener) })
+    }
+
+    /// Creates a listener that accepts the connections sent to `backlog`. It does not support TLS.
+    #[must_use]
+    pub fn simulated(port: u16, backlog: mpsc::Receiver<SimulatedConnection>) -> Self {
+        Self { port, backlog: Transport::Simulated(backlog) }
+    }
+
+    /// Returns the next connection and its peer's address. This method is cancel safe.
+    pub(super) async fn accept(&mut self) -> io::Result<(Socket, SocketAddr)> {
+        match &mut self.backlog {
+            Transport::Tcp(listener) => {
+                let (stream, peer) = listener.accept().await?;
+                let _ = stream.set_nodelay(true);
+                Ok((Socket::Tcp(stream), peer))
+            }
+            Transport::Simulated(backlog) => {
+                let connection = backlog.recv().await.ok_or(io::ErrorKind::NetworkDown)?;
+                let peer = connection.peer;
+                Ok((Socket::Simulated(Box::new(connection.into())), peer))
+            }
+        }
+    }
+}
+
+impl Socket {
+    /// Returns the number of the socket's file descriptor, if it has one.
+    pub(super) fn descriptor(&self) -> Option<u64> {
+        match self {
+            Self::Tcp(stream) => u64::try_from(stream.as_raw_fd()).ok(),
+            Self::Simulated(_) => None,
+        }
+    }
+
+    pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Tcp(stream) => stream.local_addr(),
+            Self::Simulated(socket) => Ok(socket.local),
+        }
+    }
+
+    pub(super) fn split(&mut self) -> (Reader<'_>, Writer<'_>) {
+        match self {
+            Self::Tcp(stream) => {
+                let (reader, writer) = stream.split();
+                (Reader::Tcp(reader), Writer::Tcp(writer))
+            }
+            Self::Simulated(socket) => {
+                (Reader::Simulated(&mut socket.reader), Writer::Simulated(&socket.writer))
+            }
+        }
+    }
+}
+
+impl<T: Incoming, S: Incoming> Incoming for Transport<T, &mut S> {
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self {
+            Self::Tcp(reader) => reader.poll_ready(context),
+            Self::Simulated(reader) => reader.poll_ready(context),
+        }
+    }
+
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut BytesMut,
+    ) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Tcp(reader) => reader.poll_read(context, buffer),
+            Self::Simulated(reader) => reader.poll_read(context, buffer),
+        }
+    }
+}
+
+impl<T: Outgoing, S: Outgoing> Outgoing for Transport<T, &S> {
+    fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(writer) => writer.try_write(bytes),
+            Self::Simulated(writer) => writer.try_write(bytes),
+        }
+    }
+
+    fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(writer) => writer.try_write_vectored(slices),
+            Self::Simulated(writer) => writer.try_write_vectored(slices),
+        }
+    }
+
+    fn try_flush(&self) -> io::Result<()> {
+        match self {
+            Self::Tcp(writer) => writer.try_flush(),
+            Self::Simulated(writer) => writer.try_flush(),
+        }
+    }
+
+    async fn writable(&self) -> io::Result<()> {
+        match self {
+            Self::Tcp(writer) => writer.writable().await,
+            Self::Simulated(writer) => writer.writable().await,
+        }
+    }
+
+    async fn send_file(
+        &self,
+        file: &dyn File,
+        range: Range<u64>,
+        wait_max: Duration,
+    ) -> io::Result<()> {
+        match self {
+            Self::Tcp(writer) => writer.send_file(file, range, wait_max).await,
+            Self::Simulated(writer) => writer.send_file(file, range, wait_max).await,
+        }
+    }
+}
