@@ -1,0 +1,98 @@
+//! What the clients did and observed, and the properties that those observations must satisfy.
+//!
+//! Workloads report [`Event`]s, `model` indexes them, and `properties` checks the index. Both are
+//! pure and know nothing about the nodes. Every record has a unique [`Value`], so each read can be
+//! traced to one send, as in Jepsen's Kafka workload.
+
+mod event;
+mod model;
+mod properties;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+pub use event::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Source, Value, Write};
+
+use crate::scenario::Scenario;
+use crate::{Violation, trace};
+use model::Model;
+
+/// The history of a run. All clones share it.
+#[derive(Clone)]
+pub struct History {
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    model: Model,
+    violation: Option<Violation>,
+}
+
+impl History {
+    pub fn new(scenario: &Scenario) -> Self {
+        let state = State { model: Model::new(&scenario.topics), violation: None };
+        Self { state: Arc::new(Mutex::new(state)) }
+    }
+
+    /// Adds an event at the current time.
+    pub fn record(&self, event: Event) {
+        let description = format!("{event:?}");
+        tracing::debug!("{description}");
+        trace::hash(description.as_bytes());
+        if event.discards_evidence() {
+            self.check();
+        }
+        self.state.lock().model.apply(trace::now(), event);
+    }
+
+    /// Allows acknowledged data in any topic to vanish from now on, and its offsets to be reused.
+    pub fn permit_loss(&self) {
+        self.record(Event::LossPermitted);
+    }
+
+    pub fn is_loss_permitted(&self) -> bool {
+        self.state.lock().model.is_loss_permitted
+    }
+
+    /// Returns whether each offset of the topic has referred to one record throughout the run.
+    pub fn has_stable_offsets(&self, topic: &str) -> bool {
+        let model = &self.state.lock().model;
+        !model.is_loss_permitted && !model.topics[topic].is_recreated
+    }
+
+    /// Returns whether a copier sent the value.
+    pub fn is_copy(&self, value: Value) -> bool {
+        self.state.lock().model.writes.get(&value).is_some_and(|write| write.source.is_some())
+    }
+
+    /// Checks all safety properties. [`Self::violation`] returns the result.
+    pub fn check(&self) {
+        let mut state = self.state.lock();
+        if state.violation.is_none() {
+            state.violation = properties::check(&state.model).err();
+        }
+    }
+
+    /// Checks that the group has received every record that the scan of the topic found.
+    pub fn check_delivered(&self, group: GroupId, topic: &str) -> Result<(), Violation> {
+        properties::all_delivered(&self.state.lock().model, group, topic)
+    }
+
+    /// Checks that the copier has copied every record that the scan of the topic found.
+    pub fn check_copied(&self, group: GroupId, topic: &str) -> Result<(), Violation> {
+        properties::all_copied(&self.state.lock().model, group, topic)
+    }
+
+    /// Records a violation that a workload detected by itself.
+    pub fn report(&self, violation: Violation) {
+        self.state.lock().violation.get_or_insert(violation);
+    }
+
+    /// Returns the first violation that was found.
+    pub fn violation(&self) -> Option<Violation> {
+        self.state.lock().violation.clone()
+    }
+}

@@ -1,0 +1,241 @@
+//! Indexes the events of a history.
+//!
+//! Clients report topics by name, and an isolated broker can serve a deleted topic long after the
+//! name was reused. The model therefore holds offsets only for a topic's current incarnation, and
+//! only from sessions that started after every broker knew that incarnation. Facts about values
+//! do not depend on the incarnation and are kept from all sessions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ottla_client::TopicPartition;
+
+use super::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Value, Write};
+use crate::scenario::TopicSpec;
+
+#[derive(Default)]
+pub(super) struct Model {
+    pub topics: BTreeMap<String, Topic>,
+    pub logs: BTreeMap<TopicPartition, Log>,
+    pub writes: BTreeMap<Value, Write>,
+    pub failed_sends: BTreeSet<Value>,
+    pub transactions: BTreeMap<u64, Transaction>,
+    pub reads: Vec<(Duration, Read)>,
+    /// By session ID.
+    pub deletions: BTreeMap<u64, Deletion>,
+    pub is_loss_permitted: bool,
+}
+
+pub(super) struct Topic {
+    pub is_compacted: bool,
+    pub is_recreated: bool,
+    may_expire: bool,
+    /// Since when every broker has known the current incarnation.
+    known_since: Option<Duration>,
+}
+
+/// The observations of one partition in its topic's current incarnation.
+#[derive(Default)]
+pub(super) struct Log {
+    /// Every offset and value that was acknowledged or read.
+    pub records: BTreeSet<(i64, Value)>,
+    pub acknowledged: BTreeMap<Value, i64>,
+    pub reads: Vec<Read>,
+    pub scan: Option<Scan>,
+    pub highest_start_offset: i64,
+    /// The highest offset for which every replica has acknowledged DeleteRecords.
+    pub deleted_before: i64,
+    pub commits: Vec<Commit>,
+    pub fetched_offsets: Vec<(Duration, GroupId, Option<i64>)>,
+    pub accepts: Vec<Accept>,
+}
+
+#[derive(Default)]
+pub(super) struct Transaction {
+    pub commit_requested_at: Option<Duration>,
+    pub outcome: Outcome,
+    /// Whether a `read_committed` consumer has received one of the records.
+    pub was_read: bool,
+}
+
+pub(super) struct Deletion {
+    partition: TopicPartition,
+    offset: i64,
+    is_in_flight: bool,
+}
+
+pub(super) struct Accept {
+    pub read: Read,
+    pub acquired_after: Duration,
+    pub confirmed_at: Duration,
+}
+
+impl Model {
+    pub fn new(topics: &[TopicSpec]) -> Self {
+        let topics = topics.iter().map(|spec| {
+            let topic = Topic {
+                is_compacted: spec.is_compacted,
+                is_recreated: false,
+                may_expire: spec.has_retention,
+                known_since: Some(Duration::ZERO),
+            };
+            (spec.name.clone(), topic)
+        });
+        Self { topics: topics.collect(), ..Self::default() }
+    }
+
+    pub fn apply(&mut self, now: Duration, event: Event) {
+        match event {
+            Event::Sent(value, write) => {
+                if let Some(transaction) = write.transaction {
+                    self.transactions.entry(transaction).or_default();
+                }
+                self.writes.insert(value, write);
+            }
+            Event::Acknowledged { value, offset } => self.acknowledge(value, offset),
+            Event::SendFailed(value) => {
+                self.failed_sends.insert(value);
+            }
+            Event::CommitRequested { transaction } => {
+                self.transactions.entry(transaction).or_default().commit_requested_at = Some(now);
+            }
+            Event::TransactionEnded { transaction, outcome } => {
+                self.transactions.entry(transaction).or_default().outcome = outcome;
+            }
+            Event::Read(read) => self.add_read(now, read),
+            Event::Scanned(partition, scan) => {
+                self.observe_log_start(scan.session, &partition, scan.offsets.start);
+                self.logs.entry(partition).or_default().scan = Some(scan);
+            }
+            Event::OffsetCommitted(partition, commit) => {
+                self.logs.entry(partition).or_default().commits.push(commit);
+            }
+            Event::OffsetFetched { group, partition, offset } => {
+                self.logs.entry(partition).or_default().fetched_offsets.push((now, group, offset));
+            }
+            Event::Accepted { read, acquired_after } => {
+                if let Some(log) = self.log_seen_by(read.session, &read.partition) {
+                    log.accepts.push(Accept { read, acquired_after, confirmed_at: now });
+                }
+            }
+            Event::DeletionRequested { session, partition, offset } => {
+                let deletion = Deletion { partition, offset, is_in_flight: true };
+                self.deletions.insert(session.id, deletion);
+            }
+            Event::DeletionAnswered { session, is_on_all_replicas } => {
+                self.finish_deletion(session, is_on_all_replicas);
+            }
+            Event::LogStartObserved { session, partition, offset } => {
+                self.observe_log_start(session, &partition, offset);
+            }
+            Event::ExpiryPermitted { topic } => self.topic_mut(&topic).may_expire = true,
+            Event::RecreationStarted { topic } => self.forget_incarnation(&topic),
+            Event::RecreationFinished { topic } => self.topic_mut(&topic).known_since = Some(now),
+            Event::LossPermitted => self.is_loss_permitted = true,
+            Event::Restored { topic, keeps_records } => self.restore(&topic, keeps_records),
+        }
+    }
+
+    pub fn topic(&self, partition: &TopicPartition) -> &Topic {
+        &self.topics[&*partition.topic]
+    }
+
+    /// Returns the highest log start offset that the partition may have.
+    pub fn deletable_before(&self, partition: &TopicPartition) -> i64 {
+        if self.topic(partition).may_expire {
+            return i64::MAX;
+        }
+        let deletions = self.deletions.values().filter(|deletion| deletion.partition == *partition);
+        deletions.map(|deletion| deletion.offset).max().unwrap_or(0)
+    }
+
+    pub fn transaction_of(&self, value: Value) -> Option<&Transaction> {
+        self.transactions.get(&self.writes.get(&value)?.transaction?)
+    }
+
+    /// Returns whether `read_committed` consumers must receive the value if it is in the log.
+    pub fn is_committed(&self, value: Value) -> bool {
+        self.transaction_of(value)
+            .is_none_or(|transaction| transaction.outcome == Outcome::Ok || transaction.was_read)
+    }
+
+    fn acknowledge(&mut self, value: Value, offset: i64) {
+        let Write { session, partition, .. } = self.writes[&value].clone();
+        if let Some(log) = self.log_seen_by(session, &partition) {
+            log.records.insert((offset, value));
+            log.acknowledged.insert(value, offset);
+        }
+    }
+
+    fn add_read(&mut self, now: Duration, read: Read) {
+        if let Some(id) = self.writes.get(&read.value).and_then(|write| write.transaction) {
+            self.transactions.entry(id).or_default().was_read |= read.reads_committed;
+        }
+        if let Some(log) = self.log_seen_by(read.session, &read.partition) {
+            log.records.insert((read.offset, read.value));
+            log.reads.push(read.clone());
+        }
+        self.reads.push((now, read));
+    }
+
+    fn finish_deletion(&mut self, session: Session, is_on_all_replicas: bool) {
+        let deletion = self.deletions.get_mut(&session.id).expect("the deletion was requested");
+        deletion.is_in_flight = false;
+        let partition = deletion.partition.clone();
+        let offset = deletion.offset;
+        if is_on_all_replicas && let Some(log) = self.log_seen_by(session, &partition) {
+            log.deleted_before = log.deleted_before.max(offset);
+        }
+    }
+
+    fn observe_log_start(&mut self, session: Session, partition: &TopicPartition, offset: i64) {
+        if let Some(log) = self.log_seen_by(session, partition) {
+            log.highest_start_offset = log.highest_start_offset.max(offset);
+        }
+    }
+
+    fn forget_incarnation(&mut self, name: &str) {
+        let topic = self.topic_mut(name);
+        topic.is_recreated = true;
+        topic.known_since = None;
+        self.logs.retain(|partition, _| *partition.topic != *name);
+        // DeleteRecords has no topic ID, so a delayed request applies to the next incarnation.
+        self.deletions
+            .retain(|_, deletion| deletion.is_in_flight || *deletion.partition.topic != *name);
+    }
+
+    fn restore(&mut self, name: &str, keeps_records: bool) {
+        // An emptied partition starts at the highest offset that any group has committed.
+        self.topic_mut(name).may_expire |= !keeps_records;
+        for (_, log) in self.logs.iter_mut().filter(|(partition, _)| *partition.topic == *name) {
+            if keeps_records {
+                log.scan = None;
+            } else {
+                *log = Log { commits: std::mem::take(&mut log.commits), ..Log::default() };
+            }
+        }
+    }
+
+    fn topic_mut(&mut self, name: &str) -> &mut Topic {
+        self.topics.get_mut(name).expect("workloads use only the scenario's topics")
+    }
+
+    /// Returns the partition's log, unless the session may have seen an earlier incarnation.
+    fn log_seen_by(&mut self, session: Session, partition: &TopicPartition) -> Option<&mut Log> {
+        let is_current = self.topic(partition).known_since? <= session.started_at;
+        is_current.then(|| self.logs.entry(partition.clone()).or_default())
+    }
+}
+
+impl Log {
+    /// Returns the known records at `offset` and later.
+    pub fn records_from(&self, offset: i64) -> impl Iterator<Item = (i64, Value)> {
+        self.records.range((offset, Value(0))..).copied()
+    }
+
+    /// Returns the records that the latest scan found.
+    pub fn scanned(&self) -> impl Iterator<Item = &Read> {
+        let session = self.scan.as_ref().map(|scan| scan.session);
+        self.reads.iter().filter(move |read| Some(read.session) == session)
+    }
+}

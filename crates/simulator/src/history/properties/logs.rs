@@ -1,0 +1,137 @@
+//! The contents and the order of one partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::TopicPartition;
+
+use crate::Violation;
+use crate::history::model::{Log, Model};
+
+pub(super) fn one_value_per_offset(partition: &TopicPartition, log: &Log) -> Result<(), Violation> {
+    for ((offset, value), (next_offset, other)) in
+        log.records.iter().zip(log.records.iter().skip(1))
+    {
+        if offset == next_offset {
+            let detail = format!("{partition} had {value:?} and {other:?} at offset {offset}");
+            return Err(Violation::new("one value per offset", detail));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn log_start_offset(
+    model: &Model,
+    partition: &TopicPartition,
+    log: &Log,
+) -> Result<(), Violation> {
+    let limit = model.deletable_before(partition);
+    if log.highest_start_offset > limit {
+        let detail = format!(
+            "{partition} started at offset {}, but deletion was requested only before {limit}",
+            log.highest_start_offset
+        );
+        return Err(Violation::new("no unrequested deletion", detail));
+    }
+    if let Some(scan) = &log.scan
+        && scan.offsets.start < log.deleted_before
+    {
+        let detail = format!(
+            "{partition} starts at offset {}, but the records before {} were deleted",
+            scan.offsets.start, log.deleted_before
+        );
+        return Err(Violation::new("no lost deletion", detail));
+    }
+    Ok(())
+}
+
+/// Deleted records are exempt, because a replica that never had a batch cannot recognize its retry.
+pub(super) fn no_duplicate(
+    model: &Model,
+    partition: &TopicPartition,
+    log: &Log,
+) -> Result<(), Violation> {
+    let mut offsets = BTreeMap::new();
+    for (offset, value) in log.records_from(model.deletable_before(partition)) {
+        if let Some(first) = offsets.insert(value, offset)
+            && model.writes[&value].is_idempotent
+        {
+            let detail = format!("{partition} has {value:?} at offsets {first} and {offset}");
+            return Err(Violation::new("no duplicate", detail));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn producer_order(
+    model: &Model,
+    partition: &TopicPartition,
+    log: &Log,
+) -> Result<(), Violation> {
+    let mut last_offsets = BTreeMap::new();
+    for (value, &offset) in &log.acknowledged {
+        let write = &model.writes[value];
+        if write.is_idempotent
+            && let Some(last) = last_offsets.insert(write.session.id, offset)
+            && offset < last
+        {
+            let detail =
+                format!("{partition} has {value:?} at {offset}, and an earlier send at {last}");
+            return Err(Violation::new("producer order", detail));
+        }
+    }
+    Ok(())
+}
+
+/// A consumer neither goes back nor skips a record, unless its position may have been deleted.
+pub(super) fn consecutive_polls(
+    model: &Model,
+    partition: &TopicPartition,
+    log: &Log,
+) -> Result<(), Violation> {
+    let deletable_before = model.deletable_before(partition);
+    let is_compacted = model.topic(partition).is_compacted;
+    for read in &log.reads {
+        let Some(position) = read.position.filter(|position| *position != read.offset) else {
+            continue;
+        };
+        if read.offset < position && position >= deletable_before {
+            return Err(Violation::new("poll order", format!("a consumer went back: {read:?}")));
+        }
+        let skipped = log
+            .records_from(position.max(deletable_before))
+            .take_while(|(offset, _)| *offset < read.offset)
+            .find(|(_, value)| !read.reads_committed || model.is_committed(*value));
+        if !is_compacted && let Some((offset, value)) = skipped {
+            let detail = format!("a consumer skipped {value:?} at offset {offset}: {read:?}");
+            return Err(Violation::new("no lost write", detail));
+        }
+    }
+    Ok(())
+}
+
+/// A scan finds every committed record, or in a compacted topic a later record with the same key.
+pub(super) fn complete_scan(
+    model: &Model,
+    partition: &TopicPartition,
+    log: &Log,
+) -> Result<(), Violation> {
+    let Some(scan) = &log.scan else { return Ok(()) };
+    let is_compacted = model.topic(partition).is_compacted;
+    let found: BTreeSet<_> = log.scanned().map(|read| read.offset).collect();
+    let latest: BTreeMap<_, _> =
+        log.scanned().map(|read| (read.value.key(), read.offset)).collect();
+    for (offset, value) in log.records_from(scan.offsets.start) {
+        let is_superseded = is_compacted && latest.get(&value.key()) > Some(&offset);
+        if found.contains(&offset) || is_superseded || !model.is_committed(value) {
+            continue;
+        }
+        let property = match model.transaction_of(value) {
+            Some(transaction) if transaction.was_read => "no torn transaction",
+            _ if is_compacted => "latest value per key",
+            _ => "no unseen write",
+        };
+        let detail = format!("{partition} lacks {value:?} at offset {offset}: {scan:?}");
+        return Err(Violation::new(property, detail));
+    }
+    Ok(())
+}

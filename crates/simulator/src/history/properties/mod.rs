@@ -1,0 +1,33 @@
+//! The properties of a history, one function each.
+//!
+//! Kafka allows transactions to interleave their writes (G0), so no property forbids that.
+
+mod groups;
+mod logs;
+mod values;
+
+pub(super) use groups::{all_copied, all_delivered};
+
+use super::model::Model;
+use crate::Violation;
+
+/// Checks the properties that hold for every prefix of a history.
+pub(super) fn check(model: &Model) -> Result<(), Violation> {
+    values::only_sent_values(model)?;
+    // Losing a transaction marker or a coordinator's state breaks even isolation.
+    if model.is_loss_permitted {
+        return Ok(());
+    }
+    values::isolation(model)?;
+    for (partition, log) in &model.logs {
+        logs::one_value_per_offset(partition, log)?;
+        logs::log_start_offset(model, partition, log)?;
+        logs::no_duplicate(model, partition, log)?;
+        logs::producer_order(model, partition, log)?;
+        logs::consecutive_polls(model, partition, log)?;
+        logs::complete_scan(model, partition, log)?;
+        groups::no_lost_commit(model, partition, log)?;
+        groups::no_redelivery(model, partition, log)?;
+    }
+    groups::no_repeated_copy(model)
+}

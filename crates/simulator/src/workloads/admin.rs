@@ -1,0 +1,185 @@
+//! Executes administrative operations with the admin client.
+
+use anyhow::{Context, Result};
+use ottla_client::admin::{
+    AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, ElectionKind,
+    IsolationLevel, NewPartitions, OffsetSpec, QuorumEndpoint, ReplicaMove,
+};
+use ottla_client::{Admin, ClientConfig, TopicPartition};
+
+use super::actor::Actor;
+use super::retry::single;
+use super::topics::{Topics, describe, describe_partition};
+use crate::history::{Event, Session};
+use crate::scenario::{AdminOperation, CONTROLLER_PORT, host_name, log_directory};
+
+pub(super) async fn execute(
+    actor: &Actor,
+    topics: &Topics,
+    operation: &AdminOperation,
+) -> Result<()> {
+    use ConfigResourceKind::{Broker, Topic};
+    let named = |topic, partition| TopicPartition::new(actor.topic(topic), partition);
+    match *operation {
+        AdminOperation::RecreateTopic { topic } => topics.recreate(actor, topic).await,
+        AdminOperation::AddPartition { topic } => add_partition(actor, actor.topic(topic)).await,
+        AdminOperation::DeleteRecords { topic, partition, percent } => {
+            delete_records(actor, named(topic, partition), percent).await
+        }
+        AdminOperation::Reassign { topic, partition, ref replicas } => {
+            reassign(actor, named(topic, partition), Some(replicas.clone())).await
+        }
+        AdminOperation::CancelReassignment { topic, partition } => {
+            reassign(actor, named(topic, partition), None).await
+        }
+        AdminOperation::MoveToDirectory { topic, partition, directory } => {
+            move_to_directory(actor, named(topic, partition), directory).await
+        }
+        AdminOperation::ElectPreferredLeaders => {
+            actor.admin().elect_leaders(ElectionKind::Preferred, None).await?;
+            Ok(())
+        }
+        AdminOperation::SetTopicConfig { topic, key, value } => {
+            set_configs(actor, Topic, actor.topic(topic), &[(key, value)]).await
+        }
+        AdminOperation::SetBrokerConfig { key, value } => {
+            set_configs(actor, Broker, "", &[(key, value)]).await
+        }
+        AdminOperation::SetTiering { topic, is_enabled } => {
+            set_tiering(actor, actor.topic(topic), is_enabled).await
+        }
+        AdminOperation::SetDiskless { topic, is_enabled } => {
+            let value = is_enabled.to_string();
+            set_configs(actor, Topic, actor.topic(topic), &[("ottla.diskless.enable", &value)])
+                .await
+        }
+        AdminOperation::AddVoter { node } => add_voter(&actor.admin(), node).await,
+        AdminOperation::RemoveVoter { node } => remove_voter(&actor.admin(), node).await,
+        AdminOperation::UnregisterBroker { node } => {
+            let (_, admin) = admin_without_retries(actor).await?;
+            Ok(admin.unregister_broker(node).await?)
+        }
+    }
+}
+
+pub(super) async fn set_configs(
+    actor: &Actor,
+    kind: ConfigResourceKind,
+    name: &str,
+    configs: &[(&str, &str)],
+) -> Result<()> {
+    let alteration = ConfigAlteration {
+        resource: ConfigResource { kind, name: name.to_owned() },
+        changes: configs
+            .iter()
+            .map(|&(key, value)| (key.to_owned(), AlterConfigOp::Set(value.to_owned())))
+            .collect(),
+    };
+    single(actor.admin().alter_configs(&[alteration], false).await?)
+}
+
+async fn add_partition(actor: &Actor, topic: &str) -> Result<()> {
+    let total = describe(actor, topic).await?.partitions.len() as i32 + 1;
+    let addition = NewPartitions { topic: topic.to_owned(), total, assignments: None };
+    single(actor.admin().create_partitions(&[addition], false).await?)
+}
+
+async fn delete_records(actor: &Actor, partition: TopicPartition, percent: i64) -> Result<()> {
+    let history = actor.history();
+    let query = [(partition.clone(), OffsetSpec::Latest)];
+    let end = single(actor.admin().list_offsets(&query, IsolationLevel::ReadUncommitted).await?)?;
+    let offset = end.offset * percent / 100;
+
+    let (session, admin) = admin_without_retries(actor).await?;
+    history.record(Event::DeletionRequested { session, partition: partition.clone(), offset });
+    let result = single(admin.delete_records(&[(partition.clone(), offset)]).await?);
+    // The leader waits only for live replicas. Any other replica may later be elected with its
+    // old log start offset.
+    let is_on_all_replicas = result.is_ok()
+        && describe_partition(actor, &partition)
+            .await
+            .is_ok_and(|state| state.in_sync.len() == state.replicas.len());
+    history.record(Event::DeletionAnswered { session, is_on_all_replicas });
+    history.record(Event::LogStartObserved { session, partition, offset: result? });
+    Ok(())
+}
+
+async fn reassign(
+    actor: &Actor,
+    partition: TopicPartition,
+    replicas: Option<Vec<i32>>,
+) -> Result<()> {
+    single(actor.admin().alter_partition_reassignments(&[(partition, replicas)], true).await?)
+}
+
+async fn move_to_directory(actor: &Actor, partition: TopicPartition, index: usize) -> Result<()> {
+    let replicas = describe_partition(actor, &partition).await?.replicas;
+    let moves: Vec<_> = actor
+        .scenario()
+        .cluster
+        .brokers()
+        .filter(|node| {
+            index < node.directories && replicas.iter().any(|replica| replica.id == node.id)
+        })
+        .map(|node| ReplicaMove {
+            partition: partition.clone(),
+            broker: node.id,
+            directory: log_directory(index),
+        })
+        .collect();
+    for (_, result) in actor.admin().alter_replica_log_dirs(&moves).await? {
+        result?;
+    }
+    Ok(())
+}
+
+async fn set_tiering(actor: &Actor, topic: &str, is_enabled: bool) -> Result<()> {
+    let configs: &[_] = if is_enabled {
+        &[("remote.storage.enable", "true")]
+    } else {
+        actor.history().record(Event::ExpiryPermitted { topic: topic.to_owned() });
+        &[("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")]
+    };
+    set_configs(actor, ConfigResourceKind::Topic, topic, configs).await
+}
+
+async fn add_voter(admin: &Admin, node: i32) -> Result<()> {
+    let quorum = admin.describe_metadata_quorum().await?;
+    // The leader also lists the node's former disks, which no longer fetch.
+    let directory_id = quorum
+        .observers
+        .iter()
+        .chain(&quorum.voters)
+        .filter(|replica| replica.id == node)
+        .max_by_key(|replica| replica.last_fetch_ms)
+        .context("the leader does not know the node")?
+        .directory_id;
+    for voter in &quorum.voters {
+        if voter.id == node && voter.directory_id != directory_id {
+            admin.remove_raft_voter(node, voter.directory_id).await?;
+        }
+    }
+    let endpoint = QuorumEndpoint {
+        listener: "CONTROLLER".to_owned(),
+        host: host_name(node),
+        port: CONTROLLER_PORT,
+    };
+    Ok(admin.add_raft_voter(node, directory_id, &[endpoint]).await?)
+}
+
+async fn remove_voter(admin: &Admin, node: i32) -> Result<()> {
+    let voters = admin.describe_metadata_quorum().await?.voters;
+    let voter = voters.iter().find(|voter| voter.id == node).context("the node is not a voter")?;
+    Ok(admin.remove_raft_voter(node, voter.directory_id).await?)
+}
+
+/// Returns a connected client that sends each request once, so that a response proves that no
+/// copy of the request is still in flight.
+async fn admin_without_retries(actor: &Actor) -> Result<(Session, Admin)> {
+    let (session, cluster) = actor.connect(&ClientConfig { retries: 0, ..actor.client_config() });
+    let mut retry = cluster.wait_within("connecting", cluster.config().request_timeout);
+    while let Err(error) = cluster.metadata_of_all().await {
+        retry.again(error).await?;
+    }
+    Ok((session, Admin::new(cluster)))
+}

@@ -1,0 +1,156 @@
+//! Applications and an administrator, which use the cluster only through the real client and
+//! report to the [`History`].
+//!
+//! Each application is an `Actor` that runs a series of sessions. A session is one client
+//! instance, and ends after a random time or an error. Errors are expected while faults are
+//! active, so only `recovery` demands progress.
+
+mod actor;
+mod admin;
+mod consumer;
+mod copier;
+mod payload;
+mod producer;
+mod reader;
+mod recovery;
+mod restore;
+mod retry;
+mod share;
+mod topics;
+mod transactions;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::connection::Network;
+use ottla_world::{Clock, Random};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::history::{GroupId, History};
+use crate::scenario::{AdminOperation, Scenario, WorkloadSpec};
+use crate::{Violation, trace};
+use actor::{Actor, Context};
+use topics::Topics;
+
+/// The time between checks of the history while the workloads run.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The simulated world as the clients see it.
+#[derive(Clone)]
+pub struct ClientEnvironment {
+    /// One network for each client address.
+    pub networks: Vec<Arc<dyn Network>>,
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
+}
+
+/// The running clients of a scenario.
+pub struct Workloads {
+    context: Arc<Context>,
+    topics: Topics,
+    tasks: Mutex<JoinSet<()>>,
+    before_restore: Mutex<Vec<restore::TopicState>>,
+}
+
+impl Workloads {
+    /// Creates the topics and starts the applications. The cluster must be healthy.
+    pub async fn start(
+        scenario: Arc<Scenario>,
+        environment: ClientEnvironment,
+        history: History,
+    ) -> Result<Self, Violation> {
+        let context = Arc::new(Context::new(scenario, environment, history));
+        let actor = Actor::new(&context, "setup");
+        // A broker that knows the topics then also knows the settings of the share groups.
+        share::configure_groups(&actor).await;
+        let topics = Topics::create(&actor).await;
+
+        let mut tasks = JoinSet::new();
+        for (index, spec) in context.scenario.workloads.iter().enumerate() {
+            let members = match *spec {
+                WorkloadSpec::Group { members, .. } | WorkloadSpec::ShareGroup { members, .. } => {
+                    members
+                }
+                WorkloadSpec::Copier { .. } => actor.rng.pick(&[1, 2]),
+                _ => 1,
+            };
+            for member in 0..members {
+                let actor = Actor::new(&context, format!("client-{index}-{member}"));
+                tasks.spawn(run_sessions(actor, index));
+            }
+        }
+        tasks.spawn(async move {
+            while !actor.is_stopping() {
+                actor.sleep(CHECK_INTERVAL).await;
+                actor.history().check();
+            }
+        });
+        Ok(Self { context, topics, tasks: Mutex::new(tasks), before_restore: Mutex::default() })
+    }
+
+    /// Attempts an operation. Recreating a topic returns only when every broker is reachable.
+    pub async fn execute(&self, operation: AdminOperation) {
+        let actor = Actor::new(&self.context, format!("admin-{}", trace::now().as_millis()));
+        match admin::execute(&actor, &self.topics, &operation).await {
+            Ok(()) => trace::event(format_args!("{operation:?} succeeded")),
+            Err(error) => trace::event(format_args!("{operation:?} failed: {error}")),
+        }
+    }
+
+    /// Stops the applications and verifies the healed cluster. The caller must limit the time.
+    pub async fn finish(&self) -> Result<(), Violation> {
+        trace::event("stopping the clients");
+        self.context.stop();
+        let tasks = std::mem::take(&mut *self.tasks.lock().await);
+        tasks.join_all().await;
+
+        let actor = Actor::new(&self.context, "recovery");
+        recovery::verify(&actor).await?;
+        if self.context.scenario.restores {
+            *self.before_restore.lock().await = restore::topic_states(&actor).await;
+        }
+        Ok(())
+    }
+
+    /// Verifies a cluster that was restored from snapshots taken after [`Self::finish`].
+    pub async fn verify_restored(&self) -> Result<(), Violation> {
+        let actor = Actor::new(&self.context, "restore");
+        let result = restore::verify(&actor, &self.before_restore.lock().await).await;
+        result.map_err(|cause| Violation::new("restore from the bucket", cause.to_string()))
+    }
+}
+
+async fn run_sessions(actor: Actor, index: usize) {
+    let group = GroupId(index);
+    while !actor.is_stopping() {
+        let ends_at = Instant::now() + actor.millis(2_000..15_000);
+        let is_done = || actor.is_stopping() || Instant::now() >= ends_at;
+        let result = match actor.scenario().workloads[index] {
+            WorkloadSpec::Producer { topic, is_idempotent } => {
+                producer::run(&actor, actor.topic(topic), is_idempotent, &is_done).await
+            }
+            WorkloadSpec::Transactions { ref topics } => {
+                transactions::run(&actor, topics, &is_done).await
+            }
+            WorkloadSpec::Consumer { topic, reads_committed } => {
+                consumer::run_assigned(&actor, actor.topic(topic), reads_committed, &is_done).await
+            }
+            WorkloadSpec::Group { topic, protocol, .. } => {
+                consumer::run_member(&actor, group, protocol, actor.topic(topic), &is_done).await
+            }
+            WorkloadSpec::ShareGroup { topic, .. } => {
+                share::run(&actor, group, actor.topic(topic), &is_done).await
+            }
+            WorkloadSpec::Copier { from, to, protocol } => {
+                let copier = copier::Copier { actor: &actor, group, protocol, from, to };
+                copier.run(&is_done).await
+            }
+        };
+        if let Err(error) = result {
+            tracing::debug!(actor = actor.name, %error, "the session failed");
+        }
+        actor.sleep(actor.millis(100..1_000)).await;
+    }
+}
