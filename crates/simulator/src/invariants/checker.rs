@@ -1,0 +1,194 @@
+//! Samples the running nodes and runs the checks on whatever changed since the last sample.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_ids::NodeId;
+use ottla_metadata::MetadataImage;
+use ottla_node::inspect::Inspector;
+use ottla_replicas::{Partition, ReplicaStatus};
+use ottla_wire::TopicIdPartition;
+
+use super::partition::PartitionHistory;
+use super::quorum::QuorumHistory;
+use super::snapshot::ReplicaSnapshot;
+use super::{changes, recovery};
+use crate::scenario::{Action, AdminOperation, NodeSpec, Scenario};
+use crate::{Violation, coverage};
+
+/// A node that has started and is not stopping. It may be frozen.
+pub struct RunningNode<'a> {
+    pub id: i32,
+    /// Increases with each start.
+    pub incarnation: u32,
+    pub inspector: &'a Inspector,
+}
+
+impl RunningNode<'_> {
+    pub(super) fn online_replicas(
+        &self,
+    ) -> impl Iterator<Item = (TopicIdPartition, Arc<Partition>, ReplicaStatus)> {
+        self.inspector.replicas().into_iter().filter_map(|replica| {
+            let status = replica.status().filter(|status| !status.is_offline)?;
+            Some((TopicIdPartition::new(replica.topic_id(), replica.index()), replica, status))
+        })
+    }
+}
+
+/// Everything that has been observed inside one cluster.
+#[derive(Default)]
+pub struct Invariants {
+    nodes: Vec<NodeSpec>,
+    /// The topics whose followers may advance their log start offsets on their own.
+    expiring_topics: BTreeSet<String>,
+    may_lose_records: bool,
+    /// The incarnation and image of each node in its last sample.
+    processes: BTreeMap<NodeId, (u32, Arc<MetadataImage>)>,
+    quorum: QuorumHistory,
+    /// The voters according to the last active controller.
+    voters: Option<Vec<i32>>,
+    partitions: BTreeMap<TopicIdPartition, TrackedPartition>,
+}
+
+#[derive(Default)]
+struct TrackedPartition {
+    history: PartitionHistory,
+    replicas: BTreeMap<NodeId, ReplicaSnapshot>,
+    /// The nodes that have an online replica in the current sample.
+    online: Vec<NodeId>,
+    has_changed: bool,
+}
+
+impl Invariants {
+    pub fn new(scenario: &Scenario) -> Self {
+        let with_retention = scenario.topics.iter().filter(|topic| topic.has_retention);
+        let untiered = scenario.steps.iter().filter_map(|step| match step.action {
+            Action::Admin(AdminOperation::SetTiering { topic, is_enabled: false }) => {
+                Some(&scenario.topics[topic])
+            }
+            _ => None,
+        });
+        let expiring_topics =
+            with_retention.chain(untiered).map(|topic| topic.name.clone()).collect();
+        Self { nodes: scenario.cluster.nodes.clone(), expiring_topics, ..Self::default() }
+    }
+
+    /// Allows partitions, but not the metadata log, to lose committed records from now on.
+    pub fn permit_loss(&mut self) {
+        self.may_lose_records = true;
+    }
+
+    /// Checks the safety properties. An unchanged replica costs one comparison.
+    pub fn check(&mut self, nodes: &[RunningNode]) -> Result<(), Violation> {
+        let previous = self.quorum.newest().cloned();
+        for node in nodes {
+            self.sample(node)?;
+        }
+        let Some(image) = self.quorum.newest() else { return Ok(()) };
+        let previous = previous.filter(|previous| !Arc::ptr_eq(previous, image));
+        if let Some(previous) = &previous {
+            changes::report(previous, image);
+        }
+        for (key, tracked) in &mut self.partitions {
+            tracked.replicas.retain(|node, _| tracked.online.contains(node));
+            tracked.online.clear();
+            if !std::mem::take(&mut tracked.has_changed) && previous.is_none() {
+                continue;
+            }
+            let Some(topic) = image.topics.by_id(key.topic_id) else { continue };
+            let Some(metadata) = topic.partition(key.partition) else { continue };
+            tracked.history.may_lose_records = self.may_lose_records;
+            tracked.history.ledger.is_internal = topic.name.starts_with("__");
+            tracked.history.check(metadata, &mut tracked.replicas).map_err(|violation| {
+                let detail = format!("{}-{}: {}", topic.name, key.partition, violation.detail);
+                Violation::new(violation.property, detail)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Invariants::check`], but also checks the internal consistency of every log.
+    pub fn check_consistency(&mut self, nodes: &[RunningNode]) -> Result<(), Violation> {
+        for node in nodes {
+            for (_, replica, _) in node.online_replicas() {
+                if let Some(Err(error)) = replica.with_log(|log| log.check_consistency()) {
+                    let detail = format!(
+                        "{}-{}: node {}: {error}",
+                        replica.topic(),
+                        replica.index(),
+                        node.id
+                    );
+                    return Err(Violation::new("log consistency", detail));
+                }
+            }
+        }
+        self.check(nodes)
+    }
+
+    /// Succeeds if all nodes agree on the metadata and all replicas are in sync. This can hold while
+    /// clients are writing. The error says what is missing.
+    pub fn replicated(&self, nodes: &[RunningNode]) -> Result<(), String> {
+        let image = recovery::agreed_image(&self.nodes, nodes)?;
+        recovery::check_partitions(&image, nodes, |_, metadata, replicas| {
+            recovery::check_in_sync(metadata, replicas).map(drop)
+        })
+    }
+
+    /// Like [`Invariants::replicated`], but also requires equal offsets and no unfinished work.
+    pub fn recovered(&self, nodes: &[RunningNode]) -> Result<(), String> {
+        let image = recovery::agreed_image(&self.nodes, nodes)?;
+        recovery::check_partitions(&image, nodes, |key, metadata, replicas| {
+            recovery::check_settled(metadata, replicas, self.log_start_max(&image, key))?;
+            let tracked = self.partitions.get(&key);
+            match tracked.filter(|tracked| tracked.replicas.len() < replicas.len()) {
+                Some(tracked) => {
+                    Err(format!("only replicas {:?} are readable", tracked.replicas.keys()))
+                }
+                None => Ok(()),
+            }
+        })?;
+        nodes.iter().try_for_each(recovery::check_background_work)
+    }
+
+    /// Checks a node's part in the quorum, and updates the snapshots of its replicas.
+    fn sample(&mut self, node: &RunningNode) -> Result<(), Violation> {
+        let id = NodeId(node.id);
+        let image = node.inspector.image();
+        let last = self.processes.insert(id, (node.incarnation, Arc::clone(&image)));
+        let last = last.filter(|(incarnation, _)| *incarnation == node.incarnation);
+        let has_restarted = last.is_none();
+        if last.is_none_or(|(_, last)| !Arc::ptr_eq(&last, &image)) {
+            self.quorum.check_image(id, &image)?;
+        }
+        if let Some(epoch) = node.inspector.controller_epoch() {
+            self.quorum.check_leader(id, epoch, &image)?;
+            let known = self.voters.replace(node.inspector.voters());
+            if known.is_some() && known != self.voters {
+                coverage::hit("voters changed");
+            }
+        }
+
+        for (key, replica, status) in node.online_replicas() {
+            let tracked = self.partitions.entry(key).or_default();
+            tracked.online.push(id);
+            if has_restarted || tracked.replicas.get(&id).is_none_or(|last| last.status != status) {
+                tracked.has_changed = true;
+                let last = tracked.replicas.remove(&id).filter(|_| !has_restarted);
+                if let Some(snapshot) = ReplicaSnapshot::take(&replica, status, last) {
+                    tracked.replicas.insert(id, snapshot);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the highest log start offset that a follower may have. It can exceed the leader's,
+    /// because a former leader may have applied a DeleteRecords request that never completed.
+    fn log_start_max(&self, image: &MetadataImage, key: TopicIdPartition) -> i64 {
+        let topic = image.topics.by_id(key.topic_id);
+        if topic.is_some_and(|topic| self.expiring_topics.contains(&*topic.name)) {
+            return i64::MAX;
+        }
+        self.partitions.get(&key).map_or(0, |tracked| tracked.history.ledger.deleted_before)
+    }
+}

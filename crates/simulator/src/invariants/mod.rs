@@ -1,0 +1,38 @@
+//! Checks the nodes' internal state against the safety properties of KRaft and of partition
+//! replication (KIP-966), and decides whether the cluster has recovered.
+//!
+//! The checks see samples, and do not see a node while it starts or stops. They therefore draw
+//! conclusions only from what was observed, never from the absence of an observation.
+//!
+//! # Layout
+//! - `checker`: samples the nodes and runs the checks on whatever changed
+//! - `snapshot`: an incrementally updated copy of a replica's state and batch headers
+//! - `quorum`: properties of the metadata log
+//! - `partition`: properties of a partition's leaders and replica sets
+//! - `ledger`: properties of a partition's batches
+//! - `watermark`: rules for moving a replica's high watermark
+//! - `recovery`: the state that the cluster must reach after the faults stop
+//! - `changes`: trace events and coverage counters for metadata changes
+
+mod changes;
+mod checker;
+mod ledger;
+mod partition;
+mod quorum;
+mod recovery;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+mod watermark;
+
+pub use checker::{Invariants, RunningNode};
+
+/// Returns a violation of the property, with a formatted detail, unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $property:literal, $($detail:tt)+) => {
+        if !$condition {
+            return Err($crate::Violation::new($property, format!($($detail)+)));
+        }
+    };
+}
+use require;
