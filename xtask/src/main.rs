@@ -36,6 +36,8 @@ mod release_check;
 #[cfg(unix)]
 mod sim;
 #[cfg(unix)]
+mod simulate;
+#[cfg(unix)]
 mod soak;
 #[cfg(unix)]
 mod test;
@@ -104,6 +106,8 @@ enum UnixTask {
     ReleaseCheck(release_check::Options),
     /// Run seeded crash tests of the log on a simulated disk
     Sim(sim::Options),
+    /// Run whole clusters and their clients under deterministic simulation
+    Simulate(ForwardedArguments),
     /// Run the long test suites with new seeds, least recently run first
     Soak(soak::Options),
     /// Check formatting and lints, and run every Rust test or only those that a change can affect
@@ -144,6 +148,7 @@ fn run_unix_task(
         UnixTask::Platforms(options) => platforms::run(root, &options),
         UnixTask::ReleaseCheck(options) => release_check::run(root, &options),
         UnixTask::Sim(options) => sim::run(root, &options),
+        UnixTask::Simulate(_) => simulate::run(root, &args[2..]),
         UnixTask::Soak(options) => soak::run(root, &options),
         UnixTask::Test(options) => test::run(root, &options),
         UnixTask::Clients(options) => clients::run(root, &options),

@@ -83,6 +83,11 @@ impl MemoryDisk {
         self.state().countdown.stop_after(operations);
     }
 
+    /// Halts the machine immediately.
+    pub fn stop(&self) {
+        self.state().countdown.stop();
+    }
+
     /// Returns the files that have had a failed sync since the last restart and have not been
     /// rewritten. Reading them may return bytes that are not on disk and that no later sync will
     /// write.
@@ -441,7 +446,8 @@ impl File for MemoryFile {
     }
 
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-        let mut bytes: Vec<u8> = slices.iter().flat_map(|slice| slice.iter().copied()).collect();
+        let mut bytes = Vec::new();
+        slices.iter().for_each(|slice| bytes.extend_from_slice(slice));
         let offset = usize::try_from(offset).map_err(|_| ErrorKind::FileTooLarge)?;
         self.change(|state, faults, step| {
             if step == Step::Last {
@@ -493,7 +499,7 @@ impl File for MemoryFile {
             match outcome {
                 Ok(()) => {
                     contents.sync();
-                    if contents.is_durable() {
+                    if state.failed_syncs.contains(&self.path) && contents.is_durable() {
                         state.failed_syncs.remove(&self.path);
                     }
                 }

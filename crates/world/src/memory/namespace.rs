@@ -121,14 +121,11 @@ impl NamespaceChange {
             NamespaceChange::Add(path, node) => {
                 names.insert(path.clone(), *node);
             }
-            NamespaceChange::Remove(path) => names.retain(|name, _| !name.starts_with(path)),
+            NamespaceChange::Remove(path) => {
+                remove_tree(names, path);
+            }
             NamespaceChange::Rename(from, to) => {
-                let moved: Vec<(PathBuf, Node)> = (names.iter())
-                    .filter(|(name, _)| name.starts_with(from))
-                    .map(|(name, node)| (name.clone(), *node))
-                    .collect();
-                for (name, node) in moved {
-                    names.remove(&name);
+                for (name, node) in remove_tree(names, from) {
                     let rest = name.strip_prefix(from).expect("filtered on this prefix");
                     let target =
                         if rest.as_os_str().is_empty() { to.clone() } else { to.join(rest) };
@@ -155,6 +152,13 @@ impl NamespaceChange {
         let related = |one: &Path, other: &Path| one.starts_with(other) || other.starts_with(one);
         self.paths().any(|one| other.paths().any(|other| related(one, other)))
     }
+}
+
+/// Removes and returns `root` and its descendants.
+fn remove_tree(names: &mut BTreeMap<PathBuf, Node>, root: &Path) -> Vec<(PathBuf, Node)> {
+    let tree = names.range(root.to_owned()..).take_while(|(name, _)| name.starts_with(root));
+    let count = tree.count();
+    names.extract_if(root.to_owned().., |_, _| true).take(count).collect()
 }
 
 /// Removes entries that are unreachable because an ancestor directory is missing.

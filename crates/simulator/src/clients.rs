@@ -1,0 +1,90 @@
+//! The host that runs the workloads. It never crashes.
+
+use std::sync::{Arc, OnceLock};
+
+use ottla_world::memory::SeededRandom;
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::Violation;
+use crate::history::History;
+use crate::scenario::{AdminOperation, CLIENT_ADDRESSES, Scenario};
+use crate::workloads::{ClientEnvironment, Workloads};
+use crate::world::{Host, HostClock, HostId, Interface, Network};
+
+/// Each method starts a task. [`Clients::is_idle`] reports when all tasks have finished.
+pub(crate) struct Clients {
+    host: Host,
+    history: History,
+    workloads: Arc<OnceLock<Arc<Workloads>>>,
+    tasks: JoinSet<Result<(), Violation>>,
+}
+
+impl Clients {
+    pub fn new(scenario: &Scenario) -> Self {
+        let history = History::new(scenario);
+        if scenario.permits_loss {
+            history.permit_loss();
+        }
+        let host = Host::new(HostId::Client(0));
+        Self { host, history, workloads: Arc::default(), tasks: JoinSet::new() }
+    }
+
+    /// Creates the topics and starts the workloads.
+    pub fn start(&mut self, scenario: Arc<Scenario>, network: &Network, seed: u64) {
+        let interface =
+            |index| Interface { network: network.clone(), host: HostId::Client(index), disk: None };
+        let environment = ClientEnvironment {
+            networks: (0..CLIENT_ADDRESSES).map(|index| Arc::new(interface(index)) as _).collect(),
+            clock: Arc::new(HostClock::new(&self.host, Arc::default())),
+            random: Arc::new(SeededRandom::new(seed)),
+        };
+        let history = self.history.clone();
+        let slot = Arc::clone(&self.workloads);
+        self.spawn(async move {
+            let workloads = Workloads::start(scenario, environment, history).await?;
+            slot.get_or_init(|| Arc::new(workloads));
+            Ok(())
+        });
+    }
+
+    pub fn execute(&mut self, operation: AdminOperation) -> AbortHandle {
+        let workloads = self.workloads();
+        self.spawn(async move {
+            workloads.execute(operation).await;
+            Ok(())
+        })
+    }
+
+    pub fn finish(&mut self) {
+        let workloads = self.workloads();
+        self.spawn(async move { workloads.finish().await });
+    }
+
+    pub fn verify_restored(&mut self) {
+        let workloads = self.workloads();
+        self.spawn(async move { workloads.verify_restored().await });
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.tasks.is_empty()
+    }
+
+    pub fn tick(&mut self) -> Result<(), Violation> {
+        self.host.tick();
+        while let Some(result) = self.tasks.try_join_next() {
+            result.expect("a panic ends the run")?;
+        }
+        self.history.violation().map_or(Ok(()), Err)
+    }
+
+    fn workloads(&self) -> Arc<Workloads> {
+        Arc::clone(self.workloads.get().expect("the workloads have started"))
+    }
+
+    fn spawn(
+        &mut self,
+        task: impl Future<Output = Result<(), Violation>> + Send + 'static,
+    ) -> AbortHandle {
+        self.tasks.spawn_on(task, self.host.handle())
+    }
+}

@@ -1,0 +1,264 @@
+//! A machine: its disk, its wall clock, and a supervisor that keeps restarting the node.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use ottla_metadata::config::ServerConfig;
+use ottla_node::{Environment, FixedLogLevels};
+use ottla_object_store::ObjectStore;
+use ottla_supervision::JobMonitor;
+use ottla_world::Random as _;
+use ottla_world::memory::{Faults, MemoryDisk, SeededRandom};
+use tokio::task::AbortHandle;
+
+use super::config::server_config;
+use super::process::{Process, Program};
+use super::storage;
+use crate::invariants::RunningNode;
+use crate::scenario::{NodeSpec, Scenario};
+use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network};
+use crate::{Violation, trace};
+
+/// How long the supervisor waits after the node has exited by itself.
+const RESTART_DELAY: Duration = Duration::from_millis(700);
+
+/// A node that is to crash during a disk operation crashes after this time even if it is idle.
+const CRASH_DELAY_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Crash {
+    Kill,
+    PowerLoss,
+}
+
+pub(crate) struct DiskFault {
+    pub directory: PathBuf,
+    pub faults: Faults,
+    pub until: Duration,
+    /// Whether the operator has to restart the node after the repair.
+    pub needs_restart: bool,
+}
+
+pub(crate) struct Machine {
+    pub spec: NodeSpec,
+    config: ServerConfig,
+    pub(super) disk: MemoryDisk,
+    interface: Interface,
+    store: Arc<dyn ObjectStore>,
+    random: Arc<SeededRandom>,
+    clock_offset_ms: Arc<AtomicI64>,
+    process: Option<Process>,
+    incarnation: u32,
+    /// Whether the next process restores the cluster from the bucket before it starts.
+    pub(super) restores: bool,
+    /// How long the node stays down after its next exit, if that exit has been requested.
+    downtime: Option<Duration>,
+    down_until: Duration,
+    /// The node also stays down until these tasks have finished.
+    down_during: Vec<AbortHandle>,
+    frozen_until: Duration,
+    /// The crash that follows when the disk halts, and its deadline.
+    pending_crash: Option<(Crash, Duration)>,
+    disk_fault: Option<DiskFault>,
+    /// Whether the current process has had a faulty disk, which entitles it to exit.
+    may_fail: bool,
+    hashed_operations: u64,
+}
+
+impl Machine {
+    pub(super) fn new(
+        scenario: &Scenario,
+        spec: &NodeSpec,
+        network: &Network,
+        bucket: &Bucket,
+        seed: u64,
+    ) -> Self {
+        let random = Arc::new(SeededRandom::new(seed));
+        let disk = MemoryDisk::new(random.next_u64());
+        let host = HostId::Node(spec.id);
+        let interface = Interface { network: network.clone(), host, disk: Some(disk.clone()) };
+        Self {
+            spec: spec.clone(),
+            config: server_config(scenario, spec),
+            disk,
+            store: bucket.client(interface.clone()),
+            interface,
+            random,
+            clock_offset_ms: Arc::default(),
+            process: None,
+            incarnation: 0,
+            restores: false,
+            downtime: None,
+            down_until: Duration::ZERO,
+            down_during: Vec::new(),
+            frozen_until: Duration::ZERO,
+            pending_crash: None,
+            disk_fault: None,
+            may_fail: false,
+            hashed_operations: 0,
+        }
+    }
+
+    pub fn host(&self) -> HostId {
+        self.interface.host
+    }
+
+    /// Returns the node if it has started and is not stopping.
+    pub fn running(&self) -> Option<RunningNode<'_>> {
+        let inspector = self.process.as_ref()?.inspector()?;
+        Some(RunningNode { id: self.spec.id, incarnation: self.incarnation, inspector })
+    }
+
+    /// Returns true if the node is running, its disk works, and no exit is pending.
+    pub fn is_healthy(&self) -> bool {
+        self.running().is_some() && self.downtime.is_none() && self.disk_fault.is_none()
+    }
+
+    pub fn stop(&mut self, downtime: Duration) {
+        if let Some(process) = &mut self.process {
+            process.stop();
+            self.downtime = Some(downtime);
+        }
+    }
+
+    pub fn crash(&mut self, crash: Crash, after_operations: Option<u64>, downtime: Duration) {
+        self.downtime = Some(downtime);
+        match after_operations {
+            Some(operations) if self.process.is_some() => {
+                self.disk.stop_after(operations);
+                self.pending_crash = Some((crash, trace::now() + CRASH_DELAY_MAX));
+            }
+            _ => self.end_process(crash),
+        }
+    }
+
+    pub fn keep_down_during(&mut self, task: AbortHandle) {
+        self.down_during.push(task);
+    }
+
+    pub fn erase(&self, directory: &str) {
+        assert!(self.process.is_none(), "a disk is replaced only while the node is down");
+        storage::erase(&self.disk, &self.spec, directory);
+    }
+
+    /// Does nothing if the machine already has a faulty disk.
+    pub fn break_disk(&mut self, fault: DiskFault) {
+        self.disk_fault.get_or_insert(fault);
+        self.apply_disk_fault();
+    }
+
+    pub fn freeze(&mut self, duration: Duration) {
+        self.frozen_until = trace::now() + duration;
+    }
+
+    pub fn set_clock_offset(&self, offset_ms: i64) {
+        self.clock_offset_ms.store(offset_ms, Ordering::Relaxed);
+    }
+
+    pub fn hash_files(&self) {
+        storage::hash_files(&self.disk, Path::new("/")).expect("reads do not fail");
+    }
+
+    pub(super) fn tick(&mut self) -> Result<(), Violation> {
+        let now = trace::now();
+        if let Some(fault) = self.disk_fault.take_if(|fault| fault.until <= now) {
+            self.disk.set_faults(Faults::default());
+            if fault.needs_restart {
+                self.stop(Duration::ZERO);
+            }
+        }
+        if self.process.is_none()
+            && self.down_until <= now
+            && self.down_during.iter().all(AbortHandle::is_finished)
+        {
+            self.start_process();
+        }
+        let Some(process) = self.process.as_mut().filter(|_| self.frozen_until <= now) else {
+            return Ok(());
+        };
+        let exit = process.tick();
+        self.hash_operations();
+        if let Some((crash, deadline)) = self.pending_crash
+            && (self.disk.is_stopped() || deadline <= now)
+        {
+            trace::event(format_args!("{} crashes: {crash:?}", self.host()));
+            self.end_process(crash);
+        } else if let Some(result) = exit {
+            self.handle_exit(result)?;
+        }
+        Ok(())
+    }
+
+    fn start_process(&mut self) {
+        trace::event(format_args!("{} starts", self.host()));
+        self.incarnation += 1;
+        self.may_fail = false;
+        self.apply_disk_fault();
+        self.interface.network.power_on(self.host());
+        let host = Host::new(self.host());
+        let clock = Arc::new(HostClock::new(&host, Arc::clone(&self.clock_offset_ms)));
+        let store = Arc::clone(&self.store);
+        let environment = Environment {
+            disk: Arc::new(self.disk.clone()),
+            jobs: JobMonitor::new(clock.clone()),
+            clock,
+            random: self.random.clone(),
+            network: Arc::new(self.interface.clone()),
+            open_store: Arc::new(move |_| Ok(Arc::clone(&store))),
+            log_levels: Arc::new(FixedLogLevels),
+        };
+        let restores = std::mem::take(&mut self.restores);
+        let program = Program { config: self.config.clone(), environment, restores };
+        self.process = Some(Process::start(host, program));
+    }
+
+    fn handle_exit(&mut self, result: Result<(), String>) -> Result<(), Violation> {
+        let host = self.host();
+        match result {
+            Ok(()) => trace::event(format_args!("{host} has stopped")),
+            Err(error) if self.may_fail => trace::event(format_args!("{host} exits: {error}")),
+            Err(error) => {
+                return Err(Violation::new("no unexplained exit", format!("{host}: {error}")));
+            }
+        }
+        self.end_process(Crash::Kill);
+        Ok(())
+    }
+
+    fn end_process(&mut self, crash: Crash) {
+        self.disk.stop();
+        if let Some(process) = self.process.take() {
+            process.destroy();
+        }
+        match crash {
+            Crash::Kill => {
+                self.interface.network.close_sockets(self.host());
+                self.disk.kill();
+            }
+            Crash::PowerLoss => {
+                self.interface.network.power_off(self.host());
+                self.disk.crash();
+            }
+        }
+        self.pending_crash = None;
+        self.frozen_until = Duration::ZERO;
+        self.down_until = trace::now() + self.downtime.take().unwrap_or(RESTART_DELAY);
+    }
+
+    fn apply_disk_fault(&mut self) {
+        if let Some(fault) = &self.disk_fault {
+            self.disk.set_faults_under(&fault.directory, fault.faults);
+            self.may_fail = true;
+        }
+    }
+
+    fn hash_operations(&mut self) {
+        let operations = self.disk.operations();
+        if operations != self.hashed_operations {
+            trace::hash(&operations.to_le_bytes());
+            self.hashed_operations = operations;
+        }
+    }
+}

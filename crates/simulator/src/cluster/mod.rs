@@ -1,0 +1,82 @@
+//! The machines of a cluster, and the network and bucket that they share.
+
+mod config;
+mod machine;
+mod process;
+mod storage;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use machine::{Crash, DiskFault, Machine};
+use ottla_metadata::MetadataImage;
+use ottla_world::Random;
+
+use crate::Violation;
+use crate::invariants::RunningNode;
+use crate::scenario::{NodeSpec, Scenario};
+use crate::world::{Bucket, Network, WorkerDelays};
+
+pub(crate) struct Cluster {
+    pub machines: Vec<Machine>,
+    pub network: Network,
+    pub bucket: Bucket,
+    pub delays: WorkerDelays,
+}
+
+impl Cluster {
+    /// Formats the nodes. They start in the first tick.
+    pub fn new(scenario: &Scenario, seeds: &dyn Random) -> Self {
+        let network = Network::new(seeds.next_u64());
+        let bucket = Bucket::new(seeds.next_u64());
+        let mut machines = Vec::new();
+        for node in &scenario.cluster.nodes {
+            let machine = Machine::new(scenario, node, &network, &bucket, seeds.next_u64());
+            storage::format_new(&machine.disk, &scenario.cluster, node);
+            machines.push(machine);
+        }
+        Self { machines, network, bucket, delays: WorkerDelays::install(seeds.next_u64()) }
+    }
+
+    pub fn tick(&mut self) -> Result<(), Violation> {
+        self.network.tick();
+        self.machines.iter_mut().try_for_each(Machine::tick)?;
+        self.bucket.tick();
+        Ok(())
+    }
+
+    pub fn machine(&mut self, node: i32) -> &mut Machine {
+        let found = self.machines.iter_mut().find(|machine| machine.spec.id == node);
+        found.expect("steps refer to existing nodes")
+    }
+
+    pub fn running(&self) -> Vec<RunningNode<'_>> {
+        self.machines.iter().filter_map(Machine::running).collect()
+    }
+
+    /// Returns the most recent metadata on any running node.
+    pub fn image(&self) -> Option<Arc<MetadataImage>> {
+        let images = self.running().into_iter().map(|node| node.inspector.image());
+        images.max_by_key(|image| image.provenance.offset)
+    }
+
+    /// Destroys all machines, and adds an empty machine that restores the cluster from the bucket.
+    /// Returns the scenario with the new shape of the cluster.
+    pub fn restore(&mut self, scenario: &Scenario, seeds: &dyn Random) -> Scenario {
+        for mut machine in self.machines.drain(..) {
+            machine.crash(Crash::Kill, None, Duration::ZERO);
+        }
+        let broker = scenario.cluster.brokers().next().expect("a cluster has a broker");
+        let node = NodeSpec { is_controller: true, is_initial_voter: true, ..broker.clone() };
+        let mut restored = scenario.clone();
+        restored.cluster.nodes = vec![node.clone()];
+        restored.cluster.has_dynamic_quorum = true;
+        restored.cluster.internal_replication_factor = 1;
+        restored.cluster.internal_min_insync_replicas = 1;
+        let mut machine =
+            Machine::new(&restored, &node, &self.network, &self.bucket, seeds.next_u64());
+        machine.restores = true;
+        self.machines.push(machine);
+        restored
+    }
+}

@@ -1,0 +1,92 @@
+//! One run of a node, from startup until it exits or crashes.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use ottla_metadata::config::ServerConfig;
+use ottla_node::inspect::Inspector;
+use ottla_node::{Environment, Node, Restore};
+use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinHandle;
+
+use crate::world::Host;
+
+pub(super) struct Process {
+    host: Host,
+    main: JoinHandle<Result<(), String>>,
+    stop: Arc<Notify>,
+    inspector: Option<Inspector>,
+    inspector_updates: mpsc::UnboundedReceiver<Option<Inspector>>,
+}
+
+/// What `ottla start` does, optionally after `ottla storage restore`.
+pub(super) struct Program {
+    pub config: ServerConfig,
+    pub environment: Environment,
+    pub restores: bool,
+}
+
+impl Process {
+    pub fn start(host: Host, program: Program) -> Self {
+        let stop = Arc::new(Notify::new());
+        let (sender, inspector_updates) = mpsc::unbounded_channel();
+        let main = host.spawn_local(program.run(Arc::clone(&stop), sender));
+        Self { host, main, stop, inspector: None, inspector_updates }
+    }
+
+    /// Returns `None` while the node is starting or stopping.
+    pub fn inspector(&self) -> Option<&Inspector> {
+        self.inspector.as_ref()
+    }
+
+    /// Requests a clean shutdown.
+    pub fn stop(&mut self) {
+        self.inspector = None;
+        self.stop.notify_one();
+    }
+
+    /// Runs for one tick, and returns the result of the process if it has exited.
+    pub fn tick(&mut self) -> Option<Result<(), String>> {
+        self.host.tick();
+        while let Ok(inspector) = self.inspector_updates.try_recv() {
+            self.inspector = inspector;
+        }
+        if !self.main.is_finished() {
+            return None;
+        }
+        (&mut self.main).now_or_never().map(|result| result.expect("a panic ends the run"))
+    }
+
+    /// Drops all tasks. The caller has stopped the disk, so that destructors have no effect.
+    pub fn destroy(self) {
+        let runtime = self.host.handle().clone();
+        let _entered = runtime.enter();
+        ottla_world::worker::simulation::crash(self);
+    }
+}
+
+impl Program {
+    async fn run(
+        self,
+        stop: Arc<Notify>,
+        inspector: mpsc::UnboundedSender<Option<Inspector>>,
+    ) -> Result<(), String> {
+        if self.restores {
+            let restore = Restore::new(&self.config, &self.environment);
+            restore.run().await.map_err(|error| format!("cannot restore: {error}"))?;
+        }
+        let started = Node::start_until(self.config, self.environment, stop.notified()).await;
+        let Some(mut node) = started.map_err(|error| format!("cannot start: {error}"))? else {
+            return Ok(());
+        };
+        let _ = inspector.send(Some(node.inspector()));
+        let result = tokio::select! {
+            biased;
+            () = stop.notified() => Ok(()),
+            error = node.failed() => Err(error.to_string()),
+        };
+        let _ = inspector.send(None);
+        node.stop().await;
+        result
+    }
+}

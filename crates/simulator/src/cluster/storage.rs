@@ -1,0 +1,81 @@
+//! Formats, erases and hashes the directories of a simulated machine.
+
+use std::io;
+use std::path::Path;
+
+use ottla_ids::NodeId;
+use ottla_node::controller::bootstrap::{DirectoryFormat, Voter};
+use ottla_wire::Uuid;
+use ottla_world::Disk as _;
+use ottla_world::disk::read_file;
+use ottla_world::memory::MemoryDisk;
+
+use crate::scenario::{CONTROLLER_PORT, ClusterSpec, NodeSpec, host_name};
+use crate::trace;
+use crate::world::START_MS;
+
+const CLUSTER_ID: &str = "c2ltdWxhdGVkQ2x1c3Rlcg";
+
+/// Formats the directories of a node in a new cluster.
+pub(super) fn format_new(disk: &MemoryDisk, cluster: &ClusterSpec, node: &NodeSpec) {
+    let voter = |node: &NodeSpec| Voter {
+        id: NodeId(node.id),
+        directory: directory_id(node, 0),
+        host: host_name(node.id),
+        port: CONTROLLER_PORT,
+    };
+    let voters: Vec<_> =
+        cluster.nodes.iter().filter(|node| node.is_initial_voter).map(voter).collect();
+    for (index, path) in node.all_directories().iter().enumerate() {
+        let lists_voters = index == 0 && cluster.has_dynamic_quorum && node.is_initial_voter;
+        format(disk, node, index, Path::new(path), if lists_voters { &voters } else { &[] });
+    }
+}
+
+/// Replaces a directory with an empty disk. The node itself formats new log directories.
+pub(super) fn erase(disk: &MemoryDisk, node: &NodeSpec, directory: &str) {
+    let path = Path::new(directory);
+    disk.remove_dir_all(path)
+        .and_then(|()| disk.create_dir_all(path))
+        .and_then(|()| disk.sync_dir(Path::new("/")))
+        .expect("the disk of a stopped node has no faults");
+    if directory == node.metadata_directory() {
+        format(disk, node, 0, path, &[]);
+    }
+}
+
+/// Adds all names and contents below `path` to the hash of the run.
+pub(super) fn hash_files(disk: &MemoryDisk, path: &Path) -> io::Result<()> {
+    for entry in disk.read_dir(path)? {
+        trace::hash(entry.name.as_bytes());
+        let child = path.join(entry.name);
+        if entry.is_dir {
+            hash_files(disk, &child)?;
+        } else {
+            trace::hash(&read_file(disk, &child, u64::MAX)?);
+        }
+    }
+    Ok(())
+}
+
+fn format(disk: &MemoryDisk, node: &NodeSpec, index: usize, path: &Path, voters: &[Voter]) {
+    let format = DirectoryFormat {
+        cluster_id: CLUSTER_ID,
+        node_id: NodeId(node.id),
+        directory_id: directory_id(node, index),
+        levels: &[],
+        credentials: &[],
+        kraft_version: 1,
+        voters,
+        listener: "CONTROLLER",
+        now_ms: START_MS,
+    };
+    format.write(disk, path).expect("the disk of a stopped node has no faults");
+    // The directory stands for a mount point, which a power loss does not remove.
+    disk.sync_dir(Path::new("/")).expect("the disk of a stopped node has no faults");
+}
+
+/// Returns an ID that differs from the IDs of directories that were formatted earlier.
+fn directory_id(node: &NodeSpec, index: usize) -> Uuid {
+    Uuid::from_halves((node.id as u64) << 8 | index as u64, trace::now().as_millis() as u64)
+}

@@ -1,0 +1,51 @@
+//! Counts how often runs reach rare branches. A long run fails if it misses a required branch.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// Required branches, each with the start of the message that a node logs there.
+const LOGGED: &[(&str, &str)] = &[
+    ("truncation", "truncated the log because it diverges"),
+    ("fetch out of range", "the fetch offset is out of range on the leader"),
+    ("unclean recovery", "recovering logs: the last shutdown was not clean"),
+    ("torn write", "truncating incomplete or corrupt data"),
+    ("write-ahead log replay", "records restored from the write-ahead log"),
+    ("lost replica", "replicas have no log on this broker"),
+    ("full disk", "disk space is available again"),
+    ("lagging follower", "removing lagging followers from the ISR"),
+    ("metadata snapshot transfer", "metadata snapshot copied from the controller"),
+    ("compaction", "cleaned"),
+    ("move between directories", "log moved to another directory"),
+    ("segment tiered", "segment copied to remote storage"),
+    ("follower starts from the bucket", "the replica begins after a remote segment"),
+    ("failover from the bucket", "diskless partition without a leader is taken over"),
+    ("journal fenced", "a newer leader has fenced a diskless partition"),
+];
+
+/// Required branches that the simulator reports with [`hit`].
+const OBSERVED: &[&str] = &["broker fenced", "transaction timeout", "restore"];
+
+thread_local! {
+    static COUNTS: RefCell<BTreeMap<&'static str, u64>> = RefCell::default();
+}
+
+/// Counts one occurrence of a branch.
+pub fn hit(branch: &'static str) {
+    COUNTS.with_borrow_mut(|counts| *counts.entry(branch).or_default() += 1);
+}
+
+/// Counts the branch that logs `message`, if there is one.
+pub(crate) fn observe_log(message: &str) {
+    if let Some((branch, _)) = LOGGED.iter().find(|(_, start)| message.starts_with(start)) {
+        hit(branch);
+    }
+}
+
+/// Returns the counts of the run on this thread, including zeros for required branches.
+pub(crate) fn counts() -> BTreeMap<String, u64> {
+    let mut counts = COUNTS.with_borrow(BTreeMap::clone);
+    for branch in LOGGED.iter().map(|(branch, _)| branch).chain(OBSERVED) {
+        counts.entry(branch).or_default();
+    }
+    counts.into_iter().map(|(branch, count)| (branch.to_owned(), count)).collect()
+}

@@ -1,0 +1,211 @@
+//! Applies the faults of a scenario to the nodes.
+
+mod budget;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_sim::SimRng;
+use ottla_world::memory::Faults;
+
+use self::budget::{Budget, Harm};
+use crate::clients::Clients;
+use crate::cluster::{Cluster, Crash, DiskFault, Machine};
+use crate::scenario::{
+    AdminOperation, CLIENT_ADDRESSES, NodeFault, NodeSpec, PartitionKind, Scenario, Target,
+    log_directory,
+};
+use crate::trace;
+use crate::world::{HostId, Network};
+
+pub(crate) struct FaultInjector {
+    scenario: Arc<Scenario>,
+    rng: SimRng,
+    budget: Budget,
+    previous: i32,
+}
+
+impl FaultInjector {
+    pub fn new(scenario: Arc<Scenario>, seed: u64) -> Self {
+        Self { budget: Budget::new(&scenario), scenario, rng: SimRng::new(seed), previous: 1 }
+    }
+
+    /// Returns the controller that has to be added to the quorum again.
+    pub fn lost_voter(&self) -> Option<i32> {
+        self.budget.lost_voter
+    }
+
+    /// Applies the fault to each targeted node, or a milder fault if data could be lost.
+    pub fn inject(
+        &mut self,
+        cluster: &mut Cluster,
+        clients: &mut Clients,
+        target: Target,
+        fault: NodeFault,
+        duration: Duration,
+    ) {
+        self.budget.refresh(cluster);
+        let nodes = self.resolve(cluster, target).unwrap_or_else(|| vec![self.previous]);
+        for id in &nodes {
+            let node = cluster.machine(*id).spec.clone();
+            let candidates = [fault, NodeFault::Kill { after_operations: None }];
+            let affordable =
+                candidates.into_iter().find(|fault| self.budget.spend(&node, self.harm(*fault)));
+            let fault = affordable.unwrap_or(NodeFault::Stop);
+            // Nodes that fail together recover at different times.
+            let percent = if nodes.len() > 1 { self.rng.between(50, 101) as u32 } else { 100 };
+            let duration = duration * percent / 100;
+            trace::event(format_args!("{}: {fault:?} for {duration:?}", HostId::Node(*id)));
+            self.apply(cluster, clients, &node, fault, duration);
+        }
+        if !nodes.is_empty() {
+            self.previous = self.rng.pick(&nodes);
+        }
+    }
+
+    /// Returns `None` if no node currently has the role.
+    fn resolve(&self, cluster: &Cluster, target: Target) -> Option<Vec<i32>> {
+        let find = |topic: usize, partition| {
+            let image = cluster.image()?;
+            image.topics.by_name(&self.scenario.topics[topic].name)?.partition(partition).cloned()
+        };
+        Some(match target {
+            Target::Node(id) => vec![id],
+            Target::Leader { topic, partition } => {
+                vec![find(topic, partition).filter(|partition| partition.has_leader())?.leader.0]
+            }
+            Target::Followers { topic, partition } => {
+                let partition = find(topic, partition)?;
+                let followers = partition.replicas.iter().filter(|id| **id != partition.leader);
+                followers.map(|id| id.0).collect()
+            }
+            Target::ActiveController => {
+                vec![
+                    cluster.running().iter().find(|node| node.inspector.is_active_controller())?.id,
+                ]
+            }
+            Target::Previous => vec![self.previous],
+            Target::All => self.scenario.cluster.nodes.iter().map(|node| node.id).collect(),
+        })
+    }
+
+    fn harm(&self, fault: NodeFault) -> Harm {
+        match fault {
+            NodeFault::PowerLoss { .. } if !self.scenario.cluster.uses_fsync => Harm::LostRecords,
+            NodeFault::LoseDisk { .. } | NodeFault::Unregister { loses_disk: true } => {
+                Harm::LostRecords
+            }
+            NodeFault::Kill { .. }
+            | NodeFault::PowerLoss { .. }
+            | NodeFault::Unregister { .. }
+            | NodeFault::FillDisk { .. }
+            | NodeFault::FailDisk { .. } => Harm::UncleanShutdown,
+            NodeFault::Stop
+            | NodeFault::SlowDisk
+            | NodeFault::Freeze
+            | NodeFault::StepClock { .. }
+            | NodeFault::Partition(_)
+            | NodeFault::ResetConnections => Harm::None,
+        }
+    }
+
+    fn apply(
+        &mut self,
+        cluster: &mut Cluster,
+        clients: &mut Clients,
+        node: &NodeSpec,
+        fault: NodeFault,
+        duration: Duration,
+    ) {
+        let machine = cluster.machine(node.id);
+        let host = machine.host();
+        let path = |directory| log_directory(directory % node.directories);
+        let disk_fault = |directory, faults, needs_restart| DiskFault {
+            directory: path(directory).into(),
+            faults,
+            until: trace::now() + duration,
+            needs_restart,
+        };
+        match fault {
+            NodeFault::Stop => machine.stop(duration),
+            NodeFault::Kill { after_operations } => {
+                machine.crash(Crash::Kill, after_operations, duration)
+            }
+            NodeFault::PowerLoss { after_operations } => {
+                machine.crash(Crash::PowerLoss, after_operations, duration)
+            }
+            NodeFault::LoseDisk { directory } => {
+                machine.crash(Crash::Kill, None, duration);
+                self.erase(machine, directory.map(path));
+            }
+            NodeFault::Unregister { loses_disk } => {
+                machine.crash(Crash::Kill, None, duration);
+                machine.keep_down_during(
+                    clients.execute(AdminOperation::UnregisterBroker { node: node.id }),
+                );
+                if loses_disk {
+                    self.erase(machine, None);
+                }
+            }
+            NodeFault::FillDisk { directory } => {
+                let faults = Faults { capacity_bytes: 1, ..Faults::default() };
+                machine.break_disk(disk_fault(directory, faults, false));
+            }
+            NodeFault::FailDisk { directory } => {
+                let one_in = self.rng.pick(&[1, 10]);
+                let faults = Faults {
+                    write_error_one_in: one_in,
+                    directory_error_one_in: one_in,
+                    ..Faults::default()
+                };
+                machine.break_disk(disk_fault(directory, faults, true));
+            }
+            NodeFault::SlowDisk => cluster.delays.slow_down(host, duration),
+            NodeFault::Freeze => machine.freeze(duration),
+            NodeFault::StepClock { offset_ms } => machine.set_clock_offset(offset_ms),
+            NodeFault::Partition(kind) => self.partition(&cluster.network, host, kind, duration),
+            NodeFault::ResetConnections => cluster.network.reset_connections(host),
+        }
+    }
+
+    /// Erases one directory or all directories, except a metadata log that the quorum needs.
+    fn erase(&mut self, machine: &Machine, only: Option<String>) {
+        let node = &machine.spec;
+        for directory in only.map_or_else(|| node.all_directories(), |only| vec![only]) {
+            if directory != node.metadata_directory() || self.budget.spend_metadata_log(node) {
+                trace::event(format_args!("{} loses {directory}", machine.host()));
+                machine.erase(&directory);
+            }
+        }
+    }
+
+    fn partition(&self, network: &Network, host: HostId, kind: PartitionKind, duration: Duration) {
+        let cluster = &self.scenario.cluster;
+        let node_host = |node: &NodeSpec| HostId::Node(node.id);
+        let nodes = cluster.nodes.iter().map(node_host);
+        let clients = (0..CLIENT_ADDRESSES).map(HostId::Client);
+        let peers: Vec<_> = match kind {
+            PartitionKind::FromNodes => nodes.collect(),
+            PartitionKind::FromNode(id) => vec![HostId::Node(id)],
+            PartitionKind::FromControllers => cluster.controllers().map(node_host).collect(),
+            PartitionKind::FromClients => clients.collect(),
+            PartitionKind::FromBucket => vec![HostId::Bucket],
+            PartitionKind::Inbound | PartitionKind::Outbound | PartitionKind::Random => {
+                nodes.chain(clients).chain([HostId::Bucket]).collect()
+            }
+        };
+        for peer in peers.into_iter().filter(|peer| *peer != host) {
+            for (from, to) in [(host, peer), (peer, host)] {
+                let is_cut = match kind {
+                    PartitionKind::Inbound => to == host,
+                    PartitionKind::Outbound => from == host,
+                    PartitionKind::Random => self.rng.one_in(2),
+                    _ => true,
+                };
+                if is_cut {
+                    network.cut(from, to, duration);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Runs one seed. Each run needs its own process, because nodes and clients have static state.
+
+use std::backtrace::Backtrace;
+use std::process::{self, Command, Stdio};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use std::{env, panic, thread};
+
+use anyhow::{Context as _, Result};
+use tracing_subscriber::filter::Targets;
+
+use super::outcome::Outcome;
+use crate::logging::Logger;
+use crate::scenario::Scenario;
+use crate::simulation::{Simulation, TICKS};
+use crate::world::TICK;
+use crate::{Violation, trace};
+
+/// A tick that takes this much real time is in a deadlock or an endless loop.
+const TICK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Unoptimized futures need a large stack.
+const STACK_BYTES: usize = 64 << 20;
+
+/// A seed, and the indexes of the steps to run.
+#[derive(Clone)]
+pub(super) struct Case {
+    pub seed: u64,
+    pub steps: Vec<usize>,
+}
+
+impl Case {
+    /// Selects the given steps, or all steps.
+    pub fn new(seed: u64, selected: Option<&[usize]>) -> Self {
+        let all = 0..Scenario::generate(seed).steps.len();
+        let steps = all.filter(|index| selected.is_none_or(|steps| steps.contains(index)));
+        Self { seed, steps: steps.collect() }
+    }
+
+    pub fn scenario(&self) -> Scenario {
+        let mut scenario = Scenario::generate(self.seed);
+        scenario.steps = self.steps.iter().map(|index| scenario.steps[*index].clone()).collect();
+        scenario
+    }
+
+    /// Returns the command-line arguments that select this case.
+    pub fn arguments(&self) -> String {
+        let steps: Vec<_> = self.steps.iter().map(usize::to_string).collect();
+        format!("--seed {} --steps {}", self.seed, steps.join(","))
+    }
+
+    pub fn run_in_child(&self, log: Option<&Targets>) -> Result<Outcome> {
+        let output = Command::new(env::current_exe()?)
+            .arg("--in-process")
+            .args(self.arguments().split_whitespace())
+            .args(log.map(|filter| format!("--log={filter}")))
+            .stderr(Stdio::inherit())
+            .output()
+            .context("cannot start a simulation process")?;
+        Ok(serde_json::from_slice(&output.stdout).unwrap_or_else(|_| {
+            Outcome::aborted(Violation::new(
+                "no abort",
+                format!("the run ended with {}", output.status),
+            ))
+        }))
+    }
+
+    /// Prints the outcome and exits. The calling thread becomes the watchdog.
+    pub fn run_in_process(&self, log: Option<&Targets>) -> ! {
+        let logger = Logger { printed: log.cloned().unwrap_or_default() };
+        tracing::subscriber::set_global_default(logger).expect("no logger is installed yet");
+        let prints_backtrace = log.is_some();
+        panic::set_hook(Box::new(move |panic| {
+            if prints_backtrace {
+                eprintln!("{}", Backtrace::force_capture());
+            }
+            let host =
+                trace::current_host().map_or("the simulator".to_owned(), |id| id.to_string());
+            exit_with(&Outcome::capture(Some(Violation::new(
+                "no panic",
+                format!("{host} {panic}"),
+            ))));
+        }));
+        let scenario = self.scenario();
+        let run = move || {
+            let mut simulation = Simulation::new(scenario);
+            exit_with(&Outcome::capture(simulation.run().err()));
+        };
+        thread::Builder::new().stack_size(STACK_BYTES).spawn(run).expect("a thread can be started");
+        exit_with(&Outcome::aborted(wait_for_hang()))
+    }
+}
+
+fn wait_for_hang() -> Violation {
+    loop {
+        let ticks = TICKS.load(Ordering::Relaxed);
+        thread::sleep(TICK_TIMEOUT);
+        if TICKS.load(Ordering::Relaxed) == ticks {
+            let time = TICK * ticks as u32;
+            return Violation::new("no hang", format!("the tick at {time:?} does not end"));
+        }
+    }
+}
+
+fn exit_with(outcome: &Outcome) -> ! {
+    println!("{}", serde_json::to_string(outcome).expect("an outcome is valid JSON"));
+    process::exit(outcome.failure.is_some().into())
+}

@@ -1,0 +1,80 @@
+//! Formats a scenario for failure reports.
+
+use std::fmt::{self, Display, Formatter};
+
+use super::{Action, ClusterSpec, NodeSpec, Scenario, Step};
+
+/// Shows everything except the steps.
+impl Display for Scenario {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        let Self { cluster, duration, restores, permits_loss, .. } = self;
+        writeln!(
+            formatter,
+            "duration={duration:?} restores={restores} permits_loss={permits_loss}"
+        )?;
+        writeln!(formatter, "{cluster}")?;
+        for node in &cluster.nodes {
+            writeln!(formatter, "{node}")?;
+        }
+        for topic in &self.topics {
+            writeln!(
+                formatter,
+                "{}: partitions={} replicas={} {}",
+                topic.name,
+                topic.partitions,
+                topic.replication_factor,
+                join(&topic.configs)
+            )?;
+        }
+        self.workloads.iter().try_for_each(|workload| writeln!(formatter, "{workload:?}"))
+    }
+}
+
+impl Display for ClusterSpec {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        writeln!(
+            formatter,
+            "dynamic_quorum={} fsync={} bucket={} internal_replicas={} internal_min_isr={}",
+            self.has_dynamic_quorum,
+            self.uses_fsync,
+            self.has_bucket,
+            self.internal_replication_factor,
+            self.internal_min_insync_replicas
+        )?;
+        formatter.write_str(&join(&self.settings))
+    }
+}
+
+impl Display for NodeSpec {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "node{}: broker={} controller={} voter={} rack={} directories={}",
+            self.id,
+            self.is_broker,
+            self.is_controller,
+            self.is_initial_voter,
+            self.rack.unwrap_or("none"),
+            self.all_directories().join(",")
+        )
+    }
+}
+
+impl Display for Step {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        write!(formatter, "after {:?}: ", self.at)?;
+        match &self.action {
+            Action::Admin(operation) => write!(formatter, "{operation:?}"),
+            Action::Node { target, fault, duration } => {
+                write!(formatter, "{fault:?} on {target:?} for {duration:?}")
+            }
+            Action::Bucket { fault, duration } => {
+                write!(formatter, "{fault:?} on the bucket for {duration:?}")
+            }
+        }
+    }
+}
+
+fn join(settings: &[(&str, String)]) -> String {
+    settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,53 @@
+//! Derives a scenario from a seed.
+//!
+//! Each seed enables only a few features, operations and faults (swarm testing). If every run had
+//! all of them, they would mask each other, and no combination would be explored in depth.
+
+mod cluster;
+mod schedule;
+mod topics;
+
+use std::time::Duration;
+
+use ottla_sim::SimRng;
+
+use super::Scenario;
+
+/// Settings, each with the values that a seed chooses from.
+type Choices = &'static [(&'static str, &'static [&'static str])];
+
+impl Scenario {
+    pub fn generate(seed: u64) -> Self {
+        let rng = SimRng::new(seed);
+        let cluster = cluster::generate(&rng);
+        let permits_loss = rng.one_in(12);
+        let topics = topics::generate(&rng, &cluster);
+        let mut scenario = Self {
+            seed,
+            workloads: topics::workloads(&rng, &topics, permits_loss),
+            topics,
+            steps: Vec::new(),
+            duration: Duration::from_secs(rng.pick(&[8, 10, 12, 20])),
+            restores: cluster.has_bucket && !permits_loss && rng.one_in(4),
+            permits_loss,
+            cluster,
+        };
+        scenario.steps = schedule::generate(&rng, &scenario);
+        scenario
+    }
+}
+
+fn choose_settings(rng: &SimRng, choices: Choices) -> Vec<(&'static str, String)> {
+    choices.iter().map(|(key, values)| (*key, rng.pick(values).to_owned())).collect()
+}
+
+fn index_below(rng: &SimRng, len: usize) -> usize {
+    rng.below(len as u64) as usize
+}
+
+/// Returns up to `count` of the items in random order.
+fn sample<T>(rng: &SimRng, mut items: Vec<T>, count: usize) -> Vec<T> {
+    items.sort_by_cached_key(|_| rng.below(u64::MAX));
+    items.truncate(count);
+    items
+}

@@ -1,0 +1,278 @@
+//! Chooses the steps. They come in bursts that mostly concern one partition and one node, because
+//! most bugs need several related events in quick succession.
+
+use std::time::Duration;
+
+use ottla_sim::SimRng;
+
+use super::{Choices, index_below, sample};
+use crate::scenario::{
+    Action, AdminOperation, BucketFault, NodeFault, PartitionKind, Scenario, Step, Target,
+};
+
+const TOPIC_CHANGES: Choices = &[
+    ("internal.segment.bytes", &["2048", "8192"]),
+    ("segment.ms", &["500", "3600000"]),
+    ("flush.messages", &["1", "10"]),
+    ("compression.type", &["producer", "snappy", "uncompressed"]),
+    ("ottla.durability", &["fsync"]),
+];
+
+const BROKER_CHANGES: Choices = &[
+    ("num.replica.fetchers", &["1", "2"]),
+    ("log.cleaner.threads", &["1", "2"]),
+    ("log.index.interval.bytes", &["100", "4096"]),
+];
+
+/// A family of related steps that a seed enables or omits as a whole.
+#[derive(Clone, Copy)]
+enum Kind {
+    Stop,
+    RollingRestart,
+    Kill,
+    PowerLoss,
+    LoseDisk,
+    Unregister,
+    BadDisk,
+    Freeze,
+    StepClock,
+    Network,
+    Bucket,
+    RecreateTopic,
+    AddPartition,
+    DeleteRecords,
+    Reassign,
+    MoveToDirectory,
+    Elect,
+    Configure,
+    Tiering,
+    Diskless,
+    Voters,
+}
+
+struct Generator<'a> {
+    rng: &'a SimRng,
+    scenario: &'a Scenario,
+    topic: usize,
+    partition: i32,
+    node: i32,
+    /// Whether each topic is tiered and diskless, provided that the earlier steps succeed.
+    tiered: Vec<bool>,
+    diskless: Vec<bool>,
+    now: Duration,
+    steps: Vec<Step>,
+}
+
+pub(super) fn generate(rng: &SimRng, scenario: &Scenario) -> Vec<Step> {
+    let kinds = enabled_kinds(rng, scenario);
+    let enabled = |key| scenario.topics.iter().map(|topic| topic.enables(key)).collect();
+    let mut generator = Generator {
+        rng,
+        scenario,
+        topic: 0,
+        partition: 0,
+        node: 1,
+        tiered: enabled("remote.storage.enable"),
+        diskless: enabled("ottla.diskless.enable"),
+        now: Duration::ZERO,
+        steps: Vec::new(),
+    };
+    generator.refocus();
+    while generator.now < scenario.duration {
+        generator.now += generator.duration_up_to(&[2000, 4000]);
+        for _ in 0..rng.between(1, 6) {
+            generator.add(rng.pick(&kinds));
+            generator.now += generator.duration_up_to(&[30, 300, 1000]);
+        }
+        if rng.one_in(3) {
+            generator.refocus();
+        }
+    }
+    generator.steps.retain(|step| step.at < scenario.duration);
+    generator.steps
+}
+
+fn enabled_kinds(rng: &SimRng, scenario: &Scenario) -> Vec<Kind> {
+    use Kind::*;
+    let cluster = &scenario.cluster;
+    let mut faults =
+        vec![Stop, Stop, Kill, Kill, PowerLoss, PowerLoss, BadDisk, Freeze, StepClock, Network];
+    let mut operations = vec![RecreateTopic, AddPartition, DeleteRecords, Configure];
+    if cluster.brokers().count() > 1 {
+        faults.extend([RollingRestart, LoseDisk, Unregister, Network, Network]);
+        operations.extend([Reassign, Reassign, Elect]);
+    }
+    if cluster.brokers().any(|node| node.directories > 1) {
+        operations.push(MoveToDirectory);
+    }
+    if cluster.has_dynamic_quorum && cluster.controllers().count() > 1 {
+        operations.push(Voters);
+    }
+    if cluster.has_bucket {
+        faults.extend([Bucket, Bucket, Bucket]);
+        operations.extend([Tiering, Diskless]);
+    }
+    let mut kinds = sample(rng, faults, rng.pick(&[1, 2, 3, 4, 8]));
+    kinds.extend(sample(rng, operations, rng.pick(&[0, 1, 2, 3, 5])));
+    kinds
+}
+
+impl Generator<'_> {
+    fn refocus(&mut self) {
+        self.topic = index_below(self.rng, self.scenario.topics.len());
+        self.partition = self.rng.below(self.scenario.topics[self.topic].partitions as u64) as i32;
+        self.node = self.any_node();
+    }
+
+    fn add(&mut self, kind: Kind) {
+        let Self { rng, topic, partition, .. } = *self;
+        let after_operations = rng.one_in(2).then(|| rng.below(rng.pick(&[8, 60])));
+        let directory = rng.pick(&[0, 0, 1, 1, 2]);
+        match kind {
+            Kind::Stop => self.fault(NodeFault::Stop),
+            Kind::RollingRestart => self.rolling_restart(),
+            Kind::Kill => self.fault(NodeFault::Kill { after_operations }),
+            Kind::PowerLoss => self.fault(NodeFault::PowerLoss { after_operations }),
+            Kind::LoseDisk => {
+                self.fault(NodeFault::LoseDisk { directory: rng.one_in(2).then_some(directory) })
+            }
+            Kind::Unregister => self.fault(NodeFault::Unregister { loses_disk: !rng.one_in(3) }),
+            Kind::BadDisk => self.fault(rng.pick(&[
+                NodeFault::FillDisk { directory },
+                NodeFault::FailDisk { directory },
+                NodeFault::SlowDisk,
+            ])),
+            Kind::Freeze => self.fault(NodeFault::Freeze),
+            Kind::StepClock => {
+                self.fault(NodeFault::StepClock { offset_ms: rng.between(-15_000, 15_000) })
+            }
+            Kind::Network => self.network_fault(),
+            Kind::Bucket => self.bucket_fault(),
+            Kind::RecreateTopic => self.admin(AdminOperation::RecreateTopic { topic }),
+            Kind::AddPartition => self.admin(AdminOperation::AddPartition { topic }),
+            Kind::DeleteRecords => {
+                let percent = rng.pick(&[10, 50, 90, 100]);
+                self.admin(AdminOperation::DeleteRecords { topic, partition, percent });
+            }
+            Kind::Reassign => self.reassign(),
+            Kind::MoveToDirectory => {
+                self.admin(AdminOperation::MoveToDirectory { topic, partition, directory })
+            }
+            Kind::Elect => self.admin(AdminOperation::ElectPreferredLeaders),
+            Kind::Configure => self.configure(),
+            Kind::Tiering => {
+                self.tiered[topic] = !self.tiered[topic];
+                self.admin(AdminOperation::SetTiering { topic, is_enabled: self.tiered[topic] });
+            }
+            Kind::Diskless => {
+                self.diskless[topic] = !self.diskless[topic];
+                self.admin(AdminOperation::SetDiskless { topic, is_enabled: self.diskless[topic] });
+            }
+            Kind::Voters => self.change_voters(),
+        }
+    }
+
+    fn rolling_restart(&mut self) {
+        for node in &self.scenario.cluster.nodes {
+            let duration = self.duration_up_to(&[300]);
+            self.push(Action::Node {
+                target: Target::Node(node.id),
+                fault: NodeFault::Stop,
+                duration,
+            });
+            self.now += duration + self.duration_up_to(&[2000]);
+        }
+    }
+
+    fn network_fault(&mut self) {
+        let partition = NodeFault::Partition(self.rng.pick(&[
+            PartitionKind::Inbound,
+            PartitionKind::Outbound,
+            PartitionKind::FromNodes,
+            PartitionKind::FromNodes,
+            PartitionKind::FromNode(self.any_node()),
+            PartitionKind::FromControllers,
+            PartitionKind::FromClients,
+            PartitionKind::Random,
+        ]));
+        self.fault(if self.rng.one_in(5) { NodeFault::ResetConnections } else { partition });
+    }
+
+    fn bucket_fault(&mut self) {
+        if self.rng.one_in(4) {
+            return self.fault(NodeFault::Partition(PartitionKind::FromBucket));
+        }
+        let fault =
+            self.rng.pick(&[BucketFault::Slow, BucketFault::Unreliable, BucketFault::Outage]);
+        self.push(Action::Bucket { fault, duration: self.duration_up_to(&[2000, 6000]) });
+    }
+
+    fn reassign(&mut self) {
+        let Self { rng, scenario, topic, partition, .. } = *self;
+        if rng.one_in(5) {
+            return self.admin(AdminOperation::CancelReassignment { topic, partition });
+        }
+        let count = rng.between(scenario.topics[topic].guaranteed_copies().into(), 4);
+        let brokers = scenario.cluster.brokers().map(|node| node.id).collect();
+        let replicas = sample(rng, brokers, count as usize);
+        self.admin(AdminOperation::Reassign { topic, partition, replicas });
+    }
+
+    fn configure(&mut self) {
+        let Self { rng, topic, .. } = *self;
+        if rng.one_in(3) {
+            let (key, values) = rng.pick(BROKER_CHANGES);
+            self.admin(AdminOperation::SetBrokerConfig { key, value: rng.pick(values) });
+        } else {
+            let (key, values) = rng.pick(TOPIC_CHANGES);
+            self.admin(AdminOperation::SetTopicConfig { topic, key, value: rng.pick(values) });
+        }
+    }
+
+    fn change_voters(&mut self) {
+        let controllers: Vec<_> = self.scenario.cluster.controllers().collect();
+        let node = self.rng.pick(&controllers).id;
+        if self.rng.one_in(2) {
+            self.admin(AdminOperation::RemoveVoter { node });
+        } else {
+            self.admin(AdminOperation::AddVoter { node });
+        }
+    }
+
+    fn fault(&mut self, fault: NodeFault) {
+        let Self { topic, partition, .. } = *self;
+        let target = match self.rng.below(12) {
+            0..3 => Target::Leader { topic, partition },
+            3 => Target::Followers { topic, partition },
+            4 => Target::ActiveController,
+            5..7 => Target::Previous,
+            7..9 => Target::Node(self.node),
+            9 => Target::All,
+            _ => Target::Node(self.any_node()),
+        };
+        let limits_ms = match fault {
+            NodeFault::Stop | NodeFault::Kill { .. } | NodeFault::PowerLoss { .. } => {
+                [200, 1500, 4000]
+            }
+            _ => [1000, 4000, 6000],
+        };
+        self.push(Action::Node { target, fault, duration: self.duration_up_to(&limits_ms) });
+    }
+
+    fn admin(&mut self, operation: AdminOperation) {
+        self.push(Action::Admin(operation));
+    }
+
+    fn push(&mut self, action: Action) {
+        self.steps.push(Step { at: self.now, action });
+    }
+
+    fn any_node(&self) -> i32 {
+        let nodes = &self.scenario.cluster.nodes;
+        nodes[index_below(self.rng, nodes.len())].id
+    }
+
+    fn duration_up_to(&self, limits_ms: &[u64]) -> Duration {
+        Duration::from_millis(self.rng.below(self.rng.pick(limits_ms)))
+    }
+}

@@ -1,0 +1,180 @@
+//! What a run does: the cluster, its topics, the workloads and a schedule of steps.
+//!
+//! A scenario is plain data. Every subsequence of its steps is also a valid scenario, because a
+//! step that is impossible or unsafe when its time comes is skipped. Shrinking relies on this.
+
+mod display;
+mod generate;
+mod step;
+
+use std::time::Duration;
+
+pub use step::{Action, AdminOperation, BucketFault, NodeFault, PartitionKind, Step, Target};
+
+/// The port of every broker's `PLAINTEXT` listener.
+pub const BROKER_PORT: u16 = 9092;
+
+/// The port of every controller's `CONTROLLER` listener.
+pub const CONTROLLER_PORT: u16 = 9093;
+
+/// The number of network addresses that clients use. Partitions affect each address separately.
+pub const CLIENT_ADDRESSES: usize = 2;
+
+/// Everything that a seed decides before the run starts.
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    pub seed: u64,
+    pub cluster: ClusterSpec,
+    pub topics: Vec<TopicSpec>,
+    pub workloads: Vec<WorkloadSpec>,
+    /// Ordered by time.
+    pub steps: Vec<Step>,
+    /// The time from the start of the workloads until all faults are healed.
+    pub duration: Duration,
+    /// Whether the run ends by destroying all nodes and restoring the cluster from the bucket.
+    pub restores: bool,
+    /// Whether unclean elections are enabled and faults may exceed the durability guarantees.
+    pub permits_loss: bool,
+}
+
+/// The nodes and the settings that they share.
+#[derive(Clone, Debug)]
+pub struct ClusterSpec {
+    /// Node IDs are consecutive and start at 1.
+    pub nodes: Vec<NodeSpec>,
+    /// Whether voters can be added and removed (KIP-853).
+    pub has_dynamic_quorum: bool,
+    /// Whether `ottla.durability` is `fsync`.
+    pub uses_fsync: bool,
+    pub has_bucket: bool,
+    pub internal_replication_factor: i16,
+    pub internal_min_insync_replicas: i16,
+    /// Other server settings that vary between seeds.
+    pub settings: Vec<(&'static str, String)>,
+}
+
+impl ClusterSpec {
+    pub fn brokers(&self) -> impl Iterator<Item = &NodeSpec> {
+        self.nodes.iter().filter(|node| node.is_broker)
+    }
+
+    pub fn controllers(&self) -> impl Iterator<Item = &NodeSpec> {
+        self.nodes.iter().filter(|node| node.is_controller)
+    }
+
+    /// Returns the value of `bootstrap.servers`.
+    pub fn bootstrap_servers(&self) -> String {
+        let address = |node: &NodeSpec| format!("{}:{BROKER_PORT}", host_name(node.id));
+        self.brokers().map(address).collect::<Vec<_>>().join(",")
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct NodeSpec {
+    pub id: i32,
+    pub is_broker: bool,
+    pub is_controller: bool,
+    /// False for a controller that starts as an observer of a dynamic quorum.
+    pub is_initial_voter: bool,
+    /// The number of log directories. See [`log_directory`].
+    pub directories: usize,
+    /// Whether the metadata log is outside the log directories.
+    pub has_metadata_directory: bool,
+    pub rack: Option<&'static str>,
+}
+
+impl NodeSpec {
+    pub fn log_directories(&self) -> Vec<String> {
+        (0..self.directories).map(log_directory).collect()
+    }
+
+    pub fn metadata_directory(&self) -> String {
+        if self.has_metadata_directory { "/metadata".to_owned() } else { log_directory(0) }
+    }
+
+    /// Returns the metadata directory, followed by the other directories.
+    pub fn all_directories(&self) -> Vec<String> {
+        let mut directories = vec![self.metadata_directory()];
+        directories.extend(self.log_directories());
+        directories.dedup();
+        directories
+    }
+}
+
+/// Returns the host name of a node.
+pub fn host_name(node: i32) -> String {
+    format!("node{node}")
+}
+
+/// Returns the path of a log directory, which is the same on every node.
+pub fn log_directory(index: usize) -> String {
+    format!("/data{index}")
+}
+
+/// A topic as it is created, and as it is recreated.
+#[derive(Clone, Debug)]
+pub struct TopicSpec {
+    pub name: String,
+    pub partitions: i32,
+    pub replication_factor: i16,
+    pub min_insync_replicas: i16,
+    /// Constant during the run.
+    pub is_compacted: bool,
+    /// Whether retention may advance the log start offset. Constant during the run.
+    pub has_retention: bool,
+    /// All topic settings, including those that the fields above imply.
+    pub configs: Vec<(&'static str, String)>,
+}
+
+impl TopicSpec {
+    /// Returns the minimum number of replicas that have each acknowledged record.
+    pub fn guaranteed_copies(&self) -> i16 {
+        self.min_insync_replicas.min(self.replication_factor)
+    }
+
+    /// Returns true if the topic is created with this setting enabled.
+    pub fn enables(&self, setting: &str) -> bool {
+        self.configs.iter().any(|(key, value)| *key == setting && value == "true")
+    }
+}
+
+/// A client, or a group of clients. Topics are indexes into [`Scenario::topics`].
+#[derive(Clone, Debug)]
+pub enum WorkloadSpec {
+    /// Produces with `acks=all`.
+    Producer {
+        topic: usize,
+        is_idempotent: bool,
+    },
+    /// Commits, aborts and abandons transactions that span the topics.
+    Transactions {
+        topics: Vec<usize>,
+    },
+    /// Reads all partitions without a group.
+    Consumer {
+        topic: usize,
+        reads_committed: bool,
+    },
+    /// Members that join, leave and commit offsets.
+    Group {
+        topic: usize,
+        protocol: GroupProtocol,
+        members: usize,
+    },
+    ShareGroup {
+        topic: usize,
+        members: usize,
+    },
+    /// Copies records to another topic and commits its offsets in the same transaction.
+    Copier {
+        from: usize,
+        to: usize,
+        protocol: GroupProtocol,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupProtocol {
+    Classic,
+    Consumer,
+}

@@ -1,0 +1,170 @@
+//! The operations and faults that a scenario schedules.
+
+use std::time::Duration;
+
+#[derive(Clone, Debug)]
+pub struct Step {
+    /// The time since the start of the workloads.
+    pub at: Duration,
+    pub action: Action,
+}
+
+#[derive(Clone, Debug)]
+pub enum Action {
+    Admin(AdminOperation),
+    /// `duration` is how long the fault lasts, or how long the node stays down.
+    Node {
+        target: Target,
+        fault: NodeFault,
+        duration: Duration,
+    },
+    Bucket {
+        fault: BucketFault,
+        duration: Duration,
+    },
+}
+
+/// The nodes that a fault affects. Roles are resolved when the step runs.
+#[derive(Clone, Copy, Debug)]
+pub enum Target {
+    Node(i32),
+    Leader {
+        topic: usize,
+        partition: i32,
+    },
+    Followers {
+        topic: usize,
+        partition: i32,
+    },
+    ActiveController,
+    /// One of the nodes that the previous fault affected.
+    Previous,
+    All,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum NodeFault {
+    /// Shuts the node down cleanly.
+    Stop,
+    /// Kills the process immediately, or in the middle of a later disk operation.
+    Kill {
+        after_operations: Option<u64>,
+    },
+    /// Like a kill, but unsynced data may be lost, and peers are not notified.
+    PowerLoss {
+        after_operations: Option<u64>,
+    },
+    /// Kills the process and replaces one log directory, or all directories, with an empty disk.
+    LoseDisk {
+        directory: Option<usize>,
+    },
+    /// Kills the process and unregisters its broker.
+    Unregister {
+        loses_disk: bool,
+    },
+    FillDisk {
+        directory: usize,
+    },
+    /// Fails writes to a log directory. The node is restarted after the repair.
+    FailDisk {
+        directory: usize,
+    },
+    /// Delays the node's background workers.
+    SlowDisk,
+    Freeze,
+    StepClock {
+        offset_ms: i64,
+    },
+    Partition(PartitionKind),
+    ResetConnections,
+}
+
+/// The traffic of a node that a network partition holds back.
+#[derive(Clone, Copy, Debug)]
+pub enum PartitionKind {
+    Inbound,
+    Outbound,
+    /// Clients and the bucket remain reachable.
+    FromNodes,
+    FromNode(i32),
+    FromControllers,
+    FromClients,
+    FromBucket,
+    /// Each direction of each link is cut with a probability of one half.
+    Random,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum BucketFault {
+    Slow,
+    /// Some requests and responses are lost, and some requests arrive late or twice.
+    Unreliable,
+    Outage,
+}
+
+/// A request from an administrator, which the cluster may reject.
+///
+/// Topics are indexes into [`Scenario::topics`](super::Scenario::topics).
+#[derive(Clone, Debug)]
+pub enum AdminOperation {
+    /// Deletes the topic and creates it again with the same name.
+    RecreateTopic {
+        topic: usize,
+    },
+    /// Adds one partition.
+    AddPartition {
+        topic: usize,
+    },
+    /// Deletes this percentage of the records below the high watermark.
+    DeleteRecords {
+        topic: usize,
+        partition: i32,
+        percent: i64,
+    },
+    Reassign {
+        topic: usize,
+        partition: i32,
+        replicas: Vec<i32>,
+    },
+    CancelReassignment {
+        topic: usize,
+        partition: i32,
+    },
+    /// Moves the partition to this log directory on every replica that has the directory.
+    MoveToDirectory {
+        topic: usize,
+        partition: i32,
+        directory: usize,
+    },
+    ElectPreferredLeaders,
+    /// Changes a setting that does not permit the loss of any record.
+    SetTopicConfig {
+        topic: usize,
+        key: &'static str,
+        value: &'static str,
+    },
+    /// Changes the default for all brokers.
+    SetBrokerConfig {
+        key: &'static str,
+        value: &'static str,
+    },
+    /// Disabling tiering deletes the remote segments, which advances the log start offset.
+    SetTiering {
+        topic: usize,
+        is_enabled: bool,
+    },
+    SetDiskless {
+        topic: usize,
+        is_enabled: bool,
+    },
+    /// Adds the controller as a voter, after removing a voter with its ID and a former disk.
+    AddVoter {
+        node: i32,
+    },
+    RemoveVoter {
+        node: i32,
+    },
+    UnregisterBroker {
+        node: i32,
+    },
+}

@@ -1,0 +1,188 @@
+//! The phases of a run: start the cluster, apply the steps, heal, and demand a full recovery.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use ottla_world::Random as _;
+use ottla_world::memory::SeededRandom;
+
+use crate::clients::Clients;
+use crate::cluster::{Cluster, Machine};
+use crate::faults::FaultInjector;
+use crate::invariants::Invariants;
+use crate::scenario::{Action, AdminOperation, Scenario};
+use crate::world::TICK;
+use crate::{Violation, coverage, trace};
+
+/// The number of ticks between checks of the invariants.
+const CHECK_TICKS: u64 = 10;
+
+/// The time that a cluster without faults gets for each stage of its recovery.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The time until an idle cluster has a current snapshot of every partition in the bucket.
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(15);
+
+/// The number of ticks so far. The watchdog thread reads it.
+pub(crate) static TICKS: AtomicU64 = AtomicU64::new(0);
+
+pub(crate) struct Simulation {
+    scenario: Arc<Scenario>,
+    seeds: SeededRandom,
+    cluster: Cluster,
+    clients: Clients,
+    faults: FaultInjector,
+    invariants: Invariants,
+}
+
+impl Simulation {
+    pub fn new(scenario: Scenario) -> Self {
+        let scenario = Arc::new(scenario);
+        // The scenario has used the sequence of the seed itself.
+        let seeds = SeededRandom::new(!scenario.seed);
+        let mut invariants = Invariants::new(&scenario);
+        if scenario.permits_loss {
+            invariants.permit_loss();
+        }
+        Self {
+            cluster: Cluster::new(&scenario, &seeds),
+            clients: Clients::new(&scenario),
+            faults: FaultInjector::new(Arc::clone(&scenario), seeds.next_u64()),
+            invariants,
+            seeds,
+            scenario,
+        }
+    }
+
+    pub fn run(&mut self) -> Result<(), Violation> {
+        self.wait_for("cluster starts", Self::recovered)?;
+        self.clients.start(
+            Arc::clone(&self.scenario),
+            &self.cluster.network,
+            self.seeds.next_u64(),
+        );
+        self.wait_for("workloads start", Self::clients_idle)?;
+        self.apply_steps()?;
+        self.recover()?;
+        self.cluster.machines.iter().for_each(Machine::hash_files);
+        if self.scenario.restores {
+            self.restore()?;
+        }
+        Ok(())
+    }
+
+    fn apply_steps(&mut self) -> Result<(), Violation> {
+        let scenario = Arc::clone(&self.scenario);
+        let start = trace::now();
+        for step in &scenario.steps {
+            self.run_until(start + step.at)?;
+            self.check_all()?;
+            let remaining = scenario.duration - step.at;
+            match step.action.clone() {
+                Action::Admin(operation) => {
+                    self.clients.execute(operation);
+                }
+                Action::Node { target, fault, duration } => {
+                    let duration = duration.min(remaining);
+                    self.faults.inject(
+                        &mut self.cluster,
+                        &mut self.clients,
+                        target,
+                        fault,
+                        duration,
+                    );
+                }
+                Action::Bucket { fault, duration } => {
+                    trace::event(format_args!("bucket: {fault:?} for {duration:?}"));
+                    self.cluster.bucket.inject(fault, duration.min(remaining));
+                }
+            }
+        }
+        self.run_until(start + scenario.duration)?;
+        self.check_all()
+    }
+
+    fn recover(&mut self) -> Result<(), Violation> {
+        trace::event("the faults end");
+        for machine in &self.cluster.machines {
+            machine.set_clock_offset(0);
+        }
+        self.wait_for("nodes restart", Self::nodes_healthy)?;
+        if let Some(node) = self.faults.lost_voter() {
+            self.clients.execute(AdminOperation::AddVoter { node });
+        }
+        self.wait_for("operations complete", Self::clients_idle)?;
+        self.wait_for("replicas recover", Self::replicated)?;
+        self.clients.finish();
+        self.wait_for("clients finish", Self::clients_idle)?;
+        self.wait_for("cluster recovers", Self::recovered)?;
+        self.check_all()
+    }
+
+    fn restore(&mut self) -> Result<(), Violation> {
+        self.run_until(trace::now() + SNAPSHOT_WAIT)?;
+        trace::event("all nodes are destroyed, and one node is restored from the bucket");
+        self.invariants = Invariants::new(&self.cluster.restore(&self.scenario, &self.seeds));
+        self.wait_for("restored cluster starts", Self::recovered)?;
+        self.clients.verify_restored();
+        self.wait_for("restored cluster serves clients", Self::clients_idle)?;
+        coverage::hit("restore");
+        self.check_all()
+    }
+
+    /// Runs until `condition` holds. Its error describes what is still missing.
+    fn wait_for(
+        &mut self,
+        property: &'static str,
+        condition: fn(&Self) -> Result<(), String>,
+    ) -> Result<(), Violation> {
+        let deadline = trace::now() + RECOVERY_TIMEOUT;
+        while let Err(missing) = condition(self) {
+            if trace::now() >= deadline {
+                return Err(Violation::new(
+                    property,
+                    format!("after {RECOVERY_TIMEOUT:?}, {missing}"),
+                ));
+            }
+            self.run_until(trace::now() + TICK * CHECK_TICKS as u32)?;
+        }
+        Ok(())
+    }
+
+    fn run_until(&mut self, time: Duration) -> Result<(), Violation> {
+        while trace::now() < time {
+            self.cluster.tick()?;
+            self.clients.tick()?;
+            trace::advance(TICK);
+            if TICKS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CHECK_TICKS) {
+                self.invariants.check(&self.cluster.running())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_all(&mut self) -> Result<(), Violation> {
+        self.invariants.check_consistency(&self.cluster.running())
+    }
+
+    fn nodes_healthy(&self) -> Result<(), String> {
+        match self.cluster.machines.iter().find(|machine| !machine.is_healthy()) {
+            Some(machine) => Err(format!("{} is still starting or stopping", machine.host())),
+            None => Ok(()),
+        }
+    }
+
+    fn replicated(&self) -> Result<(), String> {
+        self.invariants.replicated(&self.cluster.running())
+    }
+
+    fn recovered(&self) -> Result<(), String> {
+        self.nodes_healthy()?;
+        self.invariants.recovered(&self.cluster.running())
+    }
+
+    fn clients_idle(&self) -> Result<(), String> {
+        if self.clients.is_idle() { Ok(()) } else { Err("a client is still waiting".to_owned()) }
+    }
+}

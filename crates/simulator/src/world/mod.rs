@@ -1,0 +1,13 @@
+//! The surroundings of nodes and clients: hosts, clocks, the network and the bucket.
+
+mod bucket;
+mod clock;
+mod delays;
+mod host;
+mod network;
+
+pub(crate) use bucket::Bucket;
+pub(crate) use clock::{HostClock, START_MS};
+pub(crate) use delays::WorkerDelays;
+pub(crate) use host::{Host, HostId, TICK};
+pub(crate) use network::{Interface, Network};

@@ -1,0 +1,25 @@
+//! Runs a fixed set of seeds. Only Linux repeats a seed exactly.
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+fn assert_passes(arguments: &str, summary: &str) {
+    let output = Command::new(env!("CARGO_BIN_EXE_ottla-simulator"))
+        .args(arguments.split(' '))
+        .arg("--no-shrink")
+        .output()
+        .expect("the simulator starts");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(stdout.lines().last(), Some(summary), "{stdout}");
+    assert!(output.status.success());
+}
+
+#[test]
+fn fixed_seeds_pass() {
+    assert_passes("--seed 1 --seeds 10", "10 passed, 0 failed");
+}
+
+#[test]
+fn a_seed_has_the_same_hash_with_and_without_logging() {
+    assert_passes("--seed 11 --seeds 3 --check-determinism --log debug", "3 passed, 0 failed");
+}
