@@ -38,6 +38,8 @@ mod sim;
 #[cfg(unix)]
 mod simulate;
 #[cfg(unix)]
+mod simulate_bugs;
+#[cfg(unix)]
 mod soak;
 #[cfg(unix)]
 mod test;
@@ -108,6 +110,8 @@ enum UnixTask {
     Sim(sim::Options),
     /// Run whole clusters and their clients under deterministic simulation
     Simulate(ForwardedArguments),
+    /// Reintroduce fixed bugs one at a time, and check that the simulator finds them
+    SimulateBugs(simulate_bugs::Options),
     /// Run the long test suites with new seeds, least recently run first
     Soak(soak::Options),
     /// Check formatting and lints, and run every Rust test or only those that a change can affect
@@ -149,6 +153,7 @@ fn run_unix_task(
         UnixTask::ReleaseCheck(options) => release_check::run(root, &options),
         UnixTask::Sim(options) => sim::run(root, &options),
         UnixTask::Simulate(_) => simulate::run(root, &args[2..]),
+        UnixTask::SimulateBugs(options) => simulate_bugs::run(root, &options),
         UnixTask::Soak(options) => soak::run(root, &options),
         UnixTask::Test(options) => test::run(root, &options),
         UnixTask::Clients(options) => clients::run(root, &options),

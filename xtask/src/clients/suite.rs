@@ -33,6 +33,8 @@ pub enum SeedInput {
     Variable,
     /// The disk simulator's `--from` option.
     FromOption,
+    /// The cluster simulator's `--seed` option.
+    SeedOption,
     /// The client simulation's `CLIENT_SEEDS` range.
     ClientRange,
 }
@@ -74,6 +76,7 @@ impl TestSuite {
         match self.seed_input {
             SeedInput::Variable => {}
             SeedInput::FromOption => self.arguments.extend(["--from".to_owned(), seed.to_string()]),
+            SeedInput::SeedOption => self.arguments.extend(["--seed".to_owned(), seed.to_string()]),
             SeedInput::ClientRange => {
                 let end = seed.saturating_add(CLIENT_SEED_COUNT);
                 self.environment.push(("CLIENT_SEEDS", format!("{seed}..{end}")));
@@ -127,6 +130,7 @@ mod tests {
             |seed_input| TestSuite { seed_input, ..TestSuite::new("a", 1.0, &[]) }.with_seed(7);
         assert_eq!(seeded(SeedInput::Variable).environment, [("OTTLA_TEST_SEED", "7".to_owned())]);
         assert_eq!(seeded(SeedInput::FromOption).arguments, ["--from", "7"]);
+        assert_eq!(seeded(SeedInput::SeedOption).arguments, ["--seed", "7"]);
         let range = ("CLIENT_SEEDS", "7..4007".to_owned());
         assert!(seeded(SeedInput::ClientRange).environment.contains(&range));
     }

@@ -130,12 +130,16 @@ fn simulations() -> Vec<TestSuite> {
     };
     let client = TestSuite::tests("client-seeds", 2.0, "--test simulation");
     let client = TestSuite { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
+    let cluster = TestSuite::xtask("simulator-seeds", 15.0, &["simulate", "--minutes", "10"]);
     let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
     let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed \
                   --skip unchanged_toast_values";
     vec![
         disk("os"),
         disk("fsync"),
+        TestSuite { seed_input: SeedInput::SeedOption, ..cluster },
+        // This suite always starts at the same seed, so that it does not miss a rare bug by chance.
+        TestSuite::xtask("simulator-bugs", 60.0, &["simulate-bugs"]),
         // The share partition simulation has the same target name, so it runs in this suite too.
         client.env(ROUNDS, 300),
         TestSuite::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
