@@ -149,6 +149,15 @@ impl Model {
         deletions.map(|deletion| deletion.offset).max().unwrap_or(0)
     }
 
+    /// Returns a predicate for the records that compaction may remove, because the latest scan
+    /// found a later record with the same key.
+    pub fn superseded_in_scan(&self, partition: &TopicPartition) -> impl Fn(i64, Value) -> bool {
+        let is_compacted = self.topic(partition).is_compacted;
+        let latest: BTreeMap<_, _> =
+            self.logs[partition].scanned().map(|read| (read.value.key(), read.offset)).collect();
+        move |offset, value| is_compacted && latest.get(&value.key()) > Some(&offset)
+    }
+
     pub fn transaction_of(&self, value: Value) -> Option<&Transaction> {
         self.transactions.get(&self.writes.get(&value)?.transaction?)
     }

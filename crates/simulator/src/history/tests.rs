@@ -248,6 +248,15 @@ fn group_must_receive_every_record() {
 }
 
 #[test]
+fn group_may_miss_a_record_that_is_compacted_after_the_scan() {
+    let mut history = Fixture::new();
+    history.produce(0, 2).produce(1, 7).scan(0, &[(0, 2), (1, 7)]).poll(1, 1, 7);
+    assert!(properties::all_delivered(&history.model, GROUP, TOPIC).is_err());
+    history.model.topics.get_mut(TOPIC).unwrap().is_compacted = true;
+    assert_eq!(properties::all_delivered(&history.model, GROUP, TOPIC), Ok(()));
+}
+
+#[test]
 fn record_is_copied_exactly_once() {
     let source = Source { group: GROUP, partition: partition(), offset: 0 };
     let copy =

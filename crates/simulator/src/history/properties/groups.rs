@@ -119,11 +119,14 @@ fn may_be_committed(model: &Model, value: Value) -> bool {
     model.is_committed(value) || (is_unknown && may_be_removed)
 }
 
-/// Returns the scanned records that no replica was ever allowed to delete.
+/// Returns the scanned records that no replica was ever allowed to delete or compact.
 fn retained_records<'a>(model: &'a Model, topic: &str) -> impl Iterator<Item = &'a Read> {
     let logs = model.logs.iter().filter(move |(partition, _)| *partition.topic == *topic);
     logs.flat_map(|(partition, log)| {
         let deletable_before = model.deletable_before(partition);
-        log.scanned().filter(move |read| read.offset >= deletable_before)
+        let is_superseded = model.superseded_in_scan(partition);
+        log.scanned().filter(move |read| {
+            read.offset >= deletable_before && !is_superseded(read.offset, read.value)
+        })
     })
 }

@@ -118,11 +118,9 @@ pub(super) fn complete_scan(
     let Some(scan) = &log.scan else { return Ok(()) };
     let is_compacted = model.topic(partition).is_compacted;
     let found: BTreeSet<_> = log.scanned().map(|read| read.offset).collect();
-    let latest: BTreeMap<_, _> =
-        log.scanned().map(|read| (read.value.key(), read.offset)).collect();
+    let is_superseded = model.superseded_in_scan(partition);
     for (offset, value) in log.records_from(scan.offsets.start) {
-        let is_superseded = is_compacted && latest.get(&value.key()) > Some(&offset);
-        if found.contains(&offset) || is_superseded || !model.is_committed(value) {
+        if found.contains(&offset) || is_superseded(offset, value) || !model.is_committed(value) {
             continue;
         }
         let property = match model.transaction_of(value) {
