@@ -185,7 +185,7 @@ impl Admin {
                                     if error.code == ErrorCode::UnknownLeaderEpoch {
                                         self.cluster().metadata_may_be_behind();
                                     }
-                                    last_error = Some((Some(key), Error::Api(error)));
+                                    last_error = Some(Error::Api(error));
                                 }
                                 completed => {
                                     pending.remove(&key);
@@ -194,15 +194,15 @@ impl Admin {
                             }
                         }
                     }
-                    Ok(Err(error)) => last_error = Some((None, error)),
+                    Ok(Err(error)) => last_error = Some(error),
                     Err(_) => return Err(Error::Closed),
                 }
             }
-            if let Some((_, error)) = last_error.filter(|_| !pending.is_empty()) {
-                self.cluster().invalidate_metadata();
-                if let Err(final_error) = retry.again(error).await {
-                    fail_pending(&mut pending, &mut results, final_error)?;
-                }
+            // Without an error, only partitions that a broker left out of its response remain.
+            let Some(error) = last_error.filter(|_| !pending.is_empty()) else { break };
+            self.cluster().invalidate_metadata();
+            if let Err(final_error) = retry.again(error).await {
+                fail_pending(&mut pending, &mut results, final_error)?;
             }
         }
         Ok(in_order_of(order.into_iter(), results))
@@ -211,10 +211,7 @@ impl Admin {
     async fn group_by_leader<Q: Clone>(
         &self,
         pending: &HashMap<TopicPartition, Q>,
-    ) -> Result<
-        (BTreeMap<i32, Vec<(TopicPartition, Q)>>, Option<(Option<TopicPartition>, Error)>),
-        Error,
-    > {
+    ) -> Result<(BTreeMap<i32, Vec<(TopicPartition, Q)>>, Option<Error>), Error> {
         let mut names: Vec<&str> = pending.keys().map(|key| &*key.topic).collect();
         names.sort_unstable();
         names.dedup();
@@ -230,7 +227,7 @@ impl Admin {
                 Ok(leader) => {
                     groups.entry(leader.id).or_default().push((key.clone(), query.clone()));
                 }
-                Err(error) => last_error = Some((Some(key.clone()), no_leader(key, error))),
+                Err(error) => last_error = Some(no_leader(key, error)),
             }
         }
         Ok((groups, last_error))

@@ -149,6 +149,8 @@ pub struct ClusterState {
     pub violations: Vec<String>,
     /// Brokers return empty metadata, as a real broker may during startup.
     pub has_no_metadata: bool,
+    /// Brokers return ListOffsets responses without partitions.
+    pub omits_offsets: bool,
     /// Brokers whose metadata does not contain the topic yet.
     pub stale_brokers: BTreeSet<i32>,
     /// The node that accepts all connections, whatever their address.
@@ -180,6 +182,7 @@ impl SimulatedCluster {
             max_delay: rng.millis(1, 2000),
             violations: Vec::new(),
             has_no_metadata: false,
+            omits_offsets: false,
             stale_brokers: BTreeSet::new(),
             catch_all_node: None,
         };

@@ -4,10 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::cluster::{Cluster, Topics};
 use ottla_client::connection::{Connecting, Network, Resolving};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
-use ottla_client::{ClientConfig, Error, Target};
+use ottla_client::{Admin, ClientConfig, Error, ErrorCode, Target, TopicPartition};
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time};
@@ -269,4 +270,17 @@ fn unresolvable_bootstrap_names_fail_after_their_own_timeout() {
         assert!(matches!(error, Error::Resolve { .. }), "{error}");
         assert!((20..25).contains(&started_at.elapsed().as_secs()), "{:?}", started_at.elapsed());
     });
+}
+
+#[test]
+fn partition_that_the_leader_omits_from_its_response_fails() {
+    let simulated = simulated(1, 1);
+    simulated.state.lock().omits_offsets = true;
+    let results = in_virtual_time(async {
+        let admin = Admin::new(connect(&simulated, &ClientConfig::new("n1:9092")));
+        let query = (TopicPartition::new(TOPIC, 0), OffsetSpec::Latest);
+        admin.list_offsets(&[query], IsolationLevel::ReadUncommitted).await
+    });
+    let (_, result) = results.expect("the leader responds").remove(0);
+    assert_eq!(result.expect_err("no offset").code, ErrorCode::UnknownServerError);
 }

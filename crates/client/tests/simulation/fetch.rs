@@ -159,6 +159,9 @@ pub fn list_offsets(
     request: &ListOffsetsRequest,
 ) -> ListOffsetsResponse {
     let state = simulated.state.lock();
+    if state.omits_offsets {
+        return ListOffsetsResponse::default();
+    }
     let mut topics = Vec::new();
     for topic in &request.topics {
         let partitions = topic.partitions.iter().map(|requested| {
