@@ -14,7 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::SeededRandom;
 use super::contents::{ContentChange, Contents};
 use super::faults::{Countdown, FaultMap, Faults, Step, fail, fail_sync, happens, stopped};
-use super::namespace::{Namespace, NamespaceChange, Node};
+use super::namespace::{Namespace, NamespaceChange, Node, ROOT_ID};
 use crate::Random;
 use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 
@@ -26,7 +26,7 @@ pub struct MemoryDisk(Arc<Mutex<State>>);
 struct State {
     names: Namespace,
     files: BTreeMap<u64, Contents>,
-    next_file: u64,
+    next_id: u64,
     /// Number of restarts so far. A restart invalidates all earlier handles.
     starts: u64,
     locks: BTreeMap<PathBuf, u64>,
@@ -43,7 +43,7 @@ impl MemoryDisk {
         MemoryDisk(Arc::new(Mutex::new(State {
             names: Namespace::new(),
             files: BTreeMap::new(),
-            next_file: 0,
+            next_id: ROOT_ID + 1,
             starts: 0,
             locks: BTreeMap::new(),
             failed_syncs: BTreeSet::new(),
@@ -197,7 +197,7 @@ impl State {
 
     fn open(&mut self, path: &Path, mode: OpenMode) -> io::Result<u64> {
         let id = match (self.names.find(path), mode) {
-            (Some(Node::Directory), _) => return Err(ErrorKind::IsADirectory.into()),
+            (Some(Node::Directory(_)), _) => return Err(ErrorKind::IsADirectory.into()),
             (Some(Node::File(_)), OpenMode::CreateNew) => {
                 return Err(ErrorKind::AlreadyExists.into());
             }
@@ -210,8 +210,8 @@ impl State {
                 if is_full && self.random.below(2) == 0 {
                     return Err(ErrorKind::StorageFull.into());
                 }
-                let id = self.next_file;
-                self.next_file += 1;
+                let id = self.next_id;
+                self.next_id += 1;
                 self.files.insert(id, Contents::default());
                 self.names.change(NamespaceChange::Add(path.to_owned(), Node::File(id)));
                 id
@@ -227,8 +227,8 @@ impl State {
         let moved = self.names.node(from)?;
         self.names.require_parent(to)?;
         match (moved, self.names.find(to)) {
-            (Node::File(_), Some(Node::Directory)) => return Err(ErrorKind::IsADirectory.into()),
-            (Node::Directory, Some(_)) if !self.names.children(to).is_empty() => {
+            (Node::File(_), Some(Node::Directory(_))) => return Err(ErrorKind::IsADirectory.into()),
+            (Node::Directory(_), Some(_)) if !self.names.children(to).is_empty() => {
                 return Err(ErrorKind::DirectoryNotEmpty.into());
             }
             _ => {}
@@ -263,7 +263,7 @@ impl Disk for MemoryDisk {
         let state = self.state();
         state.countdown.require_running()?;
         Ok(match state.names.node(path)? {
-            Node::Directory => Metadata { len: 0, is_dir: true, modified_ms: 0 },
+            Node::Directory(_) => Metadata { len: 0, is_dir: true, modified_ms: 0 },
             Node::File(id) => {
                 let contents = &state.files[&id];
                 let len = contents.bytes.len() as u64;
@@ -287,10 +287,12 @@ impl Disk for MemoryDisk {
         for ancestor in ancestors {
             let found = self.state().names.find(ancestor);
             match found {
-                Some(Node::Directory) => {}
+                Some(Node::Directory(_)) => {}
                 Some(Node::File(_)) => return Err(ErrorKind::NotADirectory.into()),
                 None => self.change_namespace(ancestor, |state| {
-                    state.names.change(NamespaceChange::Add(ancestor.to_owned(), Node::Directory));
+                    let node = Node::Directory(state.next_id);
+                    state.next_id += 1;
+                    state.names.change(NamespaceChange::Add(ancestor.to_owned(), node));
                     Ok(())
                 })?,
             }
@@ -302,13 +304,13 @@ impl Disk for MemoryDisk {
         let state = self.state();
         state.countdown.require_running()?;
         fail(&state.random, state.faults.at(path).read_error_one_in)?;
-        if state.names.node(path)? != Node::Directory {
+        if !state.names.node(path)?.is_directory() {
             return Err(ErrorKind::NotADirectory.into());
         }
         let mut entries = Vec::new();
         for (child, node) in state.names.children(path) {
             if let Some(name) = child.file_name().and_then(|name| name.to_str()) {
-                entries.push(DirEntry { name: name.to_owned(), is_dir: node == Node::Directory });
+                entries.push(DirEntry { name: name.to_owned(), is_dir: node.is_directory() });
             }
         }
         entries.sort();
@@ -321,7 +323,7 @@ impl Disk for MemoryDisk {
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.change_namespace(path, |state| match state.names.node(path)? {
-            Node::Directory => Err(ErrorKind::IsADirectory.into()),
+            Node::Directory(_) => Err(ErrorKind::IsADirectory.into()),
             Node::File(_) => {
                 state.names.change(NamespaceChange::Remove(path.to_owned()));
                 Ok(())

@@ -1,16 +1,30 @@
 //! Models directory entries: which exist, which are durable and which survive a crash.
+//!
+//! As in a real file system, an entry belongs to a directory rather than to a path. Renaming a
+//! directory therefore affects neither the durability of its entries nor a new directory that takes
+//! its name.
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::SeededRandom;
 use crate::Random;
 
-/// A file or directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The ID of `/`.
+pub(super) const ROOT_ID: u64 = 0;
+
+/// A file or directory, with its ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Node {
-    Directory,
+    Directory(u64),
     File(u64),
+}
+
+impl Node {
+    pub(super) fn is_directory(self) -> bool {
+        matches!(self, Node::Directory(_))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -20,21 +34,44 @@ pub(super) enum NamespaceChange {
     Rename(PathBuf, PathBuf),
 }
 
+/// A name in a directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    directory: Node,
+    name: OsString,
+}
+
+/// A change, and the entries that its paths referred to when it was made.
+#[derive(Debug)]
+struct PendingChange {
+    change: NamespaceChange,
+    removed: Option<Entry>,
+    added: Option<(Entry, Node)>,
+}
+
+/// The contents of each directory, whether or not it is reachable.
+type Directories = BTreeMap<Node, BTreeMap<OsString, Node>>;
+
 /// All directory entries on the disk.
 #[derive(Debug)]
 pub(super) struct Namespace {
     current: BTreeMap<PathBuf, Node>,
-    durable: BTreeMap<PathBuf, Node>,
+    durable: Directories,
     /// Changes not yet made durable by a directory sync, oldest first.
-    pending: Vec<NamespaceChange>,
+    pending: Vec<PendingChange>,
     /// If set, losing one change also loses all later changes.
     in_order: bool,
 }
 
 impl Namespace {
     pub(super) fn new() -> Namespace {
-        let root = BTreeMap::from([(PathBuf::from("/"), Node::Directory)]);
-        Namespace { durable: root.clone(), current: root, pending: Vec::new(), in_order: false }
+        let root = BTreeMap::from([(PathBuf::from("/"), Node::Directory(ROOT_ID))]);
+        Namespace {
+            durable: Directories::new(),
+            current: root,
+            pending: Vec::new(),
+            in_order: false,
+        }
     }
 
     pub(super) fn keep_order(&mut self) {
@@ -51,7 +88,7 @@ impl Namespace {
 
     pub(super) fn require_parent(&self, path: &Path) -> io::Result<()> {
         match path.parent().and_then(|parent| self.current.get(parent)) {
-            Some(Node::Directory) => Ok(()),
+            Some(Node::Directory(_)) => Ok(()),
             Some(Node::File(_)) => Err(ErrorKind::NotADirectory.into()),
             None => Err(ErrorKind::NotFound.into()),
         }
@@ -67,26 +104,47 @@ impl Namespace {
     }
 
     pub(super) fn change(&mut self, change: NamespaceChange) {
+        let (removed, added) = match &change {
+            NamespaceChange::Add(path, node) => (None, self.entry(path).zip(Some(*node))),
+            NamespaceChange::Remove(path) => (self.entry(path), None),
+            NamespaceChange::Rename(from, to) => {
+                (self.entry(from), self.entry(to).zip(self.find(from)))
+            }
+        };
         change.apply(&mut self.current);
-        self.pending.push(change);
+        self.pending.push(PendingChange { change, removed, added });
     }
 
-    /// Makes a directory's entries durable.
-    pub(super) fn sync(&mut self, directory: &Path) {
-        let (durable, pending): (Vec<_>, Vec<_>) = std::mem::take(&mut self.pending)
-            .into_iter()
-            .partition(|change| change.concerns(directory));
-        for change in &durable {
+    fn entry(&self, path: &Path) -> Option<Entry> {
+        Some(Entry { directory: self.find(path.parent()?)?, name: path.file_name()?.to_owned() })
+    }
+
+    /// Makes a directory's entries durable. A rename between directories is atomic, so it also
+    /// makes the earlier changes to its entry in the other directory durable.
+    pub(super) fn sync(&mut self, path: &Path) {
+        let directory = self.find(path);
+        let is_inside = |entry: &Entry| Some(entry.directory) == directory;
+        let mut outside = Vec::new();
+        let mut synced = Vec::new();
+        for change in std::mem::take(&mut self.pending).into_iter().rev() {
+            if change.entries().any(|entry| is_inside(entry) || outside.contains(entry)) {
+                outside.extend(change.entries().filter(|entry| !is_inside(entry)).cloned());
+                synced.push(change);
+            } else {
+                self.pending.push(change);
+            }
+        }
+        self.pending.reverse();
+        for change in synced.into_iter().rev() {
             change.apply(&mut self.durable);
         }
-        self.pending = pending;
     }
 
     /// Simulates a power failure. Any change that is not durable may be lost, along with later
     /// changes to the same paths. Renames are atomic.
     pub(super) fn crash(&mut self, random: &SeededRandom) {
         let kept_of_eight = [0, 4, 7, 8][random.below(4) as usize];
-        let mut lost: Vec<NamespaceChange> = Vec::new();
+        let mut lost: Vec<PendingChange> = Vec::new();
         for change in std::mem::take(&mut self.pending) {
             let depends = lost.iter().any(|earlier| self.in_order || earlier.touches(&change));
             if depends || random.below(8) >= kept_of_eight {
@@ -95,23 +153,61 @@ impl Namespace {
                 change.apply(&mut self.durable);
             }
         }
-        drop_orphans(&mut self.durable);
-        self.current = self.durable.clone();
+        self.remount();
+    }
+
+    /// Rebuilds the paths from the durable entries, and drops unreachable directories.
+    fn remount(&mut self) {
+        self.current.clear();
+        let mut unvisited = std::mem::take(&mut self.durable);
+        let mut stack = vec![(PathBuf::from("/"), Node::Directory(ROOT_ID))];
+        while let Some((path, node)) = stack.pop() {
+            if let Some(children) = unvisited.remove(&node) {
+                stack.extend(children.iter().map(|(name, child)| (path.join(name), *child)));
+                self.durable.insert(node, children);
+            }
+            self.current.insert(path, node);
+        }
     }
 
     /// Returns the files that are linked now or could be linked again after a crash.
     pub(super) fn files(&self) -> BTreeSet<u64> {
-        let added = self.pending.iter().filter_map(|change| match change {
-            NamespaceChange::Add(_, node) => Some(node),
-            _ => None,
-        });
-        let nodes = self.current.values().chain(self.durable.values()).chain(added);
-        nodes
-            .filter_map(|node| match node {
-                Node::File(id) => Some(*id),
-                Node::Directory => None,
-            })
-            .collect()
+        let added = self.pending.iter().filter_map(|change| change.added.as_ref());
+        let mut stack: Vec<Node> = added.map(|(_, node)| *node).collect();
+        stack.extend(self.current.values().filter(|node| node.is_directory()));
+        let mut visited = BTreeSet::new();
+        let mut files = Vec::new();
+        while let Some(node) = stack.pop() {
+            if let Node::File(id) = node {
+                files.push(id);
+            } else if visited.insert(node)
+                && let Some(children) = self.durable.get(&node)
+            {
+                stack.extend(children.values());
+            }
+        }
+        files.into_iter().collect()
+    }
+}
+
+impl PendingChange {
+    fn apply(self, directories: &mut Directories) {
+        if let Some(entry) = self.removed {
+            directories.entry(entry.directory).or_default().remove(&entry.name);
+        }
+        if let Some((entry, node)) = self.added {
+            directories.entry(entry.directory).or_default().insert(entry.name, node);
+        }
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.removed.iter().chain(self.added.as_ref().map(|(entry, _)| entry))
+    }
+
+    /// Returns true if both changes affect related paths or the same entry.
+    fn touches(&self, other: &PendingChange) -> bool {
+        self.change.touches(&other.change)
+            || self.entries().any(|one| other.entries().any(|other| one == other))
     }
 }
 
@@ -143,10 +239,6 @@ impl NamespaceChange {
         std::iter::once(one.as_path()).chain(other.map(PathBuf::as_path))
     }
 
-    fn concerns(&self, directory: &Path) -> bool {
-        self.paths().any(|path| path.parent() == Some(directory))
-    }
-
     /// Returns true if both changes affect the same path, or a path and its descendant.
     fn touches(&self, other: &NamespaceChange) -> bool {
         let related = |one: &Path, other: &Path| one.starts_with(other) || other.starts_with(one);
@@ -159,10 +251,4 @@ fn remove_tree(names: &mut BTreeMap<PathBuf, Node>, root: &Path) -> Vec<(PathBuf
     let tree = names.range(root.to_owned()..).take_while(|(name, _)| name.starts_with(root));
     let count = tree.count();
     names.extract_if(root.to_owned().., |_, _| true).take(count).collect()
-}
-
-/// Removes entries that are unreachable because an ancestor directory is missing.
-fn drop_orphans(names: &mut BTreeMap<PathBuf, Node>) {
-    let known: BTreeSet<PathBuf> = names.keys().cloned().collect();
-    names.retain(|name, _| name.ancestors().all(|ancestor| known.contains(ancestor)));
 }

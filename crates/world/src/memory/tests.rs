@@ -34,6 +34,24 @@ fn synced_bytes_and_names_survive() {
 }
 
 #[test]
+fn synced_entries_stay_in_their_directory_when_its_name_is_reused() {
+    for order in [["/old", "/log", "/"], ["/", "/log", "/old"]] {
+        let disk = MemoryDisk::new(1);
+        disk.create_dir_all(Path::new("/log")).unwrap();
+        write(&disk, "/log/file", b"old", true);
+        disk.rename(Path::new("/log"), Path::new("/old")).unwrap();
+        disk.create_dir_all(Path::new("/log")).unwrap();
+        write(&disk, "/log/file", b"new", true);
+        for directory in order {
+            disk.sync_dir(Path::new(directory)).unwrap();
+        }
+        disk.crash();
+        assert_eq!(contents(&disk, "/old/file").unwrap(), b"old");
+        assert_eq!(contents(&disk, "/log/file").unwrap(), b"new");
+    }
+}
+
+#[test]
 fn unsynced_writes_are_kept_torn_or_lost() {
     let mut kept = 0;
     let mut lost = 0;
