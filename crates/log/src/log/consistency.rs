@@ -31,6 +31,9 @@ impl Log {
         if !epochs.is_sorted_by(EpochStart::precedes) {
             return Err(format!("the leader epochs are out of order: {epochs:?}"));
         }
+        if let Some(latest) = epochs.last() {
+            check_order("start of the latest epoch <= log end", &[latest.start_offset, log_end])?;
+        }
         self.producers.check_consistency()
     }
 

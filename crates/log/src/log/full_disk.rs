@@ -77,10 +77,17 @@ impl Log {
         }
         self.active_mut().roll_back_to(log_end, &config)?;
         self.recent.clear();
+        self.roll_back_epochs()?;
         // Do not expire any producers.
         self.reload_producers(i64::MIN)?;
         self.producers.release_before(self.high_watermark);
         Ok(())
+    }
+
+    /// Drops the epochs of fetched batches that were not written. An epoch that starts at the log
+    /// end offset stays, because this replica may be its leader.
+    fn roll_back_epochs(&mut self) -> Result<()> {
+        self.epochs.truncate_from_end(self.log_end.saturating_add(1))
     }
 
     /// Resumes writes if the disk has space for a batch of `max.message.bytes`. Returns true if the
@@ -130,6 +137,7 @@ impl Log {
 
     fn sync_before_resuming(&mut self, now_ms: i64) -> Result<()> {
         if self.status == LogStatus::DiskFullUnsynced {
+            self.roll_back_epochs()?;
             self.recover_unsynced(now_ms)?;
             self.status = LogStatus::DiskFull;
         }

@@ -78,6 +78,27 @@ fn producers_on_full_disk_send_the_failed_batch_again() {
 }
 
 #[test]
+fn failed_follower_append_does_not_move_the_start_of_an_epoch() {
+    let fetched = |base_offset, partition_leader_epoch| {
+        let options =
+            BatchOptions { base_offset, partition_leader_epoch, ..BatchOptions::default() };
+        batch_with(options, &[NOW, NOW])
+    };
+    let records = Bytes::from([fetched(2, 0), fetched(4, 1)].concat());
+    let disk = MemoryDisk::new(1);
+    let mut log = segments_of(&disk, 10_000, 1);
+    fill(&disk, 60);
+    log.append_as_follower(records.clone(), LeaderEpoch(1), NOW).unwrap_err();
+    assert_eq!(log.latest_epoch(), Some(LeaderEpoch(0)));
+
+    disk.set_faults(Faults::default());
+    assert!(log.try_resume(NOW).unwrap());
+    log.append_as_follower(records, LeaderEpoch(1), NOW).unwrap();
+    assert_eq!(log.epoch_for_offset(0), Some(LeaderEpoch(0)));
+    assert_eq!(log.epoch_for_offset(4), Some(LeaderEpoch(1)));
+}
+
+#[test]
 fn retention_frees_full_disk_so_that_log_resumes() {
     let retention: [fn(&mut LogConfig); 2] =
         [|config| config.retention_bytes = 0, |config| config.retention_ms = 1_000];
