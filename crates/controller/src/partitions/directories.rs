@@ -13,6 +13,7 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
+use super::batch::ChangeBatch;
 use super::leaders::BrokerChange;
 use crate::controller::{Controller, ControllerResult};
 
@@ -39,14 +40,14 @@ impl Controller {
         let Some(broker) = self.image.broker(NodeId(request.broker_id)) else {
             return reject(ErrorCode::BrokerIdNotRegistered);
         };
-        let mut records = Vec::new();
+        let mut changes = ChangeBatch::default();
         let directories = request
             .directories
             .into_iter()
-            .map(|requested| self.assign(broker, requested, &mut records))
+            .map(|requested| self.assign(broker, requested, &mut changes))
             .collect();
         ControllerResult::new(
-            records,
+            changes.into_records(),
             AssignReplicasToDirsResponse { directories, ..Default::default() },
         )
     }
@@ -55,7 +56,7 @@ impl Controller {
         &self,
         broker: &BrokerImage,
         requested: WantedDirectory,
-        records: &mut Vec<MetadataRecord>,
+        changes: &mut ChangeBatch,
     ) -> DirectoryData {
         let changed = match requested.id {
             // The log is gone, so the replica can no longer be assumed to have every record.
@@ -68,7 +69,7 @@ impl Controller {
             let mut partitions = Vec::new();
             for partition in topic.partitions {
                 let key = TopicIdPartition::new(topic.topic_id, partition.partition_index);
-                let outcome = self.assign_one(broker.id, key, requested.id, changed, records);
+                let outcome = self.assign_one(broker.id, key, requested.id, changed, changes);
                 partitions.push(PartitionData {
                     partition_index: partition.partition_index,
                     error_code: outcome.err().unwrap_or(ErrorCode::None).code(),
@@ -86,7 +87,7 @@ impl Controller {
         key: TopicIdPartition,
         directory: Uuid,
         changed: BrokerChange,
-        records: &mut Vec<MetadataRecord>,
+        changes: &mut ChangeBatch,
     ) -> Result<(), ErrorCode> {
         let topic = self.image.topics.by_id(key.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         let partition = topic.partition(key.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -96,8 +97,7 @@ impl Controller {
         let rules = self.election_rules(topic);
         let mut change = self.change_after(changed, rules, key, partition);
         change.directories.insert(broker, directory);
-        records.extend(change.build().map(MetadataRecord::PartitionChange));
-        Ok(())
+        change.build().map_or(Ok(()), |record| changes.push(record))
     }
 
     /// Removes replicas from their ISRs when a heartbeat reports that their directories have

@@ -9,9 +9,10 @@ use ottla_wire::messages::alter_partition_request::{
     BrokerState, PartitionData as Wanted, TopicData as WantedTopic,
 };
 use ottla_wire::messages::alter_partition_response::{PartitionData, TopicData};
-use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, MetadataRecord};
+use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
+use super::batch::ChangeBatch;
 use super::change::{Election, NO_LEADER_CHANGE};
 use crate::controller::{Controller, ControllerResult};
 
@@ -30,13 +31,16 @@ impl Controller {
                 ..Default::default()
             });
         }
-        let mut records = Vec::new();
+        let mut changes = ChangeBatch::default();
         let topics = request
             .topics
             .into_iter()
-            .map(|topic| self.alter_topic(NodeId(request.broker_id), topic, version, &mut records))
+            .map(|topic| self.alter_topic(NodeId(request.broker_id), topic, version, &mut changes))
             .collect();
-        ControllerResult::new(records, AlterPartitionResponse { topics, ..Default::default() })
+        ControllerResult::new(
+            changes.into_records(),
+            AlterPartitionResponse { topics, ..Default::default() },
+        )
     }
 
     fn alter_topic(
@@ -44,7 +48,7 @@ impl Controller {
         broker: NodeId,
         requested: WantedTopic,
         version: i16,
-        records: &mut Vec<MetadataRecord>,
+        changes: &mut ChangeBatch,
     ) -> TopicData {
         let topic = self.image.topics.by_id(requested.topic_id);
         let partitions = requested.partitions.into_iter().map(|mut requested| {
@@ -54,7 +58,7 @@ impl Controller {
             let index = requested.partition_index;
             let outcome = match topic {
                 None => Err(ErrorCode::UnknownTopicId),
-                Some(topic) => self.alter_isr(broker, topic, &requested, records),
+                Some(topic) => self.alter_isr(broker, topic, &requested, changes),
             };
             build_result(index, outcome)
         });
@@ -68,7 +72,7 @@ impl Controller {
         broker: NodeId,
         topic: &TopicImage,
         requested: &Wanted,
-        records: &mut Vec<MetadataRecord>,
+        changes: &mut ChangeBatch,
     ) -> Result<PartitionImage, ErrorCode> {
         let index = requested.partition_index;
         let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -84,7 +88,7 @@ impl Controller {
         let mut altered = partition.clone();
         altered.merge(&record);
         let leader = record.leader;
-        records.push(MetadataRecord::PartitionChange(record));
+        changes.push(record)?;
         if NodeId(leader) != broker && leader != NO_LEADER_CHANGE {
             // The new ISR completed a reassignment that removed the leader. The record is still
             // written, and the error makes the broker wait for the new metadata.

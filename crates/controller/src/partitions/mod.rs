@@ -1,4 +1,5 @@
 //! Partition state: leaders, ISRs and replica directories.
+mod batch;
 mod change;
 mod directories;
 mod elect;

@@ -17,11 +17,11 @@ use ottla_wire::messages::list_partition_reassignments_response::{
 };
 use ottla_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, MetadataRecord,
-    PartitionChangeRecord,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, PartitionChangeRecord,
 };
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
+use super::batch::ChangeBatch;
 use super::change::Election;
 use crate::api_error::{ApiError, code_and_message};
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
@@ -33,18 +33,20 @@ impl Controller {
         request: AlterPartitionReassignmentsRequest,
     ) -> ControllerResult {
         let allow_factor_change = request.allow_replication_factor_change;
-        let mut records = Vec::new();
+        let mut changes = ChangeBatch::default();
         let mut responses = Vec::new();
         for topic in &request.topics {
             let mut partitions = Vec::new();
             for target in &topic.partitions {
                 let outcome =
                     self.reassign(&topic.name, target, allow_factor_change).and_then(|record| {
-                        if record.is_some() && records.len() >= RECORDS_PER_REQUEST_MAX {
+                        let Some(record) = record else { return Ok(()) };
+                        if changes.len() >= RECORDS_PER_REQUEST_MAX {
                             return Err(ApiError::without_message(ErrorCode::UnknownServerError));
                         }
-                        records.extend(record.map(MetadataRecord::PartitionChange));
-                        Ok(())
+                        changes
+                            .push(record)
+                            .map_err(|code| ApiError::new(code, "Duplicate partition."))
                     });
                 let (error_code, error_message) = code_and_message(outcome);
                 partitions.push(ReassignablePartitionResponse {
@@ -64,7 +66,7 @@ impl Controller {
             responses,
             ..Default::default()
         };
-        ControllerResult::new(records, response)
+        ControllerResult::new(changes.into_records(), response)
     }
 
     fn reassign(

@@ -430,3 +430,35 @@ fn requests_reassign_ten_thousand_partitions_at_most() {
     let rejected = responses.filter(|partition| partition.error_code == -1).count();
     assert_eq!((records.len(), rejected), (10_000, 2));
 }
+
+#[test]
+fn request_reassigns_a_partition_only_once() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2]]);
+    let target =
+        |replicas| ReassignablePartition { replicas: Some(replicas), ..Default::default() };
+    let partitions = vec![target(vec![1, 2, 3]), target(vec![2, 1])];
+    let topic = ReassignableTopic { name: "t".to_owned(), partitions, ..Default::default() };
+    let request = AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() };
+    let ResponseBody::AlterPartitionReassignments(response) = fixture.call(request, 1).1 else {
+        panic!()
+    };
+    assert_eq!(response.responses[0].partitions[1].error_code, ErrorCode::InvalidRequest.code());
+    assert_eq!(NodeId::to_wire(&fixture.partition("t", 0).replicas), [1, 2, 3]);
+}
+
+#[test]
+fn request_changes_an_isr_only_once() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    let topic_id = fixture.topic("t", &[&[1, 2, 3]]);
+    let partitions = vec![isr_request(&fixture, &[1]), isr_request(&fixture, &[1, 2])];
+    let request = AlterPartitionRequest {
+        broker_id: 1,
+        broker_epoch: fixture.epoch(1),
+        topics: vec![TopicData { topic_id, partitions, ..Default::default() }],
+        ..Default::default()
+    };
+    let ResponseBody::AlterPartition(response) = fixture.call(request, 3).1 else { panic!() };
+    assert_eq!(response.topics[0].partitions[1].error_code, ErrorCode::InvalidRequest.code());
+    assert_eq!(fixture.partition("t", 0).isr, [NodeId(1)]);
+}
