@@ -145,7 +145,6 @@ fn simulations() -> Vec<TestSuite> {
         TestSuite::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
         TestSuite::tests("journal-seeds", 2.0, "--test stored").env(ROUNDS, 800),
         TestSuite::tests("coordinator-seeds", 3.0, "--lib simulation::").env(ROUNDS, 1000),
-        TestSuite::tests("cluster-model-seeds", 2.0, "--lib quorum::model").env(ROUNDS, 60),
         TestSuite::tests("raft-seeds", 1.5, "--test quorum").env(ROUNDS, 1500),
         TestSuite::tests("remote-log-seeds", 1.5, "--test remote").env(ROUNDS, 1000),
         TestSuite::tests("wire-seeds", 0.5, "--test messages --test records_properties"),

@@ -17,7 +17,7 @@ use crate::membership::BrokerRegistration;
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Proposed changes, each with its partition.
-pub(crate) type Proposals = Vec<(Arc<Partition>, IsrProposal)>;
+type Proposals = Vec<(Arc<Partition>, IsrProposal)>;
 
 /// Handle to the task, which is aborted on drop.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ async fn propose(
 }
 
 /// Applies the controller's decisions to the partitions.
-pub(crate) fn apply_decisions(
+fn apply_decisions(
     partitions: &ReplicaManager,
     proposals: &Proposals,
     response: AlterPartitionResponse,
@@ -87,7 +87,7 @@ pub(crate) fn apply_decisions(
 }
 
 /// Builds the topic list of an AlterPartition request.
-pub(crate) fn topics(proposals: &Proposals) -> Vec<TopicData> {
+fn topics(proposals: &Proposals) -> Vec<TopicData> {
     let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
     for (partition, proposal) in proposals {
         let broker = |(broker_id, broker_epoch): &(NodeId, BrokerEpoch)| BrokerState {

@@ -17,7 +17,7 @@ mod broker_registration;
 pub mod controller_channel;
 mod controller_registration;
 pub(crate) mod envelope;
-pub(crate) mod in_sync_changes;
+mod in_sync_changes;
 mod liveness;
 mod log_starts;
 mod lost_replicas;

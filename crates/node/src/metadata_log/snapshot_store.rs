@@ -267,13 +267,7 @@ impl SnapshotStore {
             Ok((id, SnapshotSummary { bytes, timestamp_ms }))
         };
         match Worker::spawn("snapshot", write) {
-            Ok(worker) => {
-                self.writing = Some(worker);
-                if cfg!(test) {
-                    // The simulated clock in tests does not account for other threads.
-                    self.finish();
-                }
-            }
+            Ok(worker) => self.writing = Some(worker),
             Err(error) => {
                 tracing::error!(%error, "cannot start the thread that writes metadata snapshots");
                 self.job.failed(WRITING, error);

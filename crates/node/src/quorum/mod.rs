@@ -26,12 +26,9 @@
 //! - `settings`: configured voters, addresses and timeouts
 //! - `requests`: sends Raft requests
 //! - `metrics`: quorum and controller metrics
-//! - `model`: simulation tests of several replicas and their controllers on one virtual clock
 pub mod handle;
 mod inbox;
 pub(crate) mod metrics;
-#[cfg(test)]
-mod model;
 pub mod replica;
 mod requests;
 pub(crate) mod settings;

@@ -31,7 +31,7 @@ use ottla_world::{Clock, Disk, Random, SteadyClock, worker};
 use tokio::sync::{oneshot, watch};
 
 use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest, Wakeup};
-use super::requests::{RaftTransport, host_and_port};
+use super::requests::{QuorumRequests, host_and_port};
 use super::state::{ControllerAddress, QuorumState};
 use crate::controller::active::{ActiveController, Responder, STALL_MS};
 use crate::controller::kraft_version::{error_response, take_upgrade};
@@ -79,7 +79,7 @@ pub(super) struct QuorumChannels {
     pub inbox: Arc<Inbox>,
     pub state: Arc<watch::Sender<QuorumState>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
-    pub transport: Arc<dyn RaftTransport>,
+    pub transport: QuorumRequests,
 }
 
 /// State carried over to the reopened replica after a log failure.
@@ -262,7 +262,7 @@ impl Replica {
     ///
     /// # Errors
     /// The log failed.
-    pub fn run_once(&mut self, wakeup: Wakeup) -> Result<(), LogError> {
+    fn run_once(&mut self, wakeup: Wakeup) -> Result<(), LogError> {
         for message in wakeup.messages {
             self.receive(message)?;
         }
@@ -280,7 +280,7 @@ impl Replica {
 
     /// Returns true once the process may exit, because another controller is active or none can be
     /// elected.
-    pub fn has_stopped(&self) -> bool {
+    fn has_stopped(&self) -> bool {
         self.has_stopped || self.stop_by <= self.parts.monotonic.now()
     }
 
@@ -314,7 +314,7 @@ impl Replica {
     }
 
     /// Returns the time until the next deadline.
-    pub fn sleep_duration(&self) -> Duration {
+    fn sleep_duration(&self) -> Duration {
         if self.active.as_ref().is_some_and(|active| !active.is_activation_started()) {
             return Duration::ZERO;
         }
@@ -454,7 +454,7 @@ impl Replica {
                         // If the queue is full, the response is treated as lost.
                         let _ = inbox.send(Message::Response { correlation, outcome });
                     };
-                    self.channels.transport.send(&to.address, request, Box::new(on_response));
+                    self.channels.transport.send(&to.address, request, on_response);
                 }
                 Effect::Respond { token, response, payload: chunk } => {
                     self.respond(token, response, chunk)

@@ -16,15 +16,6 @@ use tokio::runtime::Handle;
 /// unlikely to succeed.
 const AUTH_FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Callback that receives the response or the failure.
-pub(super) type ResponseCallback = Box<dyn FnOnce(Result<ResponseBody, SendError>) + Send>;
-
-/// Sends requests to other replicas.
-pub(super) trait RaftTransport: Send + Sync {
-    /// Sends a request. `on_response` is called once.
-    fn send(&self, to: &Address, request: RequestBody, on_response: ResponseCallback);
-}
-
 /// Connections to controllers, by address.
 #[derive(Clone)]
 pub(super) struct QuorumRequests {
@@ -47,8 +38,14 @@ pub(crate) fn host_and_port(address: &Address) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-impl RaftTransport for QuorumRequests {
-    fn send(&self, to: &Address, request: RequestBody, on_response: ResponseCallback) {
+impl QuorumRequests {
+    /// Sends a request. `on_response` receives the response or the failure.
+    pub fn send(
+        &self,
+        to: &Address,
+        request: RequestBody,
+        on_response: impl FnOnce(Result<ResponseBody, SendError>) + Send + 'static,
+    ) {
         let requests = self.clone();
         let address = host_and_port(to);
         self.runtime.spawn(async move {
@@ -63,9 +60,7 @@ impl RaftTransport for QuorumRequests {
             on_response(outcome.map_err(|error| failure(&error)));
         });
     }
-}
 
-impl QuorumRequests {
     async fn exchange(&self, address: &str, request: RequestBody) -> Result<ResponseBody, Error> {
         let known = self.open.lock().get(address).filter(|known| !known.is_closed()).cloned();
         let connection = match known {

@@ -56,7 +56,7 @@ pub fn start(
         inbox: Arc::default(),
         state: Arc::new(state_sender),
         image: Arc::new(ArcSwap::from_pointee(MetadataImage::empty())),
-        transport: Arc::new(requests),
+        transport: requests,
     };
     let parts = Arc::new(parts);
     let (mut replica, first) = Replica::load(&parts, channels.clone(), parts.open_log()?, 0)?;
