@@ -1,4 +1,5 @@
 //! Tests for filling the disk, freeing space, and resuming writes.
+use ottla_ids::LeaderEpoch;
 use ottla_wire::Uuid;
 use ottla_world::memory::{Faults, MemoryDisk};
 
