@@ -127,11 +127,13 @@ impl Storage {
                 StartError::new("cannot open the log directories", detail).hint(WRITABLE_HINT)
             );
         }
-        disk.create_dir_all(&storage.metadata_directory).map_err(|error| {
-            StartError::directory_failed(&storage.metadata_directory, &error).hint(
-                "check that metadata.log.dir can be written to, or set it to another directory",
-            )
-        })?;
+        LogDirectory::create_durably(disk.as_ref(), &storage.metadata_directory).map_err(
+            |error| {
+                StartError::directory_failed(&storage.metadata_directory, &error).hint(
+                    "check that metadata.log.dir can be written to, or set it to another directory",
+                )
+            },
+        )?;
         Ok(storage)
     }
 

@@ -84,6 +84,15 @@ impl LogDirectory {
         Ok(directory)
     }
 
+    /// Creates the directory and its missing ancestors durably, without opening it.
+    ///
+    /// # Errors
+    /// An I/O error occurs.
+    pub fn create_durably(disk: &dyn Disk, path: &Path) -> Result<()> {
+        create(disk, path)?;
+        sync_parent_directory(disk, path)
+    }
+
     /// Makes this directory's logs share an open file limit with the logs of other directories.
     pub fn share_descriptors(&mut self, descriptors: &Arc<DescriptorCache>) {
         self.descriptors = Arc::clone(descriptors);
@@ -246,8 +255,8 @@ impl LogDirectory {
     }
 }
 
-/// Creates a directory if it is missing, and makes any newly created ancestors durable. `open`
-/// syncs the directory's own entry.
+/// Creates a directory if it is missing, and makes any newly created ancestors durable. The
+/// caller syncs the directory's own entry.
 fn create(disk: &dyn Disk, path: &Path) -> Result<()> {
     let mut created = Vec::new();
     for directory in path.ancestors().filter(|directory| *directory != Path::new("")) {

@@ -71,8 +71,6 @@ fn format(disk: &MemoryDisk, node: &NodeSpec, index: usize, path: &Path, voters:
         now_ms: START_MS,
     };
     format.write(disk, path).expect("the disk of a stopped node has no faults");
-    // The directory stands for a mount point, which a power loss does not remove.
-    disk.sync_dir(Path::new("/")).expect("the disk of a stopped node has no faults");
 }
 
 /// Returns an ID that differs from the IDs of directories that were formatted earlier.

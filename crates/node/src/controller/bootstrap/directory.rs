@@ -4,6 +4,7 @@ use std::error::Error;
 use std::path::Path;
 
 use ottla_ids::NodeId;
+use ottla_log::LogDirectory;
 use ottla_wire::Uuid;
 use ottla_wire::messages::UserScramCredentialRecord;
 use ottla_world::Disk;
@@ -37,13 +38,13 @@ impl DirectoryFormat<'_> {
     /// # Errors
     /// An I/O error occurs, or a name is too long for a record.
     pub fn write(&self, disk: &dyn Disk, path: &Path) -> Result<(), Box<dyn Error>> {
-        disk.create_dir_all(path)?;
+        LogDirectory::create_durably(disk, path)?;
         let records =
             bootstrap_checkpoint(self.levels.iter().copied(), self.credentials, self.now_ms)?;
         replace_file(disk, &path.join(LEGACY_FILE_NAME), &records)?;
         if !self.voters.is_empty() {
             let log = path.join(DIRECTORY);
-            disk.create_dir_all(&log)?;
+            LogDirectory::create_durably(disk, &log)?;
             let snapshot = voters(self.kraft_version, self.voters, self.listener, self.now_ms)?;
             replace_file(disk, &log.join(FIRST_SNAPSHOT), &snapshot)?;
         }
@@ -53,5 +54,34 @@ impl DirectoryFormat<'_> {
             directory_id: Some(self.directory_id.to_string()),
         };
         Ok(properties.write(disk, path)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_world::memory::MemoryDisk;
+
+    use super::*;
+
+    #[test]
+    fn formatted_directory_survives_a_power_loss() {
+        let format = DirectoryFormat {
+            cluster_id: "some-cluster",
+            node_id: NodeId(1),
+            directory_id: Uuid::from_halves(1, 1),
+            levels: &[],
+            credentials: &[],
+            kraft_version: 1,
+            voters: &[],
+            listener: "CONTROLLER",
+            now_ms: 0,
+        };
+        let path = Path::new("/var/lib/ottla");
+        for seed in 0..20 {
+            let disk = MemoryDisk::new(seed);
+            format.write(&disk, path).expect("formatted");
+            disk.crash();
+            assert!(MetaProperties::read(&disk, path).expect("readable").is_some(), "seed {seed}");
+        }
     }
 }
