@@ -204,7 +204,7 @@ impl RunningBroker {
         // It would write different records at the same offsets, and followers would not notice.
         let read = metadata.wait_for_offset(registration.epoch().0);
         log_while_waiting(|| "the metadata up to this broker's registration", read).await;
-        if !membership.is_standalone {
+        if membership.may_have_peers {
             report_lost_replicas(&metadata.quorum, &registration, &partitions, wait_max).await?;
         }
         metadata.subscribe(authentication.wrap_publish(publish)).await?;
