@@ -48,6 +48,8 @@ pub(super) struct Log {
     pub commits: Vec<Commit>,
     pub fetched_offsets: Vec<(Duration, GroupId, Option<i64>)>,
     pub accepts: Vec<Accept>,
+    /// Whether the partition was restored without a current snapshot.
+    is_cut_by_restore: bool,
 }
 
 #[derive(Default)]
@@ -220,7 +222,8 @@ impl Model {
             if keeps_records {
                 log.scan = None;
             } else {
-                *log = Log { commits: std::mem::take(&mut log.commits), ..Log::default() };
+                let commits = std::mem::take(&mut log.commits);
+                *log = Log { commits, is_cut_by_restore: true, ..Log::default() };
             }
         }
     }
@@ -240,6 +243,13 @@ impl Log {
     /// Returns the known records at `offset` and later.
     pub fn records_from(&self, offset: i64) -> impl Iterator<Item = (i64, Value)> {
         self.records.range((offset, Value(0))..).copied()
+    }
+
+    /// Returns the offset to which a restore has lowered all higher committed offsets. A topic whose
+    /// snapshots were turned off ends where its last snapshot ends (`docs/backup.md`).
+    pub fn restored_end(&self) -> Option<i64> {
+        let first_write = self.acknowledged.values().copied().min();
+        first_write.filter(|offset| self.is_cut_by_restore && *offset > 0)
     }
 
     /// Returns the records that the latest scan found.

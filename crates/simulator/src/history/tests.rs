@@ -275,3 +275,11 @@ fn restore_empties_only_topics_outside_the_bucket() {
     Fixture::new().produce(0, 1).apply(restored(true)).scan(0, &[]).violates("no unseen write");
     Fixture::new().produce(0, 1).apply(restored(false)).scan(1, &[]).passes();
 }
+
+#[test]
+fn restore_from_an_old_snapshot_lowers_commits_to_its_end() {
+    let mut history = Fixture::new();
+    history.commit(9, Outcome::Ok);
+    history.apply(Event::Restored { topic: TOPIC.into(), keeps_records: false }).produce(5, 1);
+    history.fetch_offset(Some(5)).passes().fetch_offset(Some(4)).violates("no lost commit");
+}

@@ -18,6 +18,7 @@ pub(super) fn no_lost_commit(
     if model.topic(partition).is_recreated {
         return Ok(());
     }
+    let limit = log.restored_end().unwrap_or(i64::MAX);
     for &(fetched_at, group, offset) in &log.fetched_offsets {
         let commits = || log.commits.iter().filter(|commit| commit.group == group);
         let latest = commits()
@@ -30,7 +31,7 @@ pub(super) fn no_lost_commit(
         };
         let is_valid = match offset {
             Some(offset) => {
-                commits().any(|commit| commit.offset == offset && may_be_current(commit))
+                commits().any(|commit| commit.offset.min(limit) == offset && may_be_current(commit))
             }
             None => latest.is_none(),
         };
