@@ -62,6 +62,7 @@ struct Queues {
     heartbeats: VecDeque<ControllerRequest>,
     requests: VecDeque<ControllerRequest>,
     is_stop_requested: bool,
+    is_stopping: bool,
     is_closed: bool,
 }
 
@@ -119,8 +120,16 @@ impl Inbox {
 
     /// Asks the thread to exit.
     pub fn stop(&self) {
-        self.queues.lock().is_stop_requested = true;
+        let mut queues = self.queues.lock();
+        queues.is_stop_requested = true;
+        queues.is_stopping = true;
+        drop(queues);
         self.arrived.notify_one();
+    }
+
+    /// Returns true after [`Inbox::stop`], even if a wakeup has already delivered the request.
+    pub fn is_stopping(&self) -> bool {
+        self.queues.lock().is_stopping
     }
 
     /// Rejects all queued and future requests. Waiting callers see a closed channel.
@@ -225,5 +234,6 @@ mod tests {
         inbox.stop();
         assert!(worker::block_on(inbox.wait(Duration::from_secs(60))).is_stop_requested);
         assert!(!worker::block_on(inbox.wait(Duration::from_millis(1))).is_stop_requested);
+        assert!(inbox.is_stopping());
     }
 }

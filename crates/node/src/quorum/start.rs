@@ -168,7 +168,8 @@ async fn reject_requests(
     let assume_active = |controller| state.send_modify(|state| state.controller = controller);
     let due = parts.clock.monotonic_time() + REOPEN_BACKOFF;
     let mut guess_due = MonotonicTime::ZERO;
-    loop {
+    // The log may have failed while the replica was already shutting down.
+    while !inbox.is_stopping() {
         let now = parts.clock.monotonic_time();
         if due <= now {
             assume_active(None);
@@ -180,9 +181,6 @@ async fn reject_requests(
             guess_due = now + CONTROLLER_GUESS_TIME;
         }
         let wakeup = inbox.wait(due.min(guess_due).duration_since(now)).await;
-        if wakeup.is_stop_requested {
-            return false;
-        }
         for message in wakeup.messages {
             // Drop requests from other replicas, which will retry.
             let Message::Subscribe { mut publish, done } = message else { continue };
@@ -195,4 +193,5 @@ async fn reject_requests(
             let _ = request.responder.send(Err(ErrorCode::KafkaStorageError));
         }
     }
+    false
 }
