@@ -63,7 +63,8 @@ impl RetryTimeouts {
         match code {
             // Even the in-process controller can time out if the metadata log's disk is slow.
             ErrorCode::DuplicateBrokerRegistration | ErrorCode::RequestTimedOut => self.for_id,
-            ErrorCode::NotController => self.for_controller,
+            // A controller that cannot write its log resigns, and another controller takes over.
+            ErrorCode::NotController | ErrorCode::KafkaStorageError => self.for_controller,
             _ => Duration::ZERO,
         }
     }
@@ -412,7 +413,10 @@ fn is_replica_gone(code: ErrorCode) -> bool {
 
 /// Returns true if the error means that no controller is active or reachable.
 pub(super) fn is_transient(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
+    matches!(
+        code,
+        ErrorCode::NotController | ErrorCode::RequestTimedOut | ErrorCode::KafkaStorageError
+    )
 }
 
 #[cfg(test)]
@@ -426,5 +430,13 @@ mod tests {
         assert_eq!(retry_timeouts.for_error(ErrorCode::RequestTimedOut), timeout);
         assert_eq!(retry_timeouts.for_error(ErrorCode::NotController), Duration::ZERO);
         assert_eq!(retry_timeouts.for_error(ErrorCode::StaleBrokerEpoch), Duration::ZERO);
+    }
+
+    #[test]
+    fn starting_broker_waits_for_the_successor_of_a_controller_whose_disk_failed() {
+        let timeout = Duration::from_secs(60);
+        let retry_timeouts = RetryTimeouts { for_controller: timeout, for_id: Duration::ZERO };
+        assert_eq!(retry_timeouts.for_error(ErrorCode::KafkaStorageError), timeout);
+        assert!(is_transient(ErrorCode::KafkaStorageError));
     }
 }
