@@ -45,7 +45,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
         settings.bootstrap_features = formatted.levels;
     }
     // Eligible leader replicas serve no purpose when every partition has a single replica.
-    if membership.is_standalone {
+    if !membership.may_have_peers {
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
     }
     settings.bootstrap_records = formatted.others;
