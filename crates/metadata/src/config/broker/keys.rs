@@ -1,5 +1,8 @@
 //! The type that defines a broker setting, and lookups across all the setting tables.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::{
@@ -72,7 +75,9 @@ pub(in crate::config) const PROTOCOLS: &str = "group.coordinator.rebalance.proto
 /// Looks up a broker setting by name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static BrokerKey> {
-    all().find(|entry| entry.key.name == name)
+    static BY_NAME: LazyLock<BTreeMap<&str, &BrokerKey>> =
+        LazyLock::new(|| all().map(|entry| (entry.key.name, entry)).collect());
+    BY_NAME.get(name).copied()
 }
 
 /// Settings that are dynamic in Kafka but require a restart in Ottla.
