@@ -65,6 +65,12 @@ impl Clients {
         self.spawn(async move { workloads.verify_restored().await });
     }
 
+    /// Checks the events since the last periodic check of the history.
+    pub fn check_history(&self) -> Result<(), Violation> {
+        self.history.check();
+        self.history.violation().map_or(Ok(()), Err)
+    }
+
     pub fn is_idle(&self) -> bool {
         self.tasks.is_empty()
     }

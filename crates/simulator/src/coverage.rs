@@ -23,7 +23,16 @@ const LOGGED: &[(&str, &str)] = &[
 ];
 
 /// Required branches that the simulator reports with [`hit`].
-const OBSERVED: &[&str] = &["broker fenced", "transaction timeout", "restore"];
+const OBSERVED: &[&str] = &[
+    "broker fenced",
+    "leader elected from the ELR",
+    "unclean election",
+    "reassignment completed",
+    "voters changed",
+    "producer fenced by a successor",
+    "transaction timeout",
+    "restore",
+];
 
 thread_local! {
     static COUNTS: RefCell<BTreeMap<&'static str, u64>> = RefCell::default();

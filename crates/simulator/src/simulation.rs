@@ -140,6 +140,7 @@ impl Simulation {
         let deadline = trace::now() + RECOVERY_TIMEOUT;
         while let Err(missing) = condition(self) {
             if trace::now() >= deadline {
+                self.clients.check_history()?;
                 return Err(Violation::new(
                     property,
                     format!("after {RECOVERY_TIMEOUT:?}, {missing}"),

@@ -278,6 +278,24 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("sim", &["time", "world", "state-machine"]),
     ("sim-log", &["ids", "wire", "world", "log", "sim"]),
+    (
+        "simulator",
+        &[
+            "client",
+            "client-core",
+            "connection",
+            "ids",
+            "log",
+            "metadata",
+            "node",
+            "object-store",
+            "replicas",
+            "sim",
+            "supervision",
+            "wire",
+            "world",
+        ],
+    ),
     ("xtask", &[]),
 ];
 

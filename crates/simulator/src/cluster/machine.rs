@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::{Environment, FixedLogLevels};
 use ottla_object_store::ObjectStore;
@@ -56,8 +57,8 @@ pub(crate) struct Machine {
     /// How long the node stays down after its next exit, if that exit has been requested.
     downtime: Option<Duration>,
     down_until: Duration,
-    /// The node also stays down until these tasks have finished.
-    down_during: Vec<AbortHandle>,
+    /// The tasks that unregister this broker. The node stays down until they have finished.
+    unregistrations: Vec<AbortHandle>,
     frozen_until: Duration,
     /// The crash that follows when the disk halts, and its deadline.
     pending_crash: Option<(Crash, Duration)>,
@@ -92,7 +93,7 @@ impl Machine {
             restores: false,
             downtime: None,
             down_until: Duration::ZERO,
-            down_during: Vec::new(),
+            unregistrations: Vec::new(),
             frozen_until: Duration::ZERO,
             pending_crash: None,
             disk_fault: None,
@@ -134,8 +135,8 @@ impl Machine {
         }
     }
 
-    pub fn keep_down_during(&mut self, task: AbortHandle) {
-        self.down_during.push(task);
+    pub fn await_unregistration(&mut self, task: AbortHandle) {
+        self.unregistrations.push(task);
     }
 
     pub fn erase(&self, directory: &str) {
@@ -169,9 +170,10 @@ impl Machine {
                 self.stop(Duration::ZERO);
             }
         }
+        self.restart_if_unregistered();
         if self.process.is_none()
             && self.down_until <= now
-            && self.down_during.iter().all(AbortHandle::is_finished)
+            && self.unregistrations.iter().all(AbortHandle::is_finished)
         {
             self.start_process();
         }
@@ -189,6 +191,19 @@ impl Machine {
             self.handle_exit(result)?;
         }
         Ok(())
+    }
+
+    /// Restarts a broker that a delayed request has unregistered. As in Kafka, a broker registers
+    /// only at startup.
+    fn restart_if_unregistered(&mut self) {
+        let is_unregistered =
+            |node: RunningNode| node.inspector.image().broker(NodeId(node.id)).is_none();
+        if self.spec.is_broker
+            && !self.unregistrations.is_empty()
+            && self.running().is_some_and(is_unregistered)
+        {
+            self.stop(Duration::ZERO);
+        }
     }
 
     fn start_process(&mut self) {

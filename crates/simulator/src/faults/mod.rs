@@ -140,7 +140,7 @@ impl FaultInjector {
             }
             NodeFault::Unregister { loses_disk } => {
                 machine.crash(Crash::Kill, None, duration);
-                machine.keep_down_during(
+                machine.await_unregistration(
                     clients.execute(AdminOperation::UnregisterBroker { node: node.id }),
                 );
                 if loses_disk {

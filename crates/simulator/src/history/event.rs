@@ -12,8 +12,9 @@ pub struct Value(pub u64);
 
 impl Value {
     /// Returns the record's key. Most records share a few keys, which compaction deduplicates.
+    /// These keys change over time, so that later writes do not hide the loss of a value.
     pub fn key(self) -> u64 {
-        if self.0.is_multiple_of(3) { self.0 } else { self.0 % 5 }
+        if self.0.is_multiple_of(3) { self.0 } else { self.0 / 40 * 40 + self.0 % 5 }
     }
 }
 

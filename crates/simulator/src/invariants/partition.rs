@@ -89,6 +89,7 @@ impl PartitionHistory {
     ) -> Result<(), Violation> {
         self.ledger.check_written(replica)?;
         check_quorum_superset(replica, metadata)?;
+        check_availability(&replica.status, metadata)?;
         if !self.may_lose_records {
             let end = self.check_completeness(node, &replica.status, metadata)?;
             self.ledger.check_committed(replica, end.max(replica.status.offsets.high_watermark))?;
@@ -160,6 +161,20 @@ fn check_quorum_superset(
                 replica.isr
             );
         }
+    }
+    Ok(())
+}
+
+/// Checks that a leader accepts writes while only replicas that are being added are out of sync.
+fn check_availability(status: &ReplicaStatus, metadata: &PartitionImage) -> Result<(), Violation> {
+    let is_current_leader =
+        status.role == ReplicaRole::Leader && status.partition_epoch == metadata.partition_epoch;
+    let is_in_sync = metadata
+        .replicas
+        .iter()
+        .all(|node| metadata.isr.contains(node) || metadata.adding.contains(node));
+    if is_current_leader && is_in_sync {
+        require!(status.has_min_isr, "availability", "the leader rejects writes with a full ISR");
     }
     Ok(())
 }

@@ -32,6 +32,10 @@ impl QuorumHistory {
         image: &Arc<MetadataImage>,
     ) -> Result<(), Violation> {
         let offset = image.provenance.offset;
+        // An empty log has an epoch only if the node was formatted as an initial voter.
+        if offset < 0 {
+            return Ok(());
+        }
         let epoch = image.provenance.epoch;
         let before = self.images.range(..=offset).next_back().map(|(_, known)| known.provenance);
         let after = self.images.range(offset..).next().map(|(_, known)| known.provenance);
