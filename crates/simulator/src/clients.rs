@@ -14,7 +14,7 @@ use crate::world::{Host, HostClock, HostId, Interface, Network};
 /// Each method starts a task. [`Clients::is_idle`] reports when all tasks have finished.
 pub(crate) struct Clients {
     host: Host,
-    history: History,
+    pub history: History,
     workloads: Arc<OnceLock<Arc<Workloads>>>,
     tasks: JoinSet<Result<(), Violation>>,
 }
@@ -53,6 +53,22 @@ impl Clients {
             workloads.execute(operation).await;
             Ok(())
         })
+    }
+
+    pub fn remove_throttle(&mut self) {
+        let workloads = self.workloads();
+        self.spawn(async move {
+            workloads.remove_throttle().await;
+            Ok(())
+        });
+    }
+
+    pub fn stop(&mut self) {
+        let workloads = self.workloads();
+        self.spawn(async move {
+            workloads.stop().await;
+            Ok(())
+        });
     }
 
     pub fn finish(&mut self) {

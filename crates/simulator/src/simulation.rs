@@ -10,7 +10,7 @@ use ottla_world::memory::SeededRandom;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Machine};
 use crate::faults::FaultInjector;
-use crate::invariants::Invariants;
+use crate::invariants::{ExpiryBound, Invariants};
 use crate::scenario::{Action, AdminOperation, Scenario};
 use crate::world::TICK;
 use crate::{Violation, coverage, trace};
@@ -34,6 +34,7 @@ pub(crate) struct Simulation {
     clients: Clients,
     faults: FaultInjector,
     invariants: Invariants,
+    expiry: ExpiryBound,
 }
 
 impl Simulation {
@@ -50,6 +51,7 @@ impl Simulation {
             clients: Clients::new(&scenario),
             faults: FaultInjector::new(Arc::clone(&scenario), seeds.next_u64()),
             invariants,
+            expiry: ExpiryBound::new(&scenario),
             seeds,
             scenario,
         }
@@ -78,6 +80,7 @@ impl Simulation {
         for step in &scenario.steps {
             self.run_until(start + step.at)?;
             self.check_all()?;
+            self.expiry.observe(&step.action);
             let remaining = scenario.duration - step.at;
             match step.action.clone() {
                 Action::Admin(operation) => {
@@ -112,8 +115,16 @@ impl Simulation {
         if let Some(node) = self.faults.lost_voter() {
             self.clients.execute(AdminOperation::AddVoter { node });
         }
+        self.clients.remove_throttle();
         self.wait_for("operations complete", Self::clients_idle)?;
         self.wait_for("replicas recover", Self::replicated)?;
+        self.clients.stop();
+        self.wait_for("clients stop", Self::clients_idle)?;
+        // The final writes would repair a replica that is stuck only while its partition is idle.
+        self.wait_for("idle cluster recovers", Self::recovered)?;
+        for topic in self.invariants.topics_with_epoch_bumps() {
+            self.clients.history.check_epoch_bump(topic)?;
+        }
         self.clients.finish();
         self.wait_for("clients finish", Self::clients_idle)?;
         self.wait_for("cluster recovers", Self::recovered)?;
@@ -157,7 +168,11 @@ impl Simulation {
             self.clients.tick()?;
             trace::advance(TICK);
             if TICKS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CHECK_TICKS) {
-                self.invariants.check(&self.cluster.running())?;
+                let nodes = self.cluster.running();
+                self.invariants.check(&nodes)?;
+                if let Some(image) = self.cluster.image() {
+                    self.expiry.check(&image, &nodes)?;
+                }
             }
         }
         Ok(())

@@ -33,7 +33,11 @@ struct State {
 
 impl History {
     pub fn new(scenario: &Scenario) -> Self {
-        let state = State { model: Model::new(&scenario.topics), violation: None };
+        let mut model = Model::new(&scenario.topics);
+        for topic in scenario.always_diskless_topics() {
+            model.topic_mut(&topic.name).is_always_diskless = true;
+        }
+        let state = State { model, violation: None };
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
@@ -48,7 +52,7 @@ impl History {
         self.state.lock().model.apply(trace::now(), event);
     }
 
-    /// Allows acknowledged data in any topic to vanish from now on, and its offsets to be reused.
+    /// Allows acknowledged data to vanish and its offsets to be reused, except in diskless topics.
     pub fn permit_loss(&self) {
         self.record(Event::LossPermitted);
     }
@@ -84,6 +88,11 @@ impl History {
     /// Checks that the copier has copied every record that the scan of the topic found.
     pub fn check_copied(&self, group: GroupId, topic: &str) -> Result<(), Violation> {
         properties::all_copied(&self.state.lock().model, group, topic)
+    }
+
+    /// Checks that a non-transactional producer of the topic had a reason to bump its epoch.
+    pub fn check_epoch_bump(&self, topic: &str) -> Result<(), Violation> {
+        properties::justified_epoch_bump(&self.state.lock().model, topic)
     }
 
     /// Records a violation that a workload detected by itself.

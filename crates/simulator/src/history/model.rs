@@ -29,6 +29,7 @@ pub(super) struct Model {
 pub(super) struct Topic {
     pub is_compacted: bool,
     pub is_recreated: bool,
+    pub is_always_diskless: bool,
     may_expire: bool,
     /// Since when every broker has known the current incarnation.
     known_since: Option<Duration>,
@@ -78,6 +79,7 @@ impl Model {
             let topic = Topic {
                 is_compacted: spec.is_compacted,
                 is_recreated: false,
+                is_always_diskless: false,
                 may_expire: spec.has_retention,
                 known_since: Some(Duration::ZERO),
             };
@@ -140,6 +142,10 @@ impl Model {
 
     pub fn topic(&self, partition: &TopicPartition) -> &Topic {
         &self.topics[&*partition.topic]
+    }
+
+    pub fn may_lose_records(&self, partition: &TopicPartition) -> bool {
+        self.is_loss_permitted && !self.topic(partition).is_always_diskless
     }
 
     /// Returns the highest log start offset that the partition may have.
@@ -228,7 +234,7 @@ impl Model {
         }
     }
 
-    fn topic_mut(&mut self, name: &str) -> &mut Topic {
+    pub fn topic_mut(&mut self, name: &str) -> &mut Topic {
         self.topics.get_mut(name).expect("workloads use only the scenario's topics")
     }
 

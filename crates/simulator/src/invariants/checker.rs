@@ -41,6 +41,7 @@ pub struct Invariants {
     nodes: Vec<NodeSpec>,
     /// The topics whose followers may advance their log start offsets on their own.
     expiring_topics: BTreeSet<String>,
+    always_diskless_topics: BTreeSet<String>,
     may_lose_records: bool,
     /// The incarnation and image of each node in its last sample.
     processes: BTreeMap<NodeId, (u32, Arc<MetadataImage>)>,
@@ -70,10 +71,18 @@ impl Invariants {
         });
         let expiring_topics =
             with_retention.chain(untiered).map(|topic| topic.name.clone()).collect();
-        Self { nodes: scenario.cluster.nodes.clone(), expiring_topics, ..Self::default() }
+        Self {
+            nodes: scenario.cluster.nodes.clone(),
+            expiring_topics,
+            always_diskless_topics: scenario
+                .always_diskless_topics()
+                .map(|topic| topic.name.clone())
+                .collect(),
+            ..Self::default()
+        }
     }
 
-    /// Allows partitions, but not the metadata log, to lose committed records from now on.
+    /// Allows the loss of committed records, except in the metadata log and in diskless topics.
     pub fn permit_loss(&mut self) {
         self.may_lose_records = true;
     }
@@ -97,7 +106,8 @@ impl Invariants {
             }
             let Some(topic) = image.topics.by_id(key.topic_id) else { continue };
             let Some(metadata) = topic.partition(key.partition) else { continue };
-            tracked.history.may_lose_records = self.may_lose_records;
+            tracked.history.may_lose_records =
+                self.may_lose_records && !self.always_diskless_topics.contains(&*topic.name);
             tracked.history.ledger.is_internal = topic.name.starts_with("__");
             tracked.history.check(metadata, &mut tracked.replicas).map_err(|violation| {
                 let detail = format!("{}-{}: {}", topic.name, key.partition, violation.detail);
@@ -148,6 +158,15 @@ impl Invariants {
             }
         })?;
         nodes.iter().try_for_each(recovery::check_background_work)
+    }
+
+    /// Returns the topic of each partition in which a non-transactional producer bumped its epoch.
+    pub fn topics_with_epoch_bumps(&self) -> impl Iterator<Item = &str> {
+        self.partitions.iter().filter_map(|(key, tracked)| {
+            let topic = self.quorum.newest()?.topics.by_id(key.topic_id)?;
+            let ledger = &tracked.history.ledger;
+            (!ledger.is_internal && ledger.has_epoch_bump()).then_some(&*topic.name)
+        })
     }
 
     /// Checks a node's part in the quorum, and updates the snapshots of its replicas.

@@ -78,6 +78,11 @@ impl Ledger {
         self.check_gap(next, end)
     }
 
+    /// Returns true if a non-transactional producer has bumped its epoch.
+    pub fn has_epoch_bump(&self) -> bool {
+        self.written.values().any(|batch| batch.producer_epoch > 0 && !batch.is_transactional())
+    }
+
     fn check_gap(&self, start: i64, end: i64) -> Result<(), Violation> {
         require!(
             start >= end || self.is_compacted,

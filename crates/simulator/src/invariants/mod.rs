@@ -11,11 +11,13 @@
 //! - `partition`: properties of a partition's leaders and replica sets
 //! - `ledger`: properties of a partition's batches
 //! - `watermark`: rules for moving a replica's high watermark
+//! - `expiry`: a bound on the records that disabling tiering deletes
 //! - `recovery`: the state that the cluster must reach after the faults stop
 //! - `changes`: trace events and coverage counters for metadata changes
 
 mod changes;
 mod checker;
+mod expiry;
 mod ledger;
 mod partition;
 mod quorum;
@@ -26,6 +28,7 @@ mod tests;
 mod watermark;
 
 pub use checker::{Invariants, RunningNode};
+pub use expiry::ExpiryBound;
 
 /// Returns a violation of the property, with a formatted detail, unless the condition holds.
 macro_rules! require {

@@ -7,10 +7,11 @@ use super::{Action, ClusterSpec, NodeSpec, Scenario, Step};
 /// Shows everything except the steps.
 impl Display for Scenario {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
-        let Self { cluster, duration, restores, permits_loss, .. } = self;
+        let Self { cluster, duration, restores, permits_loss, throttle_rate, .. } = self;
         writeln!(
             formatter,
-            "duration={duration:?} restores={restores} permits_loss={permits_loss}"
+            "duration={duration:?} restores={restores} permits_loss={permits_loss} \
+             throttle_rate={throttle_rate:?}"
         )?;
         writeln!(formatter, "{cluster}")?;
         for node in &cluster.nodes {

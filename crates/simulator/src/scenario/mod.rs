@@ -33,8 +33,29 @@ pub struct Scenario {
     pub duration: Duration,
     /// Whether the run ends by destroying all nodes and restoring the cluster from the bucket.
     pub restores: bool,
-    /// Whether unclean elections are enabled and faults may exceed the durability guarantees.
+    /// Whether unclean elections are enabled and faults may exceed what replication tolerates.
     pub permits_loss: bool,
+    /// The bytes per second at which replicas catch up and move until the faults are healed.
+    pub throttle_rate: Option<i64>,
+}
+
+impl Scenario {
+    /// Returns true if any step is a matching operation.
+    pub fn has_operation(&self, matches: impl Fn(&AdminOperation) -> bool) -> bool {
+        self.steps
+            .iter()
+            .any(|step| matches!(&step.action, Action::Admin(operation) if matches(operation)))
+    }
+
+    /// Returns the topics that must keep their records even if every broker loses its disks.
+    pub fn always_diskless_topics(&self) -> impl Iterator<Item = &TopicSpec> {
+        self.topics.iter().enumerate().filter_map(|(index, spec)| {
+            let is_converted = self.has_operation(|operation| {
+                matches!(*operation, AdminOperation::SetDiskless { topic, .. } if topic == index)
+            });
+            (spec.enables("ottla.diskless.enable") && !is_converted).then_some(spec)
+        })
+    }
 }
 
 /// The nodes and the settings that they share.

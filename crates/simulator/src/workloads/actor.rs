@@ -38,7 +38,7 @@ impl Context {
         let rng = named_rng(&scenario, "idle period");
         let percent = scenario.duration / 100;
         let idle_from = trace::now() + percent * rng.between(20, 100) as u32;
-        let idle_period = idle_from..idle_from + percent * rng.pick(&[0, 0, 20, 50]);
+        let idle_period = idle_from..idle_from + percent * rng.pick(&[0, 0, 0, 20, 50, 1000]);
         let is_stopping = watch::Sender::new(false);
         Self {
             scenario,

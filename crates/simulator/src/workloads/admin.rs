@@ -1,14 +1,15 @@
 //! Executes administrative operations with the admin client.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, ElectionKind,
     IsolationLevel, NewPartitions, OffsetSpec, QuorumEndpoint, ReplicaMove,
 };
 use ottla_client::{Admin, ClientConfig, TopicPartition};
+use ottla_metadata::config::broker::QUOTAS;
 
 use super::actor::Actor;
-use super::retry::single;
+use super::retry::{single, until_ok};
 use super::topics::{Topics, describe, describe_partition};
 use crate::history::{Event, Session};
 use crate::scenario::{AdminOperation, CONTROLLER_PORT, host_name, log_directory};
@@ -78,10 +79,28 @@ pub(super) async fn set_configs(
     single(actor.admin().alter_configs(&[alteration], false).await?)
 }
 
+/// Limits replication and moves between directories to `rate` bytes per second.
+pub(super) async fn set_throttle(actor: &Actor, rate: i64) {
+    let rate = rate.to_string();
+    let configs = QUOTAS.map(|key| (key, rate.as_str()));
+    until_ok("set the throttle", || set_configs(actor, ConfigResourceKind::Broker, "", &configs))
+        .await;
+}
+
+/// Once the request is acknowledged, waits until the partition appears in committed metadata.
 async fn add_partition(actor: &Actor, topic: &str) -> Result<()> {
-    let total = describe(actor, topic).await?.partitions.len() as i32 + 1;
+    let before = describe(actor, topic).await?;
+    let total = before.partitions.len() as i32 + 1;
     let addition = NewPartitions { topic: topic.to_owned(), total, assignments: None };
-    single(actor.admin().create_partitions(&[addition], false).await?)
+    single(actor.admin().create_partitions(&[addition], false).await?)?;
+    until_ok("find the added partition", || async {
+        let after = describe(actor, topic).await?;
+        let has_grown = after.partitions.len() > before.partitions.len();
+        ensure!(has_grown || after.topic_id != before.topic_id, "{topic} has not grown");
+        Ok(())
+    })
+    .await;
+    Ok(())
 }
 
 async fn delete_records(actor: &Actor, partition: TopicPartition, percent: i64) -> Result<()> {

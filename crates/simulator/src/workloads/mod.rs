@@ -65,6 +65,9 @@ impl Workloads {
         let actor = Actor::new(&context, "setup");
         // A broker that knows the topics then also knows the settings of the share groups.
         share::configure_groups(&actor).await;
+        if let Some(rate) = context.scenario.throttle_rate {
+            admin::set_throttle(&actor, rate).await;
+        }
         let topics = Topics::create(&actor).await;
 
         let mut tasks = JoinSet::new();
@@ -90,7 +93,7 @@ impl Workloads {
         Ok(Self { context, topics, tasks: Mutex::new(tasks), before_restore: Mutex::default() })
     }
 
-    /// Attempts an operation. Recreating a topic returns only when every broker is reachable.
+    /// Attempts an operation. Changes to topics may return only after the faults are healed.
     pub async fn execute(&self, operation: AdminOperation) {
         let actor = Actor::new(&self.context, format!("admin-{}", trace::now().as_millis()));
         match admin::execute(&actor, &self.topics, &operation).await {
@@ -99,13 +102,23 @@ impl Workloads {
         }
     }
 
-    /// Stops the applications and verifies the healed cluster. The caller must limit the time.
-    pub async fn finish(&self) -> Result<(), Violation> {
+    /// Lets replicas catch up and move at full speed.
+    pub async fn remove_throttle(&self) {
+        if self.context.scenario.throttle_rate.is_some() {
+            admin::set_throttle(&Actor::new(&self.context, "throttle"), i64::MAX).await;
+        }
+    }
+
+    /// Stops the applications.
+    pub async fn stop(&self) {
         trace::event("stopping the clients");
         self.context.stop();
         let tasks = std::mem::take(&mut *self.tasks.lock().await);
         tasks.join_all().await;
+    }
 
+    /// Verifies the healed cluster after [`Self::stop`]. The caller must limit the time.
+    pub async fn finish(&self) -> Result<(), Violation> {
         let actor = Actor::new(&self.context, "recovery");
         recovery::verify(&actor).await?;
         if self.context.scenario.restores {

@@ -82,6 +82,25 @@ pub(super) fn producer_order(
     Ok(())
 }
 
+/// A producer bumps its epoch after it gives up on a batch, or when a leader rejects its next
+/// sequence number. A leader may do so only if some of the producer's batches were removed.
+pub fn justified_epoch_bump(model: &Model, topic: &str) -> Result<(), Violation> {
+    let mut writes = model.writes.iter().filter(|(_, write)| {
+        *write.partition.topic == *topic && write.is_idempotent && write.transaction.is_none()
+    });
+    let may_have_gap = writes.any(|(value, write)| {
+        let partition = &write.partition;
+        model.may_lose_records(partition)
+            || model.deletable_before(partition) > 0
+            || model.logs.get(partition).is_none_or(|log| !log.acknowledged.contains_key(value))
+    });
+    if may_have_gap || model.topics[topic].is_compacted {
+        return Ok(());
+    }
+    let detail = format!("a producer of {topic} bumped its epoch, although no send failed");
+    Err(Violation::new("no spurious sequence error", detail))
+}
+
 /// A consumer neither goes back nor skips a record, unless its position may have been deleted.
 pub(super) fn consecutive_polls(
     model: &Model,

@@ -7,6 +7,7 @@ mod logs;
 mod values;
 
 pub(super) use groups::{all_copied, all_delivered};
+pub(super) use logs::justified_epoch_bump;
 
 use super::model::Model;
 use crate::Violation;
@@ -15,19 +16,24 @@ use crate::Violation;
 pub(super) fn check(model: &Model) -> Result<(), Violation> {
     values::only_sent_values(model)?;
     // Losing a transaction marker or a coordinator's state breaks even isolation.
-    if model.is_loss_permitted {
-        return Ok(());
+    if !model.is_loss_permitted {
+        values::isolation(model)?;
+        groups::no_repeated_copy(model)?;
     }
-    values::isolation(model)?;
     for (partition, log) in &model.logs {
+        if model.may_lose_records(partition) {
+            continue;
+        }
         logs::one_value_per_offset(partition, log)?;
         logs::log_start_offset(model, partition, log)?;
         logs::no_duplicate(model, partition, log)?;
         logs::producer_order(model, partition, log)?;
         logs::consecutive_polls(model, partition, log)?;
         logs::complete_scan(model, partition, log)?;
-        groups::no_lost_commit(model, partition, log)?;
-        groups::no_redelivery(model, partition, log)?;
+        if !model.is_loss_permitted {
+            groups::no_lost_commit(model, partition, log)?;
+            groups::no_redelivery(model, partition, log)?;
+        }
     }
-    groups::no_repeated_copy(model)
+    Ok(())
 }

@@ -20,8 +20,11 @@ impl Scenario {
     pub fn generate(seed: u64) -> Self {
         let rng = SimRng::new(seed);
         let cluster = cluster::generate(&rng);
-        let permits_loss = rng.one_in(12);
-        let topics = topics::generate(&rng, &cluster);
+        let throttle_rate = rng.one_in(4).then(|| rng.pick(&[500, 4000]));
+        let topics = topics::generate(&rng, &cluster, throttle_rate.is_some());
+        // Diskless topics are still checked for loss in such runs.
+        let has_diskless = topics.iter().any(|topic| topic.enables("ottla.diskless.enable"));
+        let permits_loss = rng.one_in(if has_diskless { 4 } else { 16 });
         let mut scenario = Self {
             seed,
             workloads: topics::workloads(&rng, &topics, permits_loss),
@@ -30,6 +33,7 @@ impl Scenario {
             duration: Duration::from_secs(rng.pick(&[8, 10, 12, 20])),
             restores: cluster.has_bucket && !permits_loss && rng.one_in(4),
             permits_loss,
+            throttle_rate,
             cluster,
         };
         scenario.steps = schedule::generate(&rng, &scenario);

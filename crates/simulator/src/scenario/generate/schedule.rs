@@ -114,6 +114,9 @@ fn enabled_kinds(rng: &SimRng, scenario: &Scenario) -> Vec<Kind> {
     }
     let mut kinds = sample(rng, faults, rng.pick(&[1, 2, 3, 4, 8]));
     kinds.extend(sample(rng, operations, rng.pick(&[0, 1, 2, 3, 5])));
+    if scenario.permits_loss {
+        kinds.push(rng.pick(&[LoseDisk, LoseDisk, PowerLoss]));
+    }
     kinds
 }
 
@@ -248,6 +251,7 @@ impl Generator<'_> {
             5..7 => Target::Previous,
             7..9 => Target::Node(self.node),
             9 => Target::All,
+            10 if self.scenario.permits_loss => Target::All,
             _ => Target::Node(self.any_node()),
         };
         let limits_ms = match fault {

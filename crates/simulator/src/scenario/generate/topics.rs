@@ -12,12 +12,16 @@ const RETENTION: Choices = &[("retention.bytes", &["4096", "8192"])];
 const TIERED: Choices =
     &[("remote.storage.enable", &["true"]), ("local.retention.bytes", &["1", "4096", "-2"])];
 const DISKLESS: Choices = &[("ottla.diskless.enable", &["true"])];
+const THROTTLED: Choices = &[
+    ("follower.replication.throttled.replicas", &["*"]),
+    ("leader.replication.throttled.replicas", &["*"]),
+];
 
-pub(super) fn generate(rng: &SimRng, cluster: &ClusterSpec) -> Vec<TopicSpec> {
-    (0..rng.pick(&[1, 1, 2, 2, 3])).map(|index| topic(rng, cluster, index)).collect()
+pub(super) fn generate(rng: &SimRng, cluster: &ClusterSpec, is_throttled: bool) -> Vec<TopicSpec> {
+    (0..rng.pick(&[1, 1, 2, 2, 3])).map(|index| topic(rng, cluster, index, is_throttled)).collect()
 }
 
-fn topic(rng: &SimRng, cluster: &ClusterSpec, index: usize) -> TopicSpec {
+fn topic(rng: &SimRng, cluster: &ClusterSpec, index: usize, is_throttled: bool) -> TopicSpec {
     let is_diskless = cluster.has_bucket && rng.one_in(2);
     let is_tiered = cluster.has_bucket && rng.one_in(2);
     let is_compacted = !is_tiered && rng.one_in(4);
@@ -36,6 +40,7 @@ fn topic(rng: &SimRng, cluster: &ClusterSpec, index: usize) -> TopicSpec {
         (has_retention, RETENTION),
         (is_tiered, TIERED),
         (is_diskless, DISKLESS),
+        (is_throttled, THROTTLED),
     ] {
         if is_enabled {
             configs.extend(choose_settings(rng, choices));
