@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use ottla_metadata::directory;
 use ottla_world::Random as _;
 use ottla_world::memory::SeededRandom;
 
@@ -116,6 +117,9 @@ impl Simulation {
             self.clients.execute(AdminOperation::AddVoter { node });
         }
         self.clients.remove_throttle();
+        if self.scenario.permits_loss {
+            self.elect_internal_leaders();
+        }
         self.wait_for("operations complete", Self::clients_idle)?;
         self.wait_for("replicas recover", Self::replicated)?;
         self.clients.stop();
@@ -129,6 +133,20 @@ impl Simulation {
         self.wait_for("clients finish", Self::clients_idle)?;
         self.wait_for("cluster recovers", Self::recovered)?;
         self.check_all()
+    }
+
+    /// Some internal topics disable automatic unclean elections, so an operator has to act if their
+    /// last in-sync replica lost its disk (`docs/cluster.md`).
+    fn elect_internal_leaders(&mut self) {
+        let image = self.cluster.image().expect("all nodes are running");
+        for topic in image.topics.iter().filter(|topic| topic.name.starts_with("__")) {
+            for (&partition, state) in &topic.partitions {
+                if !state.has_leader() && state.directories.contains(&directory::LOST) {
+                    let topic = topic.name.to_string();
+                    self.clients.execute(AdminOperation::ElectUncleanLeader { topic, partition });
+                }
+            }
+        }
     }
 
     fn restore(&mut self) -> Result<(), Violation> {

@@ -137,6 +137,11 @@ pub enum AdminOperation {
         directory: usize,
     },
     ElectPreferredLeaders,
+    /// Repeats an unclean election until the partition has a leader.
+    ElectUncleanLeader {
+        topic: String,
+        partition: i32,
+    },
     /// Changes a setting that does not permit the loss of any record.
     SetTopicConfig {
         topic: usize,

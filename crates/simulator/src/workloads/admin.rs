@@ -5,12 +5,12 @@ use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, ElectionKind,
     IsolationLevel, NewPartitions, OffsetSpec, QuorumEndpoint, ReplicaMove,
 };
-use ottla_client::{Admin, ClientConfig, TopicPartition};
+use ottla_client::{Admin, ClientConfig, ErrorCode, TopicPartition};
 use ottla_metadata::config::broker::QUOTAS;
 
 use super::actor::Actor;
 use super::retry::{single, until_ok};
-use super::topics::{Topics, describe, describe_partition};
+use super::topics::{Topics, describe, describe_partition, tolerate};
 use crate::history::{Event, Session};
 use crate::scenario::{AdminOperation, CONTROLLER_PORT, host_name, log_directory};
 
@@ -38,6 +38,11 @@ pub(super) async fn execute(
         }
         AdminOperation::ElectPreferredLeaders => {
             actor.admin().elect_leaders(ElectionKind::Preferred, None).await?;
+            Ok(())
+        }
+        AdminOperation::ElectUncleanLeader { ref topic, partition } => {
+            let partition = TopicPartition::new(topic.as_str(), partition);
+            until_ok("elect a leader", || elect_unclean_leader(actor, partition.clone())).await;
             Ok(())
         }
         AdminOperation::SetTopicConfig { topic, key, value } => {
@@ -150,6 +155,11 @@ async fn move_to_directory(actor: &Actor, partition: TopicPartition, index: usiz
         result?;
     }
     Ok(())
+}
+
+async fn elect_unclean_leader(actor: &Actor, partition: TopicPartition) -> Result<()> {
+    let results = actor.admin().elect_leaders(ElectionKind::Unclean, Some(&[partition])).await?;
+    tolerate(results, ErrorCode::ElectionNotNeeded)
 }
 
 async fn set_tiering(actor: &Actor, topic: &str, is_enabled: bool) -> Result<()> {

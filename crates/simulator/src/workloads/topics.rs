@@ -106,7 +106,7 @@ async fn layout_on(actor: &Actor, broker: i32, topic: &str) -> Result<(Uuid, Vec
 }
 
 /// Ignores the error that shows that an earlier attempt has succeeded.
-fn tolerate<K, T>(results: PerItem<K, T>, code: ErrorCode) -> Result<()> {
+pub(super) fn tolerate<K, T>(results: PerItem<K, T>, code: ErrorCode) -> Result<()> {
     let mut errors = results.into_iter().filter_map(|(_, result)| result.err());
     errors.find(|error| error.code != code).map_or(Ok(()), |error| Err(error.into()))
 }
