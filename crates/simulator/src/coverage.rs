@@ -3,6 +3,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+/// A log or log directory could not be opened, and stays offline until the next restart.
+pub(crate) const OFFLINE_AT_STARTUP: &str = "offline at startup";
+
 /// Required branches, each with the start of the message that a node logs there.
 const LOGGED: &[(&str, &str)] = &[
     ("truncation", "truncated the log because it diverges"),
@@ -12,6 +15,8 @@ const LOGGED: &[(&str, &str)] = &[
     ("write-ahead log replay", "records restored from the write-ahead log"),
     ("lost replica", "replicas have no log on this broker"),
     ("full disk", "disk space is available again"),
+    (OFFLINE_AT_STARTUP, "cannot open a log"),
+    (OFFLINE_AT_STARTUP, "cannot open log directory"),
     ("lagging follower", "removing lagging followers from the ISR"),
     ("metadata snapshot transfer", "metadata snapshot copied from the controller"),
     ("compaction", "cleaned"),
@@ -41,6 +46,11 @@ thread_local! {
 /// Counts one occurrence of a branch.
 pub fn hit(branch: &'static str) {
     COUNTS.with_borrow_mut(|counts| *counts.entry(branch).or_default() += 1);
+}
+
+/// Returns how often the run on this thread has reached a branch.
+pub(crate) fn count(branch: &str) -> u64 {
+    COUNTS.with_borrow(|counts| counts.get(branch).copied().unwrap_or(0))
 }
 
 /// Counts the branch that logs `message`, if there is one.

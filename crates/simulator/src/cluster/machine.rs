@@ -17,6 +17,7 @@ use tokio::task::AbortHandle;
 use super::config::server_config;
 use super::process::{Process, Program};
 use super::storage;
+use crate::coverage::{self, OFFLINE_AT_STARTUP};
 use crate::invariants::RunningNode;
 use crate::scenario::{NodeSpec, Scenario};
 use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network};
@@ -180,7 +181,11 @@ impl Machine {
         let Some(process) = self.process.as_mut().filter(|_| self.frozen_until <= now) else {
             return Ok(());
         };
+        let offline_before = coverage::count(OFFLINE_AT_STARTUP);
         let exit = process.tick();
+        if self.may_fail && coverage::count(OFFLINE_AT_STARTUP) > offline_before {
+            self.restart_after_repair();
+        }
         self.hash_operations();
         if let Some((crash, deadline)) = self.pending_crash
             && (self.disk.is_stopped() || deadline <= now)
@@ -191,6 +196,14 @@ impl Machine {
             self.handle_exit(result)?;
         }
         Ok(())
+    }
+
+    /// Log recovery can need space, so even a full disk may require a restart (`docs/disks.md`).
+    fn restart_after_repair(&mut self) {
+        match &mut self.disk_fault {
+            Some(fault) => fault.needs_restart = true,
+            None => self.stop(Duration::ZERO),
+        }
     }
 
     /// Restarts a broker that a delayed request has unregistered. As in Kafka, a broker registers
