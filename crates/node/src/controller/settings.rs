@@ -112,13 +112,14 @@ mod tests {
     /// Starts the controller of a standalone node.
     async fn start(
         environment: &Environment,
+        may_have_peers: bool,
     ) -> Result<(MetadataSource, Arc<MetadataImage>), StartError> {
         let (config, _) = ServerConfig::new(parse("log.dirs=/data\n")).expect("valid");
         let membership = Membership {
             is_broker: true,
             is_controller: true,
             is_standalone: true,
-            may_have_peers: false,
+            may_have_peers,
         };
         let node = NodeContext { config: &config, environment, node_id: NodeId(1), membership };
         let random = environment.random.as_ref();
@@ -137,7 +138,7 @@ mod tests {
 
     /// Starts and stops the controller.
     async fn run(environment: &Environment) -> Result<Arc<MetadataImage>, StartError> {
-        let (source, image) = start(environment).await?;
+        let (source, image) = start(environment, false).await?;
         source.stop().await;
         Ok(image)
     }
@@ -158,7 +159,7 @@ mod tests {
     async fn broker_stays_unfenced_when_the_wall_clock_steps() {
         let clock = Arc::new(ManualClock::new(1_700_000_000_000));
         let environment = Environment { clock: Arc::clone(&clock) as _, ..formatted(CHECKPOINT) };
-        let (controller, _) = start(&environment).await.expect("a controller");
+        let (controller, _) = start(&environment, false).await.expect("a controller");
         let listener = Listener { name: "PLAINTEXT".to_owned(), port: 1, ..Listener::default() };
         let feature = |(name, range): &(&str, VersionRange)| Feature {
             name: (*name).to_owned(),
@@ -235,5 +236,12 @@ mod tests {
         let segment = environment.disk.metadata(&log.join("00000000000000000000.log"));
         assert_eq!(segment.map_or(0, |file| file.len), 0);
         assert!(!environment.disk.exists(&log.join("quorum-state")).expect("a directory"));
+    }
+
+    #[tokio::test]
+    async fn only_controller_enables_eligible_leader_replicas_if_brokers_can_join() {
+        let (source, image) = start(&formatted(CHECKPOINT), true).await.expect("a new cluster");
+        source.stop().await;
+        assert_eq!(image.feature_level(ELR_VERSION), 1);
     }
 }
