@@ -48,7 +48,7 @@ use crate::waits::log_while_waiting;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for closing the metadata log when no controller is active.
-const ABANDON_TIMEOUT: Duration = Duration::from_millis(500);
+const ABANDON_TIMEOUT: Duration = Duration::from_millis(1500);
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

@@ -281,6 +281,12 @@ fn sync_parent_directory(disk: &dyn Disk, directory: &Path) -> Result<()> {
     match disk.sync_dir(parent) {
         // The parent belongs to another user, who created this directory for us.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+        // The directory is a mount point on a file system that cannot be synced.
+        Err(error)
+            if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::ReadOnlyFilesystem) =>
+        {
+            Ok(())
+        }
         synced => synced.map_err(Error::io("sync", parent)),
     }
 }

@@ -263,9 +263,9 @@ impl BrokerRegistration {
                     Ok(response) if response.should_shut_down => return,
                     // In a cluster, other brokers must take over leadership first.
                     Ok(_) => last_response_at = Instant::now(),
-                    // The controller may just be busy, or the whole cluster may be shutting down
-                    // with no controller left.
-                    Err(ErrorCode::RequestTimedOut)
+                    // The controller may be busy or about to be replaced after a disk failure, or
+                    // the whole cluster may be shutting down with no controller left.
+                    Err(ErrorCode::RequestTimedOut | ErrorCode::KafkaStorageError)
                         if last_response_at.elapsed() < CONTROLLER_TIMEOUT => {}
                     Err(code) => {
                         tracing::warn!(

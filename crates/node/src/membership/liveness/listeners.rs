@@ -50,7 +50,12 @@ pub(super) async fn passes_probe(
 }
 
 async fn connect(network: &dyn Network, host: &str, port: u16) -> io::Result<Stream> {
-    let address = host_and_port(&Address { host: host.to_owned(), port });
+    // An IPv6 address with a named zone goes to the resolver, which does not accept brackets.
+    let address = if host.contains('%') {
+        format!("{host}:{port}")
+    } else {
+        host_and_port(&Address { host: host.to_owned(), port })
+    };
     network.connect(&address, &ConnectionOptions::default()).await
 }
 
