@@ -10,6 +10,7 @@ use ottla_metadata::config::ServerConfig;
 use ottla_node::{Environment, FixedLogLevels};
 use ottla_object_store::ObjectStore;
 use ottla_supervision::JobMonitor;
+use ottla_wire::ErrorCode;
 use ottla_world::Random as _;
 use ottla_world::memory::{Faults, MemoryDisk, SeededRandom};
 use tokio::task::AbortHandle;
@@ -246,13 +247,23 @@ impl Machine {
         let host = self.host();
         match result {
             Ok(()) => trace::event(format_args!("{host} has stopped")),
-            Err(error) if self.may_fail => trace::event(format_args!("{host} exits: {error}")),
+            Err(error) if self.may_fail || self.was_unregistered_during_startup(&error) => {
+                trace::event(format_args!("{host} exits: {error}"))
+            }
             Err(error) => {
                 return Err(Violation::new("no unexplained exit", format!("{host}: {error}")));
             }
         }
         self.end_process(Crash::Kill);
         Ok(())
+    }
+
+    /// A request to unregister the broker can still take effect after its client has timed out.
+    fn was_unregistered_during_startup(&self, error: &str) -> bool {
+        !self.unregistrations.is_empty()
+            && [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered]
+                .iter()
+                .any(|code| error.contains(code.name()))
     }
 
     fn end_process(&mut self, crash: Crash) {
