@@ -24,6 +24,7 @@ const LOGGED: &[(&str, &str)] = &[
     ("segment tiered", "segment copied to remote storage"),
     ("follower starts from the bucket", "the replica begins after a remote segment"),
     ("failover from the bucket", "diskless partition without a leader is taken over"),
+    ("remote segments rediscovered", "__remote_log_metadata lacks segments"),
     ("journal fenced", "a newer leader has fenced a diskless partition"),
 ];
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use ottla_ids::NodeId;
 
 use crate::cluster::Cluster;
-use crate::scenario::{Action, AdminOperation, NodeSpec, Scenario};
+use crate::scenario::{AdminOperation, NodeSpec, Scenario};
 
 /// What a fault may do to a node's logs, in order of severity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,15 +38,11 @@ pub(super) struct Budget {
 impl Budget {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        let has_step =
-            |matches: fn(&Action) -> bool| scenario.steps.iter().any(|step| matches(&step.action));
-        let removes_voter =
-            has_step(|action| matches!(action, Action::Admin(AdminOperation::RemoveVoter { .. })));
-        let converts_topic =
-            has_step(|action| matches!(action, Action::Admin(AdminOperation::SetDiskless { .. })));
+        let removes_voter = scenario
+            .has_operation(|operation| matches!(operation, AdminOperation::RemoveVoter { .. }));
         let has_redundant_topics = scenario.topics.iter().all(|topic| {
             topic.guaranteed_copies() > 1
-                || (topic.enables("ottla.diskless.enable") && !converts_topic)
+                || scenario.always_diskless_topics().any(|diskless| diskless.name == topic.name)
         });
         let voters = cluster.nodes.iter().filter(|node| node.is_initial_voter).count();
         Self {

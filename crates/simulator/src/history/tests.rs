@@ -143,6 +143,22 @@ fn offset_is_reused_only_after_recreation_or_permitted_loss() {
 }
 
 #[test]
+fn diskless_topic_keeps_its_records_even_if_loss_is_permitted() {
+    let mut fixture = Fixture::new();
+    fixture.model.topic_mut(TOPIC).is_always_diskless = true;
+    fixture.apply(Event::LossPermitted).produce(0, 1).scan(0, &[]).violates("no unseen write");
+}
+
+#[test]
+fn only_an_unacknowledged_or_deleted_record_justifies_an_epoch_bump() {
+    let is_justified =
+        |fixture: &Fixture| properties::justified_epoch_bump(&fixture.model, TOPIC).is_ok();
+    assert!(!is_justified(Fixture::new().produce(0, 1)));
+    assert!(is_justified(Fixture::new().produce(0, 1).delete(1)));
+    assert!(is_justified(Fixture::new().apply(Event::Sent(Value(1), write()))));
+}
+
+#[test]
 fn only_plain_producers_may_duplicate() {
     Fixture::new().produce(0, 1).poll(1, 1, 1).violates("no duplicate");
     let plain = Write { is_idempotent: false, ..write() };
