@@ -153,6 +153,8 @@ impl Simulation {
         self.run_until(trace::now() + SNAPSHOT_WAIT)?;
         trace::event("all nodes are destroyed, and one node is restored from the bucket");
         self.invariants = Invariants::new(&self.cluster.restore(&self.scenario, &self.seeds));
+        // A topic that is no longer tiered may have no backup.
+        self.expiry = ExpiryBound::default();
         self.wait_for("restored cluster starts", Self::recovered)?;
         self.clients.verify_restored();
         self.wait_for("restored cluster serves clients", Self::clients_idle)?;
