@@ -2,8 +2,10 @@
 //! `__remote_log_metadata`.
 //!
 //! A copy writes the manifest last and a deletion removes it first. A segment that has a manifest
-//! is therefore either complete or corrupt, but never partially copied or deleted.
+//! is therefore either complete or corrupt, but never partially copied or deleted. The exception is
+//! a manifest upload that times out and takes effect after the leader has deleted the failed copy.
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{EpochStart, RemotePart};
@@ -13,6 +15,7 @@ use ottla_wire::Uuid;
 use crate::error::{Error, Result};
 use crate::metadata::{PartitionId, RemoteSegment, SegmentChange, SegmentEvent, SegmentState};
 use crate::objects::{Manifest, SegmentKeys, parse_segment_metadata};
+use crate::unlisted::subtract;
 
 /// A partition's objects, grouped into segments.
 #[derive(Debug, Default)]
@@ -45,14 +48,31 @@ impl FoundSegments {
         partition: &PartitionId,
         known: &[RemoteSegment],
     ) -> Result<Self> {
-        Self::list_where(store, partition, known, |_| true).await
+        Self::list_from(store, partition, known, 0).await
     }
 
-    /// Like [`FoundSegments::list`], but only for the segment IDs that `is_match` accepts.
+    /// Like [`FoundSegments::list`], but a manifest without its segment is not reported as damage
+    /// if all of its offsets are before `log_start`.
+    ///
+    /// # Errors
+    /// Fails if object storage fails.
+    pub async fn list_from(
+        store: &dyn ObjectStore,
+        partition: &PartitionId,
+        known: &[RemoteSegment],
+        log_start: i64,
+    ) -> Result<Self> {
+        let needed = log_start..i64::MAX;
+        Self::list_where(store, partition, known, &[needed], |_| true).await
+    }
+
+    /// Lists the segments whose IDs `is_match` accepts. A segment with only a manifest is damaged
+    /// if it has `needed` offsets that no complete segment has, and is otherwise unfinished.
     pub(crate) async fn list_where(
         store: &dyn ObjectStore,
         partition: &PartitionId,
         known: &[RemoteSegment],
+        needed: &[Range<i64>],
         is_match: impl Fn(Uuid) -> bool,
     ) -> Result<Self> {
         let prefix = partition.key_prefix();
@@ -67,6 +87,7 @@ impl FoundSegments {
         by_segment.retain(|(_, id), _| is_match(*id));
         let known: BTreeMap<Uuid, &RemoteSegment> = known.iter().map(|one| (one.id, one)).collect();
         let mut found = Self::default();
+        let mut lone_manifests = Vec::new();
         for ((start_offset, id), objects) in by_segment {
             let written_ms = objects.iter().map(|object| object.modified_ms).max().unwrap_or(0);
             let segment = placeholder_segment(start_offset, id);
@@ -76,19 +97,41 @@ impl FoundSegments {
                 found.unfinished.push(FoundSegment { segment, written_ms });
                 continue;
             }
-            let segment =
-                match ([&keys.records, &keys.indexes].into_iter().find(lacks), known.get(&id)) {
-                    (Some(key), _) => Err(unreadable(store, key, "it is missing")),
-                    (None, Some(known)) => Ok(RemoteSegment::clone(known)),
-                    (None, None) => parse_segment_metadata(&store.get(&keys.manifest).await?, id)
-                        .map_err(|detail| unreadable(store, &keys.manifest, &detail)),
-                };
-            match segment {
-                Ok(segment) => found.complete.push(FoundSegment { segment, written_ms }),
-                Err(error) => found.damaged.push(error),
+            let described = match known.get(&id) {
+                Some(known) => Ok(RemoteSegment::clone(known)),
+                None => parse_segment_metadata(&store.get(&keys.manifest).await?, id),
+            };
+            match (described, [&keys.records, &keys.indexes].into_iter().find(lacks)) {
+                (Ok(segment), None) => found.complete.push(FoundSegment { segment, written_ms }),
+                (Ok(described), Some(key)) if objects.len() == 1 => {
+                    lone_manifests.push((
+                        FoundSegment { segment, written_ms },
+                        described,
+                        key.clone(),
+                    ));
+                }
+                (_, Some(key)) => found.damaged.push(unreadable(store, key, "it is missing")),
+                (Err(detail), None) => {
+                    found.damaged.push(unreadable(store, &keys.manifest, &detail))
+                }
+            }
+        }
+        for (leftover, segment, missing_key) in lone_manifests {
+            if found.depends_on(&segment, needed) {
+                found.damaged.push(unreadable(store, &missing_key, "it is missing"));
+            } else {
+                found.unfinished.push(leftover);
             }
         }
         Ok(found)
+    }
+
+    /// Returns whether `segment` has `needed` offsets that no complete segment has.
+    fn depends_on(&self, segment: &RemoteSegment, needed: &[Range<i64>]) -> bool {
+        let gaps = self.complete.iter().fold(needed.to_vec(), |gaps, found| {
+            subtract(&gaps, &(found.segment.start_offset..found.segment.next_offset()))
+        });
+        gaps.iter().any(|gap| gap.start <= segment.end_offset && segment.start_offset < gap.end)
     }
 
     /// Returns the events that register these segments. The partition's leader later deletes the
@@ -154,4 +197,33 @@ fn placeholder_segment(start_offset: i64, id: Uuid) -> RemoteSegment {
 
 fn unreadable(store: &dyn ObjectStore, key: &str, detail: &str) -> Error {
     Error::Unreadable { url: store.url(key), detail: detail.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use ottla_object_store::MemoryStore;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn late_manifest_of_a_deleted_copy_is_damage_only_if_its_offsets_are_needed() {
+        let store = MemoryStore::new(0, 0);
+        let partition = PartitionId { topic_id: Uuid::default(), partition: 0, topic: "t".into() };
+        let copies = [1, 2].map(|id| placeholder_segment(5, Uuid::from_bytes([id; 16])));
+        let damaged_and_unfinished = async |log_start| {
+            let found = FoundSegments::list_from(&*store, &partition, &copies, log_start).await;
+            found.map(|found| (found.damaged.len(), found.unfinished.len())).unwrap()
+        };
+
+        let [_, _, manifest] = partition.object_keys(&copies[0]);
+        store.put(&manifest, Bytes::new()).await.unwrap();
+        assert_eq!(damaged_and_unfinished(5).await, (1, 0));
+        assert_eq!(damaged_and_unfinished(6).await, (0, 1));
+
+        for key in partition.object_keys(&copies[1]) {
+            store.put(&key, Bytes::new()).await.unwrap();
+        }
+        assert_eq!(damaged_and_unfinished(5).await, (0, 1));
+    }
 }

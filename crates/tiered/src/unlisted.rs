@@ -43,7 +43,8 @@ impl RemoteStorage {
         });
         let store = self.parts.store.as_ref();
         let mut found =
-            FoundSegments::list_where(store, partition, &[], |id| !listed.contains(&id)).await?;
+            FoundSegments::list_where(store, partition, &[], gaps, |id| !listed.contains(&id))
+                .await?;
         // Restoring from a backup leaves behind segments from the discarded history, with the same
         // offsets and leader epochs. They predate the current history's segments, so each offset is
         // taken from the newest segment that holds it.
@@ -107,7 +108,7 @@ impl RemoteStorage {
 }
 
 /// Returns the parts of `ranges` outside `removed`.
-fn subtract(ranges: &[Range<i64>], removed: &Range<i64>) -> Vec<Range<i64>> {
+pub(crate) fn subtract(ranges: &[Range<i64>], removed: &Range<i64>) -> Vec<Range<i64>> {
     let parts = ranges.iter().flat_map(|range| {
         [range.start..range.end.min(removed.start), range.start.max(removed.end)..range.end]
     });

@@ -142,7 +142,9 @@ impl Source<'_> {
             None => None,
         };
         let described = known.as_deref().unwrap_or_default();
-        into.segments = FoundSegments::list(self.store.as_ref(), partition, described).await?;
+        let log_start = into.snapshot.as_ref().map_or(0, |snapshot| snapshot.log_start);
+        into.segments =
+            FoundSegments::list_from(self.store.as_ref(), partition, described, log_start).await?;
         if self.is_tiered(partition) {
             if let Some(known) = &known {
                 self.skip_discarded(partition, known, into);
