@@ -60,7 +60,9 @@ impl Log {
         Ok(earlier)
     }
 
-    /// Returns the offset that is about `bytes_max` bytes before `end`.
+    /// Returns the offset that is about `bytes_max` bytes before `end`. It may precede the log
+    /// start offset: if the retry of a deleted batch is rejected, its producer bumps the epoch and
+    /// duplicates the later batches too.
     pub(super) fn read_back_from(&self, end: i64, bytes_max: u64) -> Result<i64> {
         let mut start = end;
         let mut left = bytes_max;
@@ -75,7 +77,7 @@ impl Log {
             start = *base_offset;
             left -= bytes;
         }
-        Ok(start.max(self.log_start))
+        Ok(start)
     }
 }
 

@@ -57,6 +57,23 @@ fn last_five_batches_are_known_after_clean_restart() {
 }
 
 #[test]
+fn batches_before_the_log_start_offset_are_known_after_clean_restart() {
+    let disk = disk(1);
+    let mut log = open(&disk);
+    write(&mut log, &[]);
+    log.close(NOW).unwrap();
+    drop(log);
+    disk.kill();
+    let mut log = open_with(&disk, |options, _| {
+        options.clean = true;
+        options.recovery_point = 18;
+    });
+    log.update_high_watermark(18).unwrap();
+    log.increment_log_start_offset(15).unwrap();
+    assert_duplicates_detected(&mut log, 1..6, "after DeleteRecords");
+}
+
+#[test]
 fn batches_across_segments_are_known_after_crash() {
     let disk = disk(1);
     let mut log = open(&disk);
@@ -183,9 +200,6 @@ fn producer_read_back_is_bounded() {
         );
     }
     assert_eq!(log.read_back_from(60, 1 << 20).unwrap(), 0);
-    log.update_high_watermark(60).unwrap();
-    log.increment_log_start_offset(41).unwrap();
-    assert_eq!(log.read_back_from(60, 1 << 20).unwrap(), 41);
 }
 
 #[test]
