@@ -166,6 +166,13 @@ fn only_plain_producers_may_duplicate() {
 }
 
 #[test]
+fn only_batches_behind_a_deleted_batch_may_be_repeated() {
+    let mut history = Fixture::new();
+    history.delete(1).poll(1, 1, 2).produce(2, 1).produce(3, 2).passes();
+    Fixture::new().produce(0, 1).delete(1).poll(1, 1, 2).produce(2, 2).violates("no duplicate");
+}
+
+#[test]
 fn reordered_sends_are_reported() {
     Fixture::new().produce(1, 1).produce(0, 2).violates("producer order");
 }

@@ -45,15 +45,23 @@ pub(super) fn log_start_offset(
 }
 
 /// Deleted records are exempt, because a replica that never had a batch cannot recognize its retry.
+/// The producer then bumps its epoch and also repeats the batches behind that batch, as in Kafka.
 pub(super) fn no_duplicate(
     model: &Model,
     partition: &TopicPartition,
     log: &Log,
 ) -> Result<(), Violation> {
+    let deletable_before = model.deletable_before(partition);
+    let follows_repeated_send = |first, value| {
+        let session = model.writes[&value].session;
+        log.records_from(first)
+            .any(|(_, other)| other < value && model.writes[&other].session == session)
+    };
     let mut offsets = BTreeMap::new();
-    for (offset, value) in log.records_from(model.deletable_before(partition)) {
+    for (offset, value) in log.records_from(deletable_before) {
         if let Some(first) = offsets.insert(value, offset)
             && model.writes[&value].is_idempotent
+            && !(deletable_before > 0 && follows_repeated_send(first, value))
         {
             let detail = format!("{partition} has {value:?} at offsets {first} and {offset}");
             return Err(Violation::new("no duplicate", detail));
