@@ -42,7 +42,6 @@
 //! - [`consumer`] (`ottla-consumer`)
 //! - [`wire`] (`ottla-wire`): Kafka protocol messages, for requests that have no dedicated method
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
-
 #![warn(missing_docs)]
 
 pub use bytes::Bytes;

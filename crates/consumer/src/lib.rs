@@ -15,7 +15,6 @@
 //! - `share`: the share consumer
 //! - `config`, `record`: configuration and record types
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
-
 #![warn(missing_docs)]
 
 mod assignors;

@@ -14,7 +14,6 @@
 //!   transaction methods
 //! - `config`, `record`, `delivery`: settings, records and delivery futures
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
-
 #![warn(missing_docs)]
 
 mod accumulator;
