@@ -92,7 +92,7 @@ impl Partition {
         // The previous process may have exited after a failover but before the cleaner noticed it.
         state.stored.is_rebuilt |= settings.is_diskless && !state.stored.settings.is_diskless;
         state.stored.settings = settings;
-        state.enable_prefix_guarantee_if_diskless();
+        state.enable_prefix_guarantee_if_needed();
     }
 
     /// Records that the log has just been created.
@@ -125,11 +125,12 @@ impl Partition {
 }
 
 impl PartitionState {
-    /// Ensures that a crash leaves a prefix of a diskless partition's log. This includes followers,
-    /// which may become the leader.
-    pub(super) fn enable_prefix_guarantee_if_diskless(&mut self) {
+    /// Ensures that a crash leaves a prefix of the log if the rest can be restored from object
+    /// storage or another replica. Both only append, so they cannot fill a gap.
+    pub(super) fn enable_prefix_guarantee_if_needed(&mut self) {
         let is_diskless = self.stored.settings.is_diskless || self.stored.needs_recovery;
-        if let Some(log) = self.log.as_mut().filter(|_| is_diskless) {
+        let is_replicated = self.leadership.assignment.replicas.len() > 1;
+        if let Some(log) = self.log.as_mut().filter(|_| is_diskless || is_replicated) {
             log.enable_prefix_guarantee();
         }
     }

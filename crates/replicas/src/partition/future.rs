@@ -205,7 +205,7 @@ impl Partition {
         }
         self.policy.store(Arc::new(promoted.append_policy()));
         let old = state.log.replace(promoted);
-        state.enable_prefix_guarantee_if_diskless();
+        state.enable_prefix_guarantee_if_needed();
         let old_slot = self.slot.swap(Arc::new(slot));
         old_slot.release();
         drop(state);

@@ -6,7 +6,7 @@ use ottla_log::{Durability, Offsets};
 use super::Partition;
 use super::leadership::Role;
 
-/// What a replica believes its role to be.
+/// A replica's own view of its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaRole {
     Leader,

@@ -297,6 +297,7 @@ impl Partition {
                     }
                 }
             }
+            state.enable_prefix_guarantee_if_needed();
             self.publish_role(&state);
             self.report_recovery(&mut state);
             let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);

@@ -2,13 +2,14 @@
 //! deletion.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_ids::BrokerEpoch;
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord, PartitionRecord};
 use ottla_wire::{ErrorCode, TopicPartition};
-use ottla_world::memory::Faults;
+use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
 use ottla_world::{Clock, Disk};
 
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
@@ -171,6 +172,36 @@ async fn flushed_records_survive_a_crash() {
     assert_eq!(offsets.high_watermark, offsets.log_end);
 }
 
+/// A replica fetches from its log end offset, so it would never receive the records in a gap.
+#[tokio::test(start_paused = true)]
+async fn power_failure_leaves_no_gap_in_a_replicated_log() {
+    // The flush worker does not run, because this test never yields.
+    let _simulation = ottla_world::worker::simulation::enter(|| None);
+    for (seed, policy) in (0..200).zip(["compact", "delete"].into_iter().cycle()) {
+        let clock = Arc::new(ManualClock::new(START_MS));
+        let disk = MemoryDisk::new(seed);
+        let mut fixture = Fixture::on(disk, clock, &["/data"], MetadataImage::empty());
+        let replicas = [BROKER, 9];
+        let configs = [("cleanup.policy", policy), ("internal.segment.bytes", "100")];
+        fixture.create_replicated("a", 1, &configs, &replicas, &replicas);
+        let mut builder = ottla_wire::records::BatchBuilder::new(Default::default());
+        builder.append(START_MS, Some(b"key"), Some(b"value"), &[]).expect("a small record");
+        let records = builder.build().expect("a small batch").freeze();
+        for _ in 0..3 {
+            fixture.partition("a", 0).append(records.clone(), append(1)).expect("appended");
+        }
+
+        fixture.disk.crash();
+        let Fixture { disk, clock, image, .. } = fixture;
+        let fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());
+        let Some(partition) = fixture.partitions().get("a", 0) else { continue };
+        partition.with_log(|log| {
+            let batches = log.size() / records.len() as u64;
+            assert_eq!(batches as i64, log.log_end_offset(), "seed {seed}, {policy}");
+        });
+    }
+}
+
 #[tokio::test]
 async fn failed_writes_take_the_partition_offline() {
     let mut fixture = Fixture::new();
@@ -252,8 +283,8 @@ async fn logs_are_created_once_the_disk_has_space() {
 
 #[tokio::test]
 async fn new_logs_go_to_the_directory_with_the_fewest() {
-    let clock = std::sync::Arc::new(ottla_world::memory::ManualClock::new(START_MS));
-    let disk = ottla_world::memory::MemoryDisk::new(3);
+    let clock = Arc::new(ManualClock::new(START_MS));
+    let disk = MemoryDisk::new(3);
     let mut fixture = Fixture::on(disk, clock, &["/one", "/two"], MetadataImage::empty());
     fixture.create("a", 3, &[]);
     fixture.create("b", 1, &[]);
