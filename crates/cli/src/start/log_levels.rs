@@ -52,6 +52,7 @@ const COMPONENTS: &[&str] = &[
     "ottla_tls",
     "ottla_wal",
     "ottla_web_console",
+    "ottla_world",
 ];
 
 /// The current levels, and the function that applies changes to the subscriber.
@@ -235,9 +236,16 @@ mod tests {
 
     #[test]
     fn every_component_that_logs_has_levels() {
-        // The client crates log nothing inside a server.
-        const OTHERS: [&str; 6] =
-            ["client-core", "tool-options", "console-tools", "consumer", "producer", "sim-log"];
+        // The client and test crates log nothing inside a server.
+        const OTHERS: [&str; 7] = [
+            "client-core",
+            "tool-options",
+            "console-tools",
+            "consumer",
+            "producer",
+            "sim-log",
+            "simulator",
+        ];
         let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("");
         let mut logging = vec!["ottla_audit".to_owned()];
         for entry in std::fs::read_dir(crates).expect("the crates") {

@@ -180,6 +180,9 @@ impl Node {
         add("listeners", listeners);
         add("log.dirs", directory.join("data").display().to_string());
         let settings = settings.iter().map(|(key, value)| format!("{key}={value}"));
+        if has_controller {
+            format_as_captured(directory, settings.clone());
+        }
         let output = directory.join("output");
         let file = File::create(&output).expect("the directory is writable");
         let child = Command::new(OTTLA)
@@ -206,6 +209,21 @@ impl Node {
             std::thread::yield_now();
         }
     }
+}
+
+/// Formats the node's directory with the feature levels that `capture.py` gives Apache Kafka.
+fn format_as_captured(directory: &Path, settings: impl Iterator<Item = String>) {
+    let config = directory.join("format.properties");
+    let mut lines = vec!["process.roles=broker,controller".to_owned(), "node.id=1".to_owned()];
+    lines.extend(settings);
+    fs::write(&config, lines.join("\n")).expect("the directory is writable");
+    let formatted = Command::new(OTTLA)
+        .args(["storage", "format", "-t", "4L6g3nShT-eMCtK--X86sw"])
+        .args(["-f", "eligible.leader.replicas.version=0", "-c"])
+        .arg(config)
+        .output()
+        .expect("ottla can be started");
+    assert!(formatted.status.success(), "{formatted:?}");
 }
 
 impl Drop for Node {

@@ -19,7 +19,7 @@ pub(super) struct Process {
     inspector_updates: mpsc::UnboundedReceiver<Option<Inspector>>,
 }
 
-/// What `ottla start` does, optionally after `ottla storage restore`.
+/// The equivalent of `ottla start`, optionally after `ottla storage restore`.
 pub(super) struct Program {
     pub config: ServerConfig,
     pub environment: Environment,

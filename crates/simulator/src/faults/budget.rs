@@ -15,7 +15,7 @@ use ottla_ids::NodeId;
 use crate::cluster::Cluster;
 use crate::scenario::{AdminOperation, NodeSpec, Scenario};
 
-/// What a fault may do to a node's logs, in order of severity.
+/// The damage that a fault may do to a node's logs, in order of severity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Harm {
     None,

@@ -35,7 +35,7 @@ pub struct Session {
     pub started_at: Duration,
 }
 
-/// What a client knows about the effect of an operation.
+/// The effect of an operation, as far as the client knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Outcome {
     Ok,

@@ -1,4 +1,4 @@
-//! What the clients did and observed, and the properties that those observations must satisfy.
+//! The clients' operations and their results, and the properties that they must satisfy.
 //!
 //! Workloads report [`Event`]s, `model` indexes them, and `properties` checks the index. Both are
 //! pure and know nothing about the nodes. Every record has a unique [`Value`], so each read can be

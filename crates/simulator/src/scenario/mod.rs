@@ -1,4 +1,4 @@
-//! What a run does: the cluster, its topics, the workloads and a schedule of steps.
+//! The plan of a run: the cluster, its topics, the workloads and a schedule of steps.
 //!
 //! A scenario is plain data. Every subsequence of its steps is also a valid scenario, because a
 //! step that is impossible or unsafe when its time comes is skipped. Shrinking relies on this.

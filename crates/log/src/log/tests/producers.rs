@@ -141,7 +141,7 @@ fn non_contiguous_batches_are_not_duplicates() {
         expect_rejection(&mut log, produced(9, 0, 2, 1)).code,
         ErrorCode::OutOfOrderSequenceNumber
     );
-    // No producer state is rebuilt from deleted records.
+    // A deleted batch is still recognized while its segment exists.
     append(&mut log, produced(9, 0, 8, 1));
     append(&mut log, produced(9, 0, 9, 1));
     log.update_high_watermark(log.log_end_offset()).unwrap();
@@ -149,10 +149,7 @@ fn non_contiguous_batches_are_not_duplicates() {
     log.increment_log_start_offset(start).unwrap();
     let mut log = reopen(log, start);
     assert_eq!(append(&mut log, produced(9, 0, 8, 1)).base_offset, start);
-    assert_eq!(
-        expect_rejection(&mut log, produced(9, 0, 7, 1)).code,
-        ErrorCode::OutOfOrderSequenceNumber
-    );
+    assert_eq!(append(&mut log, produced(9, 0, 7, 1)).base_offset, start - 1);
 }
 
 #[test]
