@@ -50,6 +50,7 @@ impl Controller {
             };
         }
         rules::validate(&self.settings.server, self.layers(), resource, &values)?;
+        self.check_min_isr_change(resource, &changes)?;
         let mut new_epochs = Vec::new();
         if resource.kind == ResourceType::Topic {
             let before = self.current_overrides(resource);
@@ -103,24 +104,34 @@ impl Controller {
         if resource.kind != ResourceType::Broker {
             return Ok(());
         }
-        if name == MIN_ISR && self.elr_enabled() {
-            if !resource.name.is_empty() {
-                return invalid(
-                    "Broker-level min.insync.replicas cannot be altered while ELR is enabled.",
-                );
-            }
-            if value.is_none() {
-                return invalid(
-                    "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
-                );
-            }
-        }
         if name == CORDONED && !self.metadata_version().cordons_directories() {
             return invalid(
                 "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0",
             );
         }
         Ok(())
+    }
+
+    /// Applies the restrictions of eligible leader replicas. In Kafka, the broker validates the
+    /// values before the controller checks these.
+    fn check_min_isr_change(
+        &self,
+        resource: &ConfigResource,
+        changes: &[(String, Option<String>)],
+    ) -> Result<(), ApiError> {
+        if resource.kind != ResourceType::Broker || !self.elr_enabled() {
+            return Ok(());
+        }
+        let message = match changes.iter().find(|(name, _)| name == MIN_ISR) {
+            Some(_) if !resource.name.is_empty() => {
+                "Broker-level min.insync.replicas cannot be altered while ELR is enabled."
+            }
+            Some((_, None)) => {
+                "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."
+            }
+            _ => return Ok(()),
+        };
+        Err(rules::invalid_config(message.to_owned()))
     }
 
     fn check_exists(&self, resource: &ConfigResource) -> Result<(), ApiError> {
