@@ -9,18 +9,12 @@ use std::path::Path;
 /// The API, a pattern for the case, a pattern for the printed difference, and the name of the row
 /// that explains it. `*` matches any string.
 const EXPECTED: &[(&str, &str, &str, &str)] = &[
-    ("ApiVersions", "*", "finalizedFeatures[*]: kafka * | ottla absent", FEATURES),
     (
         "UpdateFeatures",
         "features / \"metadata.version\" to 7, type 4",
         "errorMessage: *",
         DOWNGRADES,
     ),
-    ("CreateTopics", "*", "*[min.insync.replicas].configSource: kafka 3 | ottla 5", FEATURES),
-    ("DescribeConfigs", "*", "*[min.insync.replicas].configSource: kafka 3 | ottla 5", FEATURES),
-    ("DescribeConfigs", "*", "*[min.insync.replicas].synonyms[*", FEATURES),
-    ("DescribeConfigs", "*", "*[4 ].configs[min.insync.replicas]: kafka *", FEATURES),
-    ("IncrementalAlterConfigs", "*min.insync.replicas*", "responses[4 1].error*", FEATURES),
     ("*", "*, by *", "*rrorMessage: kafka \"Request Request(* permission.\" *", REQUEST_IN_ERROR),
     ("DescribeConfigs", "*", "*.documentation: kafka *", DOCUMENTATION),
     ("DescribeConfigs", "*", "results[4 1].configs[*]: kafka {* | ottla absent", ABSENT_KEYS),
@@ -98,7 +92,6 @@ const DELTAS: &str = "`offset-deltas`";
 const DOCUMENTATION: &str = "`documentation`";
 const DOWNGRADES: &str = "`downgrade-message`";
 const FAILS_INSIDE: &str = "`kafka-fails`";
-const FEATURES: &str = "`new-levels`";
 const LEADERLESS: &str = "`downgrade-leader`";
 const LISTENERS: &str = "`listener-keys`";
 const OLD_EPOCH: &str = "`fenced-log-start`";
