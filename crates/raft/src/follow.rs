@@ -225,6 +225,9 @@ impl Quorum {
             let epoch = partition.diverging_epoch.epoch;
             let offset = partition.diverging_epoch.end_offset;
             self.truncate(LogPosition { epoch: LeaderEpoch(epoch), offset })
+        } else if snapshot.epoch > self.epoch {
+            // A restart would adopt the snapshot's epoch, which the leader has not reached.
+            false
         } else if snapshot.epoch.is_valid() && snapshot.offset >= 0 {
             follower.download = Some(SnapshotDownload::new(snapshot));
             true

@@ -9,6 +9,7 @@ use ottla_wire::{ErrorCode, Uuid};
 
 use crate::quorum::Quorum;
 use crate::replica::{Address, Endpoints};
+use crate::transitions::LAST_EPOCH;
 
 pub(crate) const TOPIC: &str = "__cluster_metadata";
 pub(crate) const TOPIC_ID: Uuid = Uuid::ONE;
@@ -94,7 +95,7 @@ impl Quorum {
         if epoch < self.epoch || error == ErrorCode::UnknownLeaderEpoch.code() {
             return Some(true);
         }
-        if !self.learn_leader(epoch, leader, endpoints) {
+        if epoch == LAST_EPOCH || !self.learn_leader(epoch, leader, endpoints) {
             return Some(false);
         }
         let has_learned = before != (self.epoch, self.leader_id(), self.role());
@@ -129,7 +130,7 @@ impl Quorum {
         }
     }
 
-    /// Rejects a request from a candidate or leader of an earlier epoch.
+    /// Rejects a request from a candidate or leader of an earlier epoch or of [`LAST_EPOCH`].
     pub(crate) fn check_election_request(
         &self,
         sender: NodeId,
@@ -138,7 +139,7 @@ impl Quorum {
         if epoch < self.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
-        if !sender.is_valid() {
+        if !sender.is_valid() || epoch == LAST_EPOCH {
             return Err(ErrorCode::InvalidRequest);
         }
         Ok(())

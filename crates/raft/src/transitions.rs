@@ -16,6 +16,9 @@ use crate::state::{EpochState, Follower, Prospective, Votes};
 /// Backoff before retrying voters that rejected a pre-vote.
 const RETRY_BACKOFF_MS: i64 = 200;
 
+/// The highest epoch. No election can follow it, so a replica never adopts it from a peer.
+pub(crate) const LAST_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
+
 impl Quorum {
     /// Enters the initial state at startup.
     pub(crate) fn enter_initial_state(&mut self, election: ElectionState) {
@@ -51,7 +54,7 @@ impl Quorum {
         match &self.state {
             EpochState::Candidate { votes, .. } if votes.is_won() => self.become_leader(),
             EpochState::Candidate { .. } => {}
-            _ if is_only_voter => self.become_prospective(),
+            _ if is_only_voter && self.epoch < LAST_EPOCH => self.become_prospective(),
             _ => {}
         }
     }
@@ -121,8 +124,11 @@ impl Quorum {
         }
     }
 
-    /// Starts a new epoch and votes for this replica.
+    /// Starts a new epoch and votes for this replica. Does nothing if the epochs are exhausted.
     pub(crate) fn become_candidate(&mut self) {
+        if self.epoch == LAST_EPOCH {
+            return;
+        }
         let votes = Votes::new(self.log.voters(), self.config.replica);
         let is_won = votes.is_won();
         let ends_at = self.election_deadline();
@@ -225,7 +231,7 @@ impl Quorum {
             return Poll::Again;
         };
         let unacknowledged = unacknowledged.clone();
-        let ends_at = *ends_at;
+        let ends_at = if self.epoch == LAST_EPOCH { MonotonicMillis::MAX } else { *ends_at };
         if ends_at <= self.now && !self.is_shutting_down() {
             // Move to a new epoch, in which this replica is no longer the leader.
             self.become_unattached(self.epoch.next(), None);
@@ -253,12 +259,7 @@ impl Quorum {
     }
 
     fn transition_to(&mut self, epoch: LeaderEpoch, state: EpochState) {
-        // A peer can announce the highest epoch, after which the next election wraps around.
-        assert!(
-            epoch >= self.epoch || self.epoch == LeaderEpoch(i32::MAX),
-            "the epoch must not decrease from {} to {epoch}",
-            self.epoch
-        );
+        assert!(epoch >= self.epoch, "the epoch must not decrease from {} to {epoch}", self.epoch);
         let vote = self.vote_in(epoch);
         let old = std::mem::replace(&mut self.state, state);
         self.epoch = epoch;

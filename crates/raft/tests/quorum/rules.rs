@@ -447,3 +447,26 @@ fn every_version_describes_the_quorum() {
         );
     }
 }
+
+#[test]
+fn highest_epoch_is_not_adopted_from_a_peer() {
+    let (mut replica, _) = Replica::start(dynamic_log(&[1, 2, 3]), None);
+    let following = replica.send_request(begin_epoch(2, 1));
+    let effects = replica.send_request(vote_request(i32::MAX, key(3), at(0, 0), false));
+    assert_eq!(vote(&effects), (ErrorCode::InvalidRequest.code(), false));
+    replica.send_request(begin_epoch(3, i32::MAX));
+    replica.reply(&following, build_fetch_response(3, i32::MAX, PartitionData::default()));
+    assert_eq!(replica.quorum.epoch(), LeaderEpoch(1));
+}
+
+#[test]
+fn highest_epoch_does_not_overflow() {
+    let epoch = LeaderEpoch(i32::MAX);
+    for leader in [None, Some(NodeId(1))] {
+        let election = ElectionState { epoch, leader, voted: None };
+        let (mut replica, _) = Replica::start(dynamic_log(&[1]), Some(election));
+        replica.advance(10_000);
+        assert_eq!(replica.quorum.epoch(), epoch);
+        assert_ne!(replica.quorum.role(), Role::Leader);
+    }
+}
