@@ -38,6 +38,7 @@ use crate::metadata_source::MetadataSource;
 use crate::network::{BoundListener, Endpoint, Network, NetworkOptions, NodeLimits};
 use crate::node::{NodeContext, millis};
 use crate::otlp::{Collector, ForwarderHandle};
+use crate::quorum::QuorumHandle;
 use crate::remote_storage::{RunningTiering, Tiering, reject_tiered_topics};
 use crate::running_controller::RunningController;
 use crate::scheduler::Scheduler;
@@ -92,7 +93,8 @@ pub(crate) struct RunningBroker {
     replication: Option<(InSyncChanges, LogStarts)>,
     tiering: Option<RunningTiering>,
     controlled_shutdown: bool,
-    is_standalone: bool,
+    membership: Membership,
+    quorum: Arc<QuorumHandle>,
     _forwarding: Option<ForwarderHandle>,
     logs: RunningLogs,
 }
@@ -217,7 +219,7 @@ impl RunningBroker {
             let changes = InSyncChanges::start(Arc::clone(&partitions), Arc::clone(&registration));
             (changes, LogStarts::start(Arc::clone(&partitions)))
         });
-        if !membership.is_standalone {
+        if !membership.is_only_broker(&metadata.quorum.image()) {
             // Once unfenced, this broker may be elected leader.
             log_while_waiting(|| "the logs to be recovered", wait_for_all_logs(&partitions)).await;
         }
@@ -241,7 +243,8 @@ impl RunningBroker {
             replication,
             tiering,
             controlled_shutdown: config.flag("controlled.shutdown.enable"),
-            is_standalone: membership.is_standalone,
+            membership,
+            quorum: Arc::clone(&metadata.quorum),
             _forwarding: forwarding
                 .map(|(collector, queue)| collector.forward(queue, &environment.jobs)),
             logs: RunningLogs { broker, partitions, registration, scheduler, watch, clock },
@@ -255,13 +258,14 @@ impl RunningBroker {
 
     /// Hands over partition leadership, completes accepted requests and closes the listeners.
     pub(crate) async fn stop_serving(self) -> RunningLogs {
+        let is_only_broker = self.membership.is_only_broker(&self.quorum.image());
         let Self { network, heartbeats, replication, tiering, logs, .. } = self;
-        if !self.is_standalone {
+        if !is_only_broker {
             logs.partitions.catch_up_snapshots().await;
         }
         heartbeats.stop().await;
         if self.controlled_shutdown {
-            let wait_max = if self.is_standalone { DRAIN_TIMEOUT } else { HANDOVER_TIMEOUT };
+            let wait_max = if is_only_broker { DRAIN_TIMEOUT } else { HANDOVER_TIMEOUT };
             let handed_over = logs.registration.shut_down(wait_max);
             log_while_waiting(|| "other brokers to lead this broker's partitions", handed_over)
                 .await;

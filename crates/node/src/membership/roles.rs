@@ -1,6 +1,7 @@
 //! A node's roles and its relationship to the other configured nodes.
 
 use ottla_ids::NodeId;
+use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 
 use crate::authentication::protocol::ProtocolMap;
@@ -96,6 +97,13 @@ impl Membership {
         }
         Ok(Self { is_broker, is_controller: true, is_standalone, may_have_peers: has_listener })
     }
+
+    /// Returns true if no other broker can lead this broker's partitions. The configuration is not
+    /// enough to tell, because a sole controller does not list the brokers that join it. This
+    /// broker must already be registered in `image`.
+    pub fn is_only_broker(self, image: &MetadataImage) -> bool {
+        self.is_standalone && (!self.may_have_peers || image.brokers.len() <= 1)
+    }
 }
 
 /// Returns true if `host:port` is one of this node's listeners.
@@ -145,6 +153,7 @@ pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartErro
 mod tests {
     use ottla_connection::Tcp;
     use ottla_metadata::config::properties::parse;
+    use ottla_wire::messages::{MetadataRecord, RegisterBrokerRecord};
 
     use super::*;
 
@@ -176,6 +185,19 @@ mod tests {
         }
         let standalone = membership("listeners=PLAINTEXT://127.0.0.1:9092").expect("valid");
         assert_eq!((standalone.is_standalone, standalone.may_have_peers), (true, false));
+    }
+
+    #[test]
+    fn sole_controller_is_the_only_broker_until_another_registers() {
+        let listeners = "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n\
+                         controller.listener.names=CONTROLLER";
+        let controller = membership(listeners).expect("valid");
+        let mut image = MetadataImage::empty();
+        for (broker_id, expected) in [(1, true), (2, false)] {
+            let record = RegisterBrokerRecord { broker_id, ..RegisterBrokerRecord::default() };
+            image.apply(&MetadataRecord::RegisterBroker(record)).expect("a valid record");
+            assert_eq!(controller.is_only_broker(&image), expected);
+        }
     }
 
     #[test]
