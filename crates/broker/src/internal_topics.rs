@@ -56,8 +56,7 @@ impl TopicCreator {
         let topics = {
             let settings = self.settings.load();
             let image = self.image.load();
-            let active = image.brokers.values().filter(|known| known.is_active()).count();
-            let replica_limit = if self.in_cluster { usize::MAX } else { active };
+            let replica_limit = default_replicas_max(&image, self.in_cluster);
             let topic_config = self.remote_metadata.get();
             names
                 .iter()
@@ -102,6 +101,12 @@ impl TopicCreator {
 /// Kafka's default `min.insync.replicas` for the transaction and share state topics. It is capped
 /// at the replication factor.
 const MIN_ISR: i32 = 2;
+
+/// Returns the limit on the default replication factor. Fenced brokers count, because a topic that
+/// is created while they are down keeps its replication factor after they return.
+fn default_replicas_max(image: &MetadataImage, in_cluster: bool) -> usize {
+    if in_cluster { usize::MAX } else { image.brokers.len() }
+}
 
 fn topic_definition(
     name: &str,
@@ -191,5 +196,23 @@ fn config(name: &str, value: &str) -> CreatableTopicConfig {
         name: name.to_owned(),
         value: Some(value.to_owned()),
         ..CreatableTopicConfig::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_metadata::MetadataImage;
+    use ottla_wire::messages::{MetadataRecord, RegisterBrokerRecord};
+
+    use super::default_replicas_max;
+
+    #[test]
+    fn fenced_brokers_count_toward_the_default_replication_factor() {
+        let mut image = MetadataImage::empty();
+        for (broker_id, fenced) in [(1, false), (2, true), (3, true)] {
+            let record = RegisterBrokerRecord { broker_id, fenced, ..Default::default() };
+            image.apply(&MetadataRecord::RegisterBroker(record)).expect("a valid record");
+        }
+        assert_eq!(default_replicas_max(&image, false), 3);
     }
 }
