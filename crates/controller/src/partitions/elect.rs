@@ -1,9 +1,10 @@
 //! ElectLeaders: preferred replicas, or unclean elections for partitions without a leader.
 
 use ottla_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
-use ottla_wire::messages::{ElectLeadersRequest, ElectLeadersResponse, MetadataRecord};
+use ottla_wire::messages::{ElectLeadersRequest, ElectLeadersResponse, PartitionChangeRecord};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
+use super::batch::ChangeBatch;
 use super::change::Election;
 use crate::api_error::{ApiError, code_and_message};
 use crate::controller::{Controller, ControllerResult};
@@ -15,11 +16,14 @@ impl Controller {
             1 => Election::Unclean,
             unknown => return ControllerResult::build_result(unknown_type(&request, unknown)),
         };
-        let mut records = Vec::new();
+        let mut changes = ChangeBatch::default();
         let mut results = Vec::new();
         let mut elect = |topic: &str, partition: i32| {
             let result = self.elect_leader(topic, partition, election);
-            result.map(|record| records.push(record))
+            result.map(|record| {
+                // A duplicate entry has the same result as the first, so it succeeds, as in Kafka.
+                let _ = changes.push(record);
+            })
         };
         match &request.topic_partitions {
             // When electing for all partitions, omit those that need no election.
@@ -42,7 +46,7 @@ impl Controller {
         }
         let response =
             ElectLeadersResponse { replica_election_results: results, ..Default::default() };
-        ControllerResult::new(records, response)
+        ControllerResult::new(changes.into_records(), response)
     }
 
     fn elect_leader(
@@ -50,7 +54,7 @@ impl Controller {
         name: &str,
         index: i32,
         election: Election,
-    ) -> Result<MetadataRecord, ApiError> {
+    ) -> Result<PartitionChangeRecord, ApiError> {
         let unknown = |message: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self
             .image
@@ -75,8 +79,7 @@ impl Controller {
         let key = TopicIdPartition::new(topic.id, index);
         let mut change = self.change(key, partition, |id| self.is_active(id));
         change.election = election;
-        let record = change.build().ok_or_else(|| ApiError::from_code(otherwise))?;
-        Ok(MetadataRecord::PartitionChange(record))
+        change.build().ok_or_else(|| ApiError::from_code(otherwise))
     }
 }
 

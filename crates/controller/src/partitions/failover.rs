@@ -17,11 +17,10 @@ use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::{BrokerImage, LeaderRecovery, PartitionImage, directory};
 use ottla_wire::messages::alter_partition_request::PartitionData as Wanted;
 use ottla_wire::messages::alter_partition_response::TopicData;
-use ottla_wire::messages::{
-    AlterPartitionRequest, AlterPartitionResponse, MetadataRecord, PartitionChangeRecord,
-};
+use ottla_wire::messages::{AlterPartitionRequest, AlterPartitionResponse, PartitionChangeRecord};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
+use super::batch::ChangeBatch;
 use super::change::Election;
 use super::isr::build_result;
 use crate::controller::{Controller, ControllerResult};
@@ -79,23 +78,27 @@ impl Controller {
         for partition in self.image.diskless_topics().flat_map(|topic| topic.partitions.values()) {
             *load.entry(partition.leader).or_default() += 1;
         }
-        let mut records = Vec::new();
+        let mut changes = ChangeBatch::default();
         let mut topics = Vec::new();
         for topic in request.topics {
             let partitions = topic.partitions.iter().map(|requested| {
                 let key = TopicIdPartition::new(topic.topic_id, requested.partition_index);
-                let outcome =
-                    self.fail_over_partition(key, requested, &load).map(|(record, updated)| {
+                let outcome = self.fail_over_partition(key, requested, &load).and_then(
+                    |(record, updated)| {
+                        changes.push(record)?;
                         *load.entry(updated.leader).or_default() += 1;
-                        records.push(MetadataRecord::PartitionChange(record));
-                        updated
-                    });
+                        Ok(updated)
+                    },
+                );
                 build_result(requested.partition_index, outcome)
             });
             let partitions = partitions.collect();
             topics.push(TopicData { topic_id: topic.topic_id, partitions, ..Default::default() });
         }
-        ControllerResult::new(records, AlterPartitionResponse { topics, ..Default::default() })
+        ControllerResult::new(
+            changes.into_records(),
+            AlterPartitionResponse { topics, ..Default::default() },
+        )
     }
 
     /// Fails over a partition. Returns the change record and the partition's new state.

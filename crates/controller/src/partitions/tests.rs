@@ -462,3 +462,19 @@ fn request_changes_an_isr_only_once() {
     assert_eq!(response.topics[0].partitions[1].error_code, ErrorCode::InvalidRequest.code());
     assert_eq!(fixture.partition("t", 0).isr, [NodeId(1)]);
 }
+
+#[test]
+fn request_elects_a_leader_only_once() {
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    reassign(&mut fixture, Some(&[2, 1]));
+    let topic =
+        TopicPartitions { topic: "t".to_owned(), partitions: vec![0, 0], ..Default::default() };
+    let request = ElectLeadersRequest { topic_partitions: Some(vec![topic]), ..Default::default() };
+    let (records, response) = fixture.call(request, 2);
+    let ResponseBody::ElectLeaders(response) = response else { panic!() };
+    let results = &response.replica_election_results[0].partition_result;
+    assert_eq!((results[0].error_code, results[1].error_code), (0, 0));
+    assert_eq!(records.len(), 1);
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
+}

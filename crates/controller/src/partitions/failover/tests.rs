@@ -2,7 +2,9 @@ use ottla_metadata::NO_LEADER;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_state_machine::Machine;
 use ottla_wire::Uuid;
-use ottla_wire::messages::{BrokerHeartbeatRequest, ResponseBody, alter_partition_request};
+use ottla_wire::messages::{
+    BrokerHeartbeatRequest, MetadataRecord, ResponseBody, alter_partition_request,
+};
 
 use super::*;
 use crate::fixture::TestController;
@@ -269,4 +271,14 @@ fn replica_that_is_being_added_does_not_raise_the_minimum_for_eligibility() {
     // The leader keeps acknowledging on its own, so broker 2 falls behind.
     let partition = fixture.partition("t", 0);
     assert_eq!((partition.isr, partition.elr), (vec![NodeId(1)], vec![]));
+}
+
+#[test]
+fn request_fails_over_a_partition_only_once() {
+    let mut fixture = fixture_with(&[1, 2, 3], &[&[1]], true);
+    expire_session(&mut fixture, 1, &[2, 3]);
+    let epoch = fixture.partition("t", 0).leader_epoch;
+    let response = send(&mut fixture, &[0, 0], epoch.0);
+    assert_eq!(response, [Ok(2), Err(ErrorCode::InvalidRequest.code())]);
+    assert_eq!(fixture.partition("t", 0).leader_epoch, epoch.next());
 }
