@@ -146,7 +146,12 @@ impl Draft<'_> {
         caller: &Caller,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, GroupError> {
-        self.group.check_capacity(&request.member_id, self.config.consumer.max_size)?;
+        let instance_id = request.instance_id.as_deref();
+        self.group.check_capacity(
+            &request.member_id,
+            instance_id,
+            self.config.consumer.max_size,
+        )?;
         let member_id = if request.member_id.is_empty() {
             random_member_id(caller)
         } else {
@@ -154,10 +159,9 @@ impl Draft<'_> {
         };
         let epoch = GroupEpoch(request.member_epoch);
         let claimed = request.topic_partitions.as_deref();
-        let before =
-            self.find_member(&member_id, request.instance_id.as_deref(), epoch, |member| {
-                claimed.is_some_and(|claimed| is_within(claimed, member))
-            })?;
+        let before = self.find_member(&member_id, instance_id, epoch, |member| {
+            claimed.is_some_and(|claimed| is_within(claimed, member))
+        })?;
         let mut updated = before.clone();
         update(&mut updated, caller, request);
         let joins = !self.group.members.contains_key(&member_id);

@@ -40,10 +40,17 @@ impl<P: Protocol> ModernGroup<P> {
         }
     }
 
-    /// Rejects a new member if the group already has `max` members.
-    pub(crate) fn check_capacity(&self, member_id: &str, max: i32) -> Result<(), GroupError> {
+    /// Rejects a new member if the group already has `max` members. A static member that replaces
+    /// another does not make the group larger (KAFKA-20601).
+    pub(crate) fn check_capacity(
+        &self,
+        member_id: &str,
+        instance_id: Option<&str>,
+        max: i32,
+    ) -> Result<(), GroupError> {
         let has_room = self.members.len() < usize::try_from(max).unwrap_or(0);
-        if has_room || self.members.contains_key(member_id) {
+        let is_known_instance = instance_id.is_some_and(|id| self.static_member(id).is_some());
+        if has_room || is_known_instance || self.members.contains_key(member_id) {
             return Ok(());
         }
         let message =

@@ -96,7 +96,7 @@ impl Draft<'_> {
         caller: &Caller,
         request: &ShareGroupHeartbeatRequest,
     ) -> Result<ShareGroupHeartbeatResponse, GroupError> {
-        self.group.check_capacity(&request.member_id, self.config.share.max_size)?;
+        self.group.check_capacity(&request.member_id, None, self.config.share.max_size)?;
         let epoch = GroupEpoch(request.member_epoch);
         // Partitions are not owned exclusively, so the previous epoch is always safe to accept.
         let before = self.find_member(&request.member_id, None, epoch, |_| true)?;

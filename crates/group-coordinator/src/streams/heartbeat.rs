@@ -155,11 +155,12 @@ impl Draft<'_> {
     ) -> Result<Member, GroupError> {
         let epoch = GroupEpoch(request.member_epoch);
         let instance_id = request.instance_id.as_deref();
-        // A static member that replaces another does not make the group larger.
-        if epoch == GroupEpoch::JOIN
-            && instance_id.is_none_or(|id| self.group.static_member(id).is_none())
-        {
-            self.group.check_capacity(&request.member_id, self.config.streams.max_size)?;
+        if epoch == GroupEpoch::JOIN {
+            self.group.check_capacity(
+                &request.member_id,
+                instance_id,
+                self.config.streams.max_size,
+            )?;
         }
         self.find_member(&request.member_id, instance_id, epoch, |member| {
             reported.is_some_and(|tasks| tasks.is_within(&member.assigned))

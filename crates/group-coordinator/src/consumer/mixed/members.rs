@@ -53,8 +53,9 @@ impl GroupCoordinator {
         let is_new = request.member_id.is_empty();
         let member_id = if is_new { random_member_id(caller) } else { request.member_id.clone() };
         let mut draft = Draft::new(self, now, group.clone());
+        let instance_id = request.group_instance_id.as_deref();
         group
-            .check_capacity(&member_id, self.config().consumer.max_size)
+            .check_capacity(&member_id, instance_id, self.config().consumer.max_size)
             .map_err(|error| error.code)?;
         let names = request.protocols.iter().map(|protocol| protocol.name.as_str());
         if request.protocol_type != PROTOCOL_TYPE || !group.supports_classic(names) {

@@ -1,7 +1,9 @@
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ConsumerGroupHeartbeatRequest;
 
-use super::{Consumer, harness};
+use super::{Consumer, harness, harness_with};
+use crate::Config;
+use crate::config::ConsumerConfig;
 use crate::harness::code;
 
 fn static_consumer(id: &str) -> Consumer {
@@ -95,4 +97,20 @@ fn former_instance_id_of_a_member_is_released() {
     assert_eq!(code(response.error_code), ErrorCode::UnknownMemberId);
     assert_eq!(response.error_message.as_deref(), Some("Instance id instance is unknown."));
     harness.check_reload();
+}
+
+/// KAFKA-20601
+#[test]
+fn static_member_returns_to_a_full_group() {
+    let consumer = ConsumerConfig { max_size: 1, ..ConsumerConfig::default() };
+    let mut harness = harness_with(Config { consumer, ..Config::default() });
+    let mut first = static_consumer("first");
+    harness.join(&mut first);
+    harness.consumer_heartbeat(at(&first, -2));
+    let other = Consumer { instance: Some("another".to_owned()), ..static_consumer("other") };
+    let response = harness.consumer_heartbeat(other.full());
+    assert_eq!(code(response.error_code), ErrorCode::GroupMaxSizeReached);
+    let response = harness.consumer_heartbeat(static_consumer("second").full());
+    assert_eq!(code(response.error_code), ErrorCode::None);
+    assert_eq!(harness.describe().members.len(), 1);
 }
