@@ -1,4 +1,4 @@
-//! Object storage as a host of its own, so that a request can outlive the node that sent it.
+//! Object storage runs as a separate host, so that a request can outlive the node that sent it.
 
 use std::fmt;
 use std::ops::Range;
