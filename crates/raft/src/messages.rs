@@ -13,6 +13,10 @@ use crate::transitions::LAST_EPOCH;
 
 pub(crate) const TOPIC: &str = "__cluster_metadata";
 pub(crate) const TOPIC_ID: Uuid = Uuid::ONE;
+
+/// Prevents a single request from using up the epochs. A replica that really is this far behind
+/// learns the epoch from the responses to its own requests.
+const EPOCH_JUMP_LIMIT: i32 = 1_000_000;
 pub(crate) const PARTITION: i32 = 0;
 
 /// Returns the sole element of a single-element list.
@@ -130,7 +134,7 @@ impl Quorum {
         }
     }
 
-    /// Rejects a request from a candidate or leader of an earlier epoch or of [`LAST_EPOCH`].
+    /// Rejects a request from a candidate or leader of an earlier or implausibly high epoch.
     pub(crate) fn check_election_request(
         &self,
         sender: NodeId,
@@ -139,7 +143,7 @@ impl Quorum {
         if epoch < self.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
-        if !sender.is_valid() || epoch == LAST_EPOCH {
+        if !sender.is_valid() || epoch.0 >= self.epoch.0.saturating_add(EPOCH_JUMP_LIMIT) {
             return Err(ErrorCode::InvalidRequest);
         }
         Ok(())

@@ -452,7 +452,7 @@ fn every_version_describes_the_quorum() {
 fn highest_epoch_is_not_adopted_from_a_peer() {
     let (mut replica, _) = Replica::start(dynamic_log(&[1, 2, 3]), None);
     let following = replica.send_request(begin_epoch(2, 1));
-    let effects = replica.send_request(vote_request(i32::MAX, key(3), at(0, 0), false));
+    let effects = replica.send_request(vote_request(i32::MAX - 1, key(3), at(0, 0), false));
     assert_eq!(vote(&effects), (ErrorCode::InvalidRequest.code(), false));
     replica.send_request(begin_epoch(3, i32::MAX));
     replica.reply(&following, build_fetch_response(3, i32::MAX, PartitionData::default()));
