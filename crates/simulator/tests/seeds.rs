@@ -23,3 +23,12 @@ fn fixed_seeds_pass() {
 fn a_seed_has_the_same_hash_with_and_without_logging() {
     assert_passes("--seed 11 --seeds 3 --check-determinism --log debug", "3 passed, 0 failed");
 }
+
+#[test]
+fn options_that_would_test_nothing_are_rejected() {
+    for option in ["--seeds=0", "--minutes=-1", "--minutes=nan", "--steps=999"] {
+        let mut simulator = Command::new(env!("CARGO_BIN_EXE_ottla-simulator"));
+        let output = simulator.args(["--seed=1", option]).output().expect("the simulator starts");
+        assert!(!output.status.success() && output.stdout.is_empty(), "{option}");
+    }
+}

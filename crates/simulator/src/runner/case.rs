@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{env, panic, thread};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use tracing_subscriber::filter::Targets;
 
 use super::outcome::Outcome;
@@ -31,10 +31,13 @@ pub(super) struct Case {
 
 impl Case {
     /// Selects the given steps, or all steps.
-    pub fn new(seed: u64, selected: Option<&[usize]>) -> Self {
+    pub fn new(seed: u64, selected: Option<&[usize]>) -> Result<Self> {
         let all = 0..Scenario::generate(seed).steps.len();
+        for index in selected.unwrap_or_default() {
+            ensure!(all.contains(index), "seed {seed} has no step {index}; its steps are {all:?}");
+        }
         let steps = all.filter(|index| selected.is_none_or(|steps| steps.contains(index)));
-        Self { seed, steps: steps.collect() }
+        Ok(Self { seed, steps: steps.collect() })
     }
 
     pub fn scenario(&self) -> Scenario {
@@ -50,7 +53,10 @@ impl Case {
     }
 
     pub fn run_in_child(&self, log: Option<&Targets>) -> Result<Outcome> {
-        let output = Command::new(env::current_exe()?)
+        // This path keeps referring to the same build if cargo replaces the binary.
+        let program =
+            if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { env::current_exe()? };
+        let output = Command::new(program)
             .arg("--in-process")
             .args(self.arguments().split_whitespace())
             .args(log.map(|filter| format!("--log={filter}")))

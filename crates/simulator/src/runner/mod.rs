@@ -36,7 +36,7 @@ struct Runner<'a> {
 /// Runs the seeds that `options` select, and prints their results.
 ///
 /// # Errors
-/// A child process cannot be started.
+/// A selected step does not exist, or a child process cannot be started.
 pub fn run(options: &Options) -> Result<ExitCode> {
     let first_seed = match options.seed {
         Some(seed) => seed,
@@ -44,7 +44,7 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         None => SeededRandom::new(UNIX_EPOCH.elapsed()?.as_nanos() as u64).below(1 << 40),
     };
     if options.in_process {
-        Case::new(first_seed, options.steps.as_deref()).run_in_process(options.log.as_ref());
+        Case::new(first_seed, options.steps.as_deref())?.run_in_process(options.log.as_ref());
     }
     if !cfg!(target_os = "linux") {
         eprintln!("warning: seeds repeat exactly only on Linux");
@@ -67,7 +67,7 @@ pub fn run(options: &Options) -> Result<ExitCode> {
 impl Runner<'_> {
     fn run_seeds(&self) -> Result<()> {
         while let Some(seed) = self.next_seed() {
-            let case = Case::new(seed, self.options.steps.as_deref());
+            let case = Case::new(seed, self.options.steps.as_deref())?;
             let outcome = self.run_case(&case)?;
             self.summary.lock().add(&outcome);
             let mut output = seed_line(seed, &outcome);
@@ -83,17 +83,17 @@ impl Runner<'_> {
         let index = self.seeds_started.fetch_add(1, Ordering::Relaxed);
         let minutes = self.started_at.elapsed().as_secs_f64() / 60.0;
         let is_done = index >= self.options.seed_count()
-            || self.options.minutes.is_some_and(|limit| minutes >= limit)
+            || (index > 0 && self.options.minutes.is_some_and(|limit| minutes >= limit))
             || (self.options.fail_fast && self.summary.lock().failed > 0);
         (!is_done).then(|| self.first_seed.wrapping_add(index))
     }
 
     fn run_case(&self, case: &Case) -> Result<Outcome> {
         let mut outcome = case.run_in_child(self.options.log.as_ref())?;
-        if self.options.check_determinism {
+        if self.options.check_determinism && outcome.failure.is_none() {
             let hash = case.run_in_child(None)?.hash;
             if hash != outcome.hash {
-                let detail = format!("a second run has the hash {hash:016x}");
+                let detail = format!("a second run has the hash {hash:016x} (--check-determinism)");
                 outcome.failure = Some(Violation::new("determinism", detail).into());
             }
         }

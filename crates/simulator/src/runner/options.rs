@@ -12,10 +12,10 @@ pub struct Options {
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
     /// Number of consecutive seeds [default: no limit with --minutes, 1 with --seed, otherwise 100]
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: Option<u64>,
     /// Start no more seeds after this time
-    #[arg(long, value_name = "M")]
+    #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub minutes: Option<f64>,
     /// Number of seeds to run in parallel [default: the number of CPUs]
     #[arg(long, value_name = "COUNT")]
@@ -48,4 +48,8 @@ impl Options {
             (None, None) => 100,
         })
     }
+}
+
+fn parse_minutes(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|minutes| *minutes > 0.0).ok_or("expected a positive number")
 }

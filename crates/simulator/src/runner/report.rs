@@ -68,7 +68,7 @@ impl Summary {
     pub fn finish(mut self) -> bool {
         let seeds = self.passed + self.failed;
         if seeds > 1 {
-            println!("Rare branches:");
+            println!("Successful operations and rare branches:");
             for (branch, count) in &self.branches {
                 let is_missed = *count == 0 && seeds >= LONG_RUN_SEEDS;
                 println!(
