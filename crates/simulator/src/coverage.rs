@@ -3,6 +3,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use crate::scenario::AdminOperation;
+
 /// A log or log directory could not be opened, and stays offline until the next restart.
 pub(crate) const OFFLINE_AT_STARTUP: &str = "offline at startup";
 
@@ -37,7 +39,26 @@ const OBSERVED: &[&str] = &[
     "voters changed",
     "producer fenced by a successor",
     "transaction timeout",
+    "retention",
     "restore",
+];
+
+/// Operations that may fail in any one run, but must succeed in some run.
+const OPERATIONS: &[&str] = &[
+    "RecreateTopic",
+    "AddPartition",
+    "DeleteRecords",
+    "Reassign",
+    "CancelReassignment",
+    "MoveToDirectory",
+    "ElectPreferredLeaders",
+    "SetTopicConfig",
+    "SetBrokerConfig",
+    "SetTiering",
+    "SetDiskless",
+    "AddVoter",
+    "RemoveVoter",
+    "UnregisterBroker",
 ];
 
 thread_local! {
@@ -61,10 +82,18 @@ pub(crate) fn observe_log(message: &str) {
     }
 }
 
+/// Counts an operation that has succeeded.
+pub(crate) fn observe_success(operation: &AdminOperation) {
+    let description = format!("{operation:?}");
+    if let Some(name) = OPERATIONS.iter().find(|name| description.starts_with(**name)) {
+        hit(name);
+    }
+}
+
 /// Returns the counts of the run on this thread, including zeros for required branches.
 pub(crate) fn counts() -> BTreeMap<String, u64> {
     let mut counts = COUNTS.with_borrow(BTreeMap::clone);
-    for branch in LOGGED.iter().map(|(branch, _)| branch).chain(OBSERVED) {
+    for branch in LOGGED.iter().map(|(branch, _)| branch).chain(OBSERVED).chain(OPERATIONS) {
         counts.entry(branch).or_default();
     }
     counts.into_iter().map(|(branch, count)| (branch.to_owned(), count)).collect()

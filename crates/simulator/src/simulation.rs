@@ -11,7 +11,7 @@ use ottla_world::memory::SeededRandom;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Machine};
 use crate::faults::FaultInjector;
-use crate::invariants::{ExpiryBound, Invariants};
+use crate::invariants::{ExpiryBound, Invariants, Retention, check_compacted_replicas};
 use crate::scenario::{Action, AdminOperation, Scenario};
 use crate::world::TICK;
 use crate::{Violation, coverage, trace};
@@ -36,6 +36,10 @@ pub(crate) struct Simulation {
     faults: FaultInjector,
     invariants: Invariants,
     expiry: ExpiryBound,
+    retention: Retention,
+    /// Whether the cluster has recovered. Until then, a node that is starting or stopping may have
+    /// deleted records unobserved.
+    has_recovered: bool,
 }
 
 impl Simulation {
@@ -53,6 +57,8 @@ impl Simulation {
             faults: FaultInjector::new(Arc::clone(&scenario), seeds.next_u64()),
             invariants,
             expiry: ExpiryBound::new(&scenario),
+            retention: Retention::new(&scenario),
+            has_recovered: false,
             seeds,
             scenario,
         }
@@ -126,6 +132,10 @@ impl Simulation {
         self.wait_for("clients stop", Self::clients_idle)?;
         // The final writes would repair a replica that is stuck only while its partition is idle.
         self.wait_for("idle cluster recovers", Self::recovered)?;
+        self.has_recovered = true;
+        if !self.scenario.permits_loss {
+            check_compacted_replicas(&self.cluster.running())?;
+        }
         for topic in self.invariants.topics_with_epoch_bumps() {
             self.clients.history.check_epoch_bump(topic)?;
         }
@@ -155,6 +165,7 @@ impl Simulation {
         self.invariants = Invariants::new(&self.cluster.restore(&self.scenario, &self.seeds));
         // A topic that is no longer tiered may have no backup.
         self.expiry = ExpiryBound::default();
+        self.retention = Retention::default();
         self.wait_for("restored cluster starts", Self::recovered)?;
         self.clients.verify_restored();
         self.wait_for("restored cluster serves clients", Self::clients_idle)?;
@@ -185,10 +196,14 @@ impl Simulation {
     fn run_until(&mut self, time: Duration) -> Result<(), Violation> {
         while trace::now() < time {
             self.cluster.tick()?;
+            let nodes = self.cluster.running();
+            self.retention.sample(&nodes)?;
+            if self.has_recovered {
+                self.clients.history.limit_expiry(&self.retention.highest_starts);
+            }
             self.clients.tick()?;
             trace::advance(TICK);
             if TICKS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CHECK_TICKS) {
-                let nodes = self.cluster.running();
                 self.invariants.check(&nodes)?;
                 if let Some(image) = self.cluster.image() {
                     self.expiry.check(&image, &nodes)?;

@@ -130,7 +130,7 @@ fn simulations() -> Vec<TestSuite> {
     };
     let client = TestSuite::tests("client-seeds", 2.0, "--test simulation");
     let client = TestSuite { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
-    let cluster = TestSuite::xtask("simulator-seeds", 15.0, &["simulate", "--minutes", "10"]);
+    let cluster = TestSuite::xtask("simulator-seeds", 15.0, &["simulate", "--seeds", "2000"]);
     let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
     let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed \
                   --skip unchanged_toast_values";

@@ -4,7 +4,8 @@
 //! work. This module opens the segment files separately and scans them.
 use std::io;
 
-use ottla_wire::records::BatchHeader;
+use bytes::{Buf as _, Bytes};
+use ottla_wire::records::Batch;
 use ottla_world::OpenMode;
 use ottla_world::disk::read_exact_at;
 
@@ -16,13 +17,12 @@ impl Log {
         self.truncations + self.compactions
     }
 
-    /// Reads the batch headers from byte `position` of the segment with `base_offset` to the end of
-    /// the log.
+    /// Reads the batches from byte `position` of the segment with `base_offset` to the log's end.
     ///
     /// # Errors
     /// A segment cannot be read or parsed.
-    pub fn scan_headers(&self, base_offset: i64, position: u64) -> io::Result<Vec<BatchHeader>> {
-        let mut headers = Vec::new();
+    pub fn scan_batches(&self, base_offset: i64, position: u64) -> io::Result<Vec<Batch>> {
+        let mut batches = Vec::new();
         for (base, segment) in self.segments.range(base_offset..) {
             let start = if *base == base_offset { position } else { 0 };
             if start >= segment.bytes() {
@@ -31,17 +31,17 @@ impl Log {
             let file = self.disk.open(&segment.records().path(), OpenMode::Read)?;
             let mut bytes = vec![0; (segment.bytes() - start) as usize];
             read_exact_at(file.as_ref(), &mut bytes, start)?;
-            let mut next = 0;
-            while next < bytes.len() {
-                let header = BatchHeader::read(&bytes[next..]).map_err(io::Error::other)?;
-                next += header.size();
-                headers.push(header);
+            let mut bytes = Bytes::from(bytes);
+            while !bytes.is_empty() {
+                let batch = Batch::first(&bytes).map_err(io::Error::other)?;
+                bytes.advance(batch.bytes().len());
+                batches.push(batch);
             }
         }
-        Ok(headers)
+        Ok(batches)
     }
 
-    /// Returns the active segment's base offset and size. A later [`Log::scan_headers`] can resume
+    /// Returns the active segment's base offset and size. A later [`Log::scan_batches`] can resume
     /// there as long as [`Log::rewrites`] is unchanged.
     pub fn end_position(&self) -> (i64, u64) {
         let active = self.active();

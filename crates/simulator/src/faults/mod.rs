@@ -152,13 +152,7 @@ impl FaultInjector {
                 machine.break_disk(disk_fault(directory, faults, false));
             }
             NodeFault::FailDisk { directory } => {
-                let one_in = self.rng.pick(&[1, 10]);
-                let faults = Faults {
-                    write_error_one_in: one_in,
-                    directory_error_one_in: one_in,
-                    ..Faults::default()
-                };
-                machine.break_disk(disk_fault(directory, faults, true));
+                machine.break_disk(disk_fault(directory, self.disk_errors(), true));
             }
             NodeFault::SlowDisk => cluster.delays.slow_down(host, duration),
             NodeFault::Freeze => machine.freeze(duration),
@@ -166,6 +160,16 @@ impl FaultInjector {
             NodeFault::Partition(kind) => self.partition(&cluster.network, host, kind, duration),
             NodeFault::ResetConnections => cluster.network.reset_connections(host),
         }
+    }
+
+    fn disk_errors(&self) -> Faults {
+        let one_in = self.rng.pick(&[1, 10]);
+        let healthy = Faults::default();
+        self.rng.pick(&[
+            Faults { write_error_one_in: one_in, directory_error_one_in: one_in, ..healthy },
+            Faults { sync_error_one_in: one_in, sync_reports_full: self.rng.one_in(2), ..healthy },
+            Faults { read_error_one_in: one_in, ..healthy },
+        ])
     }
 
     /// Erases one directory or all directories, except a metadata log that the quorum needs.

@@ -10,8 +10,10 @@ mod properties;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_client::TopicPartition;
 use parking_lot::Mutex;
 
 pub use event::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Source, Value, Write};
@@ -55,6 +57,11 @@ impl History {
     /// Allows acknowledged data to vanish and its offsets to be reused, except in diskless topics.
     pub fn permit_loss(&self) {
         self.record(Event::LossPermitted);
+    }
+
+    /// Sets the offsets below which records may have expired, which clients cannot observe.
+    pub fn limit_expiry(&self, limits: &BTreeMap<TopicPartition, i64>) {
+        self.state.lock().model.expiry_limits.clone_from(limits);
     }
 
     pub fn is_loss_permitted(&self) -> bool {

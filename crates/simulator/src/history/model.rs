@@ -23,6 +23,8 @@ pub(super) struct Model {
     pub reads: Vec<(Duration, Read)>,
     /// By session ID.
     pub deletions: BTreeMap<u64, Deletion>,
+    /// The offset below which records may have expired. Without an entry, any record may have.
+    pub expiry_limits: BTreeMap<TopicPartition, i64>,
     pub is_loss_permitted: bool,
 }
 
@@ -150,11 +152,13 @@ impl Model {
 
     /// Returns the highest log start offset that the partition may have.
     pub fn deletable_before(&self, partition: &TopicPartition) -> i64 {
-        if self.topic(partition).may_expire {
-            return i64::MAX;
-        }
+        let expired = if self.topic(partition).may_expire {
+            self.expiry_limits.get(partition).copied().unwrap_or(i64::MAX)
+        } else {
+            0
+        };
         let deletions = self.deletions.values().filter(|deletion| deletion.partition == *partition);
-        deletions.map(|deletion| deletion.offset).max().unwrap_or(0)
+        deletions.map(|deletion| deletion.offset).fold(expired, i64::max)
     }
 
     /// Returns a predicate for the records that compaction may remove, because the latest scan

@@ -306,3 +306,14 @@ fn restore_from_an_old_snapshot_lowers_commits_to_its_end() {
     history.apply(Event::Restored { topic: TOPIC.into(), keeps_records: false }).produce(5, 1);
     history.fetch_offset(Some(5)).passes().fetch_offset(Some(4)).violates("no lost commit");
 }
+
+#[test]
+fn consumer_may_skip_only_expired_records() {
+    let mut fixture = Fixture::new();
+    fixture.apply(Event::ExpiryPermitted { topic: TOPIC.into() });
+    fixture.produce(0, 0).produce(1, 1).produce(2, 2).poll(0, 2, 2).passes();
+    fixture.model.expiry_limits.insert(partition(), 2);
+    fixture.passes();
+    fixture.model.expiry_limits.insert(partition(), 1);
+    fixture.violates("no lost write");
+}

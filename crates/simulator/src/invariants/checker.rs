@@ -13,7 +13,7 @@ use super::partition::PartitionHistory;
 use super::quorum::QuorumHistory;
 use super::snapshot::ReplicaSnapshot;
 use super::{changes, recovery};
-use crate::scenario::{Action, AdminOperation, NodeSpec, Scenario};
+use crate::scenario::{NodeSpec, Scenario};
 use crate::{Violation, coverage};
 
 /// A node that has started and is not stopping. It may be frozen.
@@ -62,18 +62,9 @@ struct TrackedPartition {
 
 impl Invariants {
     pub fn new(scenario: &Scenario) -> Self {
-        let with_retention = scenario.topics.iter().filter(|topic| topic.has_retention);
-        let untiered = scenario.steps.iter().filter_map(|step| match step.action {
-            Action::Admin(AdminOperation::SetTiering { topic, is_enabled: false }) => {
-                Some(&scenario.topics[topic])
-            }
-            _ => None,
-        });
-        let expiring_topics =
-            with_retention.chain(untiered).map(|topic| topic.name.clone()).collect();
         Self {
             nodes: scenario.cluster.nodes.clone(),
-            expiring_topics,
+            expiring_topics: scenario.expiring_topics(),
             always_diskless_topics: scenario
                 .always_diskless_topics()
                 .map(|topic| topic.name.clone())

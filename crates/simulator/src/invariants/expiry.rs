@@ -1,7 +1,7 @@
 //! Disabling tiering deletes only the records that some replica does not have on its disk.
 //!
-//! Clients cannot know which records those are, so the history permits any log start offset. Here,
-//! the limit is fixed once every replica has applied the change.
+//! Clients cannot know which records those are, so the history trusts the replicas. Here, the
+//! limit is fixed once every replica has applied the change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

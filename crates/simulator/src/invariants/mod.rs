@@ -11,24 +11,30 @@
 //! - `partition`: properties of a partition's leaders and replica sets
 //! - `ledger`: properties of a partition's batches
 //! - `watermark`: rules for moving a replica's high watermark
+//! - `compaction`: agreement between replicas that compact separately
+//! - `retention`: a bound on the records that retention deletes
 //! - `expiry`: a bound on the records that disabling tiering deletes
 //! - `recovery`: the state that the cluster must reach after the faults stop
 //! - `changes`: trace events and coverage counters for metadata changes
 
 mod changes;
 mod checker;
+mod compaction;
 mod expiry;
 mod ledger;
 mod partition;
 mod quorum;
 mod recovery;
+mod retention;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 mod watermark;
 
 pub use checker::{Invariants, RunningNode};
+pub use compaction::check_compacted_replicas;
 pub use expiry::ExpiryBound;
+pub use retention::Retention;
 
 /// Returns a violation of the property, with a formatted detail, unless the condition holds.
 macro_rules! require {

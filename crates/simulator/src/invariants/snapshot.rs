@@ -45,8 +45,8 @@ impl ReplicaSnapshot {
 
         let (base_offset, position) = snapshot.end_position;
         let (appended, end_position) = replica
-            .with_log(|log| (log.scan_headers(base_offset, position), log.end_position()))?;
-        snapshot.batches.extend(appended.ok()?);
+            .with_log(|log| (log.scan_batches(base_offset, position), log.end_position()))?;
+        snapshot.batches.extend(appended.ok()?.iter().map(|batch| *batch.view().header()));
         Some(Self { status, previous, isr: replica.isr(), end_position, ..snapshot })
     }
 }

@@ -7,6 +7,7 @@ mod display;
 mod generate;
 mod step;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use step::{Action, AdminOperation, BucketFault, NodeFault, PartitionKind, Step, Target};
@@ -45,6 +46,18 @@ impl Scenario {
         self.steps
             .iter()
             .any(|step| matches!(&step.action, Action::Admin(operation) if matches(operation)))
+    }
+
+    /// Returns the topics in which retention or disabling tiering may delete records.
+    pub fn expiring_topics(&self) -> BTreeSet<String> {
+        let with_retention = self.topics.iter().filter(|topic| topic.has_retention);
+        let untiered = self.steps.iter().filter_map(|step| match step.action {
+            Action::Admin(AdminOperation::SetTiering { topic, is_enabled: false }) => {
+                Some(&self.topics[topic])
+            }
+            _ => None,
+        });
+        with_retention.chain(untiered).map(|topic| topic.name.clone()).collect()
     }
 
     /// Returns the topics that must keep their records even if every broker loses its disks.
@@ -155,7 +168,12 @@ impl TopicSpec {
 
     /// Returns true if the topic is created with this setting enabled.
     pub fn enables(&self, setting: &str) -> bool {
-        self.configs.iter().any(|(key, value)| *key == setting && value == "true")
+        self.setting(setting) == Some("true")
+    }
+
+    /// Returns the value with which the topic is created.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        self.configs.iter().find(|(key, _)| *key == name).map(|(_, value)| value.as_str())
     }
 }
 

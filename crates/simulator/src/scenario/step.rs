@@ -65,7 +65,7 @@ pub enum NodeFault {
     FillDisk {
         directory: usize,
     },
-    /// Fails writes to a log directory. The node is restarted after the repair.
+    /// Fails reads, writes or syncs in a log directory. The node is restarted after the repair.
     FailDisk {
         directory: usize,
     },

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 
 use crate::history::{GroupId, History};
 use crate::scenario::{AdminOperation, Scenario, WorkloadSpec};
-use crate::{Violation, trace};
+use crate::{Violation, coverage, trace};
 use actor::{Actor, Context};
 use topics::Topics;
 
@@ -97,7 +97,10 @@ impl Workloads {
     pub async fn execute(&self, operation: AdminOperation) {
         let actor = Actor::new(&self.context, format!("admin-{}", trace::now().as_millis()));
         match admin::execute(&actor, &self.topics, &operation).await {
-            Ok(()) => trace::event(format_args!("{operation:?} succeeded")),
+            Ok(()) => {
+                coverage::observe_success(&operation);
+                trace::event(format_args!("{operation:?} succeeded"));
+            }
             Err(error) => trace::event(format_args!("{operation:?} failed: {error}")),
         }
     }
