@@ -55,7 +55,7 @@ fn latest_offsets(batches: &[Batch]) -> Result<LatestOffsets> {
         let header = *batch.view().header();
         let is_committed = !header.is_transactional()
             || markers.get(&header.producer_id) == Some(&Some(ControlType::Commit));
-        for record in batch.records(usize::MAX)? {
+        for record in batch.reader()? {
             let record = record?;
             if header.is_control() {
                 markers.insert(header.producer_id, ControlType::from_key(record.key.as_deref())?);
