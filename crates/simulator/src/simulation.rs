@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_metadata::directory;
+use ottla_wire::TopicIdPartition;
 use ottla_world::Random as _;
 use ottla_world::memory::SeededRandom;
 
@@ -123,8 +124,8 @@ impl Simulation {
             self.clients.execute(AdminOperation::AddVoter { node });
         }
         self.clients.remove_throttle();
-        if self.scenario.permits_loss {
-            self.elect_internal_leaders();
+        if self.scenario.permits_loss || self.faults.has_erased_disk {
+            self.elect_unclean_leaders();
         }
         self.wait_for("operations complete", Self::clients_idle)?;
         self.wait_for("replicas recover", Self::replicated)?;
@@ -145,13 +146,18 @@ impl Simulation {
         self.check_all()
     }
 
-    /// Some internal topics disable automatic unclean elections, so an operator has to act if their
-    /// last in-sync replica lost its disk (`docs/cluster.md`).
-    fn elect_internal_leaders(&mut self) {
+    /// An operator has to act if the last in-sync replica lost its disk (`docs/cluster.md`). This
+    /// can happen to internal topics that disable automatic unclean elections, and to an empty
+    /// partition that was created while its other replicas were down.
+    fn elect_unclean_leaders(&mut self) {
         let image = self.cluster.image().expect("all nodes are running");
-        for topic in image.topics.iter().filter(|topic| topic.name.starts_with("__")) {
+        for topic in image.topics.iter() {
+            let may_lose_records = self.scenario.permits_loss && topic.name.starts_with("__");
             for (&partition, state) in &topic.partitions {
-                if !state.has_leader() && state.directories.contains(&directory::LOST) {
+                let is_empty =
+                    self.invariants.has_no_commits(TopicIdPartition::new(topic.id, partition));
+                let is_lost = !state.has_leader() && state.directories.contains(&directory::LOST);
+                if is_lost && (may_lose_records || is_empty) {
                     let topic = topic.name.to_string();
                     self.clients.execute(AdminOperation::ElectUncleanLeader { topic, partition });
                 }

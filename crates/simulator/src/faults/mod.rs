@@ -23,11 +23,18 @@ pub(crate) struct FaultInjector {
     rng: SimRng,
     budget: Budget,
     previous: i32,
+    pub has_erased_disk: bool,
 }
 
 impl FaultInjector {
     pub fn new(scenario: Arc<Scenario>, seed: u64) -> Self {
-        Self { budget: Budget::new(&scenario), scenario, rng: SimRng::new(seed), previous: 1 }
+        Self {
+            budget: Budget::new(&scenario),
+            scenario,
+            rng: SimRng::new(seed),
+            previous: 1,
+            has_erased_disk: false,
+        }
     }
 
     /// Returns the controller that has to be added to the quorum again.
@@ -179,6 +186,7 @@ impl FaultInjector {
             if directory != node.metadata_directory() || self.budget.spend_metadata_log(node) {
                 trace::event(format_args!("{} loses {directory}", machine.host()));
                 machine.erase(&directory);
+                self.has_erased_disk = true;
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_ids::NodeId;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_node::inspect::Inspector;
 use ottla_replicas::{Partition, ReplicaStatus};
@@ -149,6 +149,12 @@ impl Invariants {
             }
         })?;
         nodes.iter().try_for_each(recovery::check_background_work)
+    }
+
+    /// Returns true if no leader of the partition was seen to commit a record.
+    pub fn has_no_commits(&self, key: TopicIdPartition) -> bool {
+        let tracked = self.partitions.get(&key);
+        tracked.is_none_or(|tracked| tracked.history.committed_end(LeaderEpoch(i32::MAX)) == 0)
     }
 
     /// Returns the topic of each partition in which a non-transactional producer bumped its epoch.

@@ -127,7 +127,7 @@ impl PartitionHistory {
     }
 
     /// Returns the end of the records that were committed in `epoch` or earlier.
-    fn committed_end(&self, epoch: LeaderEpoch) -> i64 {
+    pub fn committed_end(&self, epoch: LeaderEpoch) -> i64 {
         self.committed_ends.range(..=epoch).map(|(_, end)| *end).max().unwrap_or(0)
     }
 
