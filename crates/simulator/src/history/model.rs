@@ -244,8 +244,15 @@ impl Model {
 
     /// Returns the partition's log, unless the session may have seen an earlier incarnation.
     fn log_seen_by(&mut self, session: Session, partition: &TopicPartition) -> Option<&mut Log> {
-        let is_current = self.topic(partition).known_since? <= session.started_at;
+        let is_current = self.topic(partition).is_current_for(session);
         is_current.then(|| self.logs.entry(partition.clone()).or_default())
+    }
+}
+
+impl Topic {
+    /// Returns false if the session may have seen an earlier incarnation.
+    pub fn is_current_for(&self, session: Session) -> bool {
+        self.known_since.is_some_and(|since| since <= session.started_at)
     }
 }
 

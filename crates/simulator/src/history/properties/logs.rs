@@ -46,6 +46,7 @@ pub(super) fn log_start_offset(
 
 /// Deleted records are exempt, because a replica that never had a batch cannot recognize its retry.
 /// The producer then bumps its epoch and also repeats the batches behind that batch, as in Kafka.
+/// The same applies to a producer that started before the topic was recreated.
 pub(super) fn no_duplicate(
     model: &Model,
     partition: &TopicPartition,
@@ -57,11 +58,14 @@ pub(super) fn no_duplicate(
         log.records_from(first)
             .any(|(_, other)| other < value && model.writes[&other].session == session)
     };
+    let may_be_forgotten = |value| {
+        deletable_before > 0 || !model.topic(partition).is_current_for(model.writes[&value].session)
+    };
     let mut offsets = BTreeMap::new();
     for (offset, value) in log.records_from(deletable_before) {
         if let Some(first) = offsets.insert(value, offset)
             && model.writes[&value].is_idempotent
-            && !(deletable_before > 0 && follows_repeated_send(first, value))
+            && !(may_be_forgotten(value) && follows_repeated_send(first, value))
         {
             let detail = format!("{partition} has {value:?} at offsets {first} and {offset}");
             return Err(Violation::new("no duplicate", detail));
