@@ -32,7 +32,7 @@ pub(super) fn generate(rng: &SimRng) -> ClusterSpec {
     let nodes = nodes(rng, has_dynamic_quorum);
     let brokers = nodes.iter().filter(|node| node.is_broker).count() as i16;
     let internal_replication_factor = rng.pick(&[2, 3, 3]).min(brokers);
-    let has_bucket = rng.below(5) < 2;
+    let has_bucket = rng.one_in(2);
     let mut settings = choose_settings(rng, SETTINGS);
     if has_bucket {
         settings.extend(choose_settings(rng, BUCKET_SETTINGS));

@@ -24,7 +24,7 @@ impl Scenario {
         let topics = topics::generate(&rng, &cluster, throttle_rate.is_some());
         // Diskless topics are still checked for loss in such runs.
         let has_diskless = topics.iter().any(|topic| topic.enables("ottla.diskless.enable"));
-        let permits_loss = rng.one_in(if has_diskless { 4 } else { 16 });
+        let permits_loss = rng.one_in(if has_diskless { 3 } else { 16 });
         let mut scenario = Self {
             seed,
             workloads: topics::workloads(&rng, &topics, permits_loss),

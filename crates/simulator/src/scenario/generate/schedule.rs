@@ -79,9 +79,9 @@ pub(super) fn generate(rng: &SimRng, scenario: &Scenario) -> Vec<Step> {
     };
     generator.refocus();
     while generator.now < scenario.duration {
-        generator.now += generator.duration_up_to(&[2000, 4000]);
-        for _ in 0..rng.between(1, 6) {
-            generator.add(rng.pick(&kinds));
+        generator.now += generator.duration_up_to(&[1000, 3000]);
+        for kind in sample(rng, kinds.repeat(2), rng.between(1, 9) as usize) {
+            generator.add(kind);
             generator.now += generator.duration_up_to(&[30, 300, 1000]);
         }
         if rng.one_in(3) {
@@ -97,7 +97,7 @@ fn enabled_kinds(rng: &SimRng, scenario: &Scenario) -> Vec<Kind> {
     let cluster = &scenario.cluster;
     let mut faults =
         vec![Stop, Stop, Kill, Kill, PowerLoss, PowerLoss, BadDisk, Freeze, StepClock, Network];
-    let mut operations = vec![RecreateTopic, AddPartition, DeleteRecords, Configure];
+    let mut operations = vec![RecreateTopic, AddPartition, DeleteRecords, DeleteRecords, Configure];
     if cluster.brokers().count() > 1 {
         faults.extend([RollingRestart, LoseDisk, Unregister, Network, Network]);
         operations.extend([Reassign, Reassign, Elect]);
@@ -113,9 +113,9 @@ fn enabled_kinds(rng: &SimRng, scenario: &Scenario) -> Vec<Kind> {
         operations.extend([Tiering, Diskless]);
     }
     let mut kinds = sample(rng, faults, rng.pick(&[1, 2, 3, 4, 8]));
-    kinds.extend(sample(rng, operations, rng.pick(&[0, 1, 2, 3, 5])));
+    kinds.extend(sample(rng, operations, rng.pick(&[0, 2, 3, 4, 5, 7])));
     if scenario.permits_loss {
-        kinds.push(rng.pick(&[LoseDisk, LoseDisk, PowerLoss]));
+        kinds.extend([LoseDisk, rng.pick(&[LoseDisk, PowerLoss])]);
     }
     kinds
 }
@@ -245,13 +245,13 @@ impl Generator<'_> {
     fn fault(&mut self, fault: NodeFault) {
         let Self { topic, partition, .. } = *self;
         let target = match self.rng.below(12) {
+            _ if self.scenario.permits_loss && self.rng.one_in(3) => Target::All,
             0..3 => Target::Leader { topic, partition },
             3 => Target::Followers { topic, partition },
             4 => Target::ActiveController,
             5..7 => Target::Previous,
             7..9 => Target::Node(self.node),
             9 => Target::All,
-            10 if self.scenario.permits_loss => Target::All,
             _ => Target::Node(self.any_node()),
         };
         let limits_ms = match fault {

@@ -24,7 +24,7 @@ pub(super) fn generate(rng: &SimRng, cluster: &ClusterSpec, is_throttled: bool) 
 fn topic(rng: &SimRng, cluster: &ClusterSpec, index: usize, is_throttled: bool) -> TopicSpec {
     let is_diskless = cluster.has_bucket && rng.one_in(2);
     let is_tiered = cluster.has_bucket && rng.one_in(2);
-    let is_compacted = !is_tiered && rng.one_in(4);
+    let is_compacted = !is_tiered && rng.one_in(3);
     let has_retention = !is_compacted && rng.one_in(6);
     // Lossy faults are allowed only if all topics tolerate them, so the topics share this setting.
     let min_insync_replicas = cluster.internal_min_insync_replicas;
