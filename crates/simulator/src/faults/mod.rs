@@ -55,10 +55,12 @@ impl FaultInjector {
         let nodes = self.resolve(cluster, target).unwrap_or_else(|| vec![self.previous]);
         for id in &nodes {
             let node = cluster.machine(*id).spec.clone();
-            let candidates = [fault, NodeFault::Kill { after_operations: None }];
-            let affordable =
-                candidates.into_iter().find(|fault| self.budget.spend(&node, self.harm(*fault)));
-            let fault = affordable.unwrap_or(NodeFault::Stop);
+            let is_running = cluster.machine(*id).running().is_some();
+            let candidates = [fault, NodeFault::Kill { after_operations: None }, NodeFault::Stop];
+            let affordable = candidates
+                .into_iter()
+                .find(|fault| self.budget.spend(&node, self.harm(*fault, is_running)));
+            let Some(fault) = affordable else { continue };
             // Nodes that fail together recover at different times.
             let percent = if nodes.len() > 1 { self.rng.between(50, 101) as u32 } else { 100 };
             let duration = duration * percent / 100;
@@ -96,8 +98,11 @@ impl FaultInjector {
         })
     }
 
-    fn harm(&self, fault: NodeFault) -> Harm {
+    fn harm(&self, fault: NodeFault, is_running: bool) -> Harm {
         match fault {
+            // A broker that stops before its registration is answered does not know its new epoch,
+            // so it cannot prove to the controller that the shutdown was clean (KIP-966).
+            NodeFault::Stop if !is_running => Harm::UncleanShutdown,
             NodeFault::PowerLoss { .. } if !self.scenario.cluster.uses_fsync => Harm::LostRecords,
             NodeFault::LoseDisk { .. } | NodeFault::Unregister { loses_disk: true } => {
                 Harm::LostRecords
