@@ -211,6 +211,11 @@ impl Simulation {
             trace::advance(TICK);
             if TICKS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CHECK_TICKS) {
                 self.invariants.check(&nodes)?;
+                if !self.has_recovered {
+                    for (partition, offset) in self.invariants.log_starts() {
+                        self.clients.history.observe_log_start(partition, offset);
+                    }
+                }
                 if let Some(image) = self.cluster.image() {
                     self.expiry.check(&image, &nodes)?;
                 }

@@ -59,6 +59,13 @@ impl History {
         self.record(Event::LossPermitted);
     }
 
+    /// Adds the log start offset of a replica, which clients see only while it is the leader.
+    pub fn observe_log_start(&self, partition: TopicPartition, offset: i64) {
+        let now = trace::now();
+        let session = Session { id: u64::MAX, started_at: now };
+        self.state.lock().model.apply(now, Event::LogStartObserved { session, partition, offset });
+    }
+
     /// Sets the offsets below which records may have expired, which clients cannot observe.
     pub fn limit_expiry(&self, limits: &BTreeMap<TopicPartition, i64>) {
         self.state.lock().model.expiry_limits.clone_from(limits);

@@ -7,7 +7,7 @@ use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_node::inspect::Inspector;
 use ottla_replicas::{Partition, ReplicaStatus};
-use ottla_wire::TopicIdPartition;
+use ottla_wire::{TopicIdPartition, TopicPartition};
 
 use super::partition::PartitionHistory;
 use super::quorum::QuorumHistory;
@@ -155,6 +155,17 @@ impl Invariants {
     pub fn has_no_commits(&self, key: TopicIdPartition) -> bool {
         let tracked = self.partitions.get(&key);
         tracked.is_none_or(|tracked| tracked.history.committed_end(LeaderEpoch(i32::MAX)) == 0)
+    }
+
+    /// Returns the highest log start offset among the replicas of each partition in the last sample.
+    pub fn log_starts(&self) -> impl Iterator<Item = (TopicPartition, i64)> {
+        self.partitions.iter().filter_map(|(key, tracked)| {
+            let starts = tracked.replicas.values().map(|replica| replica.status.offsets.log_start);
+            let start = starts.max().filter(|start| *start > 0)?;
+            let topic = self.quorum.newest()?.topics.by_id(key.topic_id)?;
+            let partition = TopicPartition::new(&*topic.name, key.partition);
+            (!tracked.history.ledger.is_internal).then_some((partition, start))
+        })
     }
 
     /// Returns the topic of each partition in which a non-transactional producer bumped its epoch.

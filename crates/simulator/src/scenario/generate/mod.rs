@@ -19,12 +19,16 @@ type Choices = &'static [(&'static str, &'static [&'static str])];
 impl Scenario {
     pub fn generate(seed: u64) -> Self {
         let rng = SimRng::new(seed);
-        let cluster = cluster::generate(&rng);
+        let mut cluster = cluster::generate(&rng);
         let throttle_rate = rng.one_in(4).then(|| rng.pick(&[500, 4000]));
         let topics = topics::generate(&rng, &cluster, throttle_rate.is_some());
         // Diskless topics are still checked for loss in such runs.
         let has_diskless = topics.iter().any(|topic| topic.enables("ottla.diskless.enable"));
         let permits_loss = rng.one_in(if has_diskless { 3 } else { 16 });
+        // Otherwise, a controller would have to keep the log directory that holds its metadata.
+        for node in &mut cluster.nodes {
+            node.has_metadata_directory |= permits_loss && node.is_controller;
+        }
         let mut scenario = Self {
             seed,
             workloads: topics::workloads(&rng, &topics, permits_loss),

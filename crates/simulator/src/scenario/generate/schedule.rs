@@ -137,7 +137,7 @@ impl Generator<'_> {
             Kind::Kill => self.fault(NodeFault::Kill { after_operations }),
             Kind::PowerLoss => self.fault(NodeFault::PowerLoss { after_operations }),
             Kind::LoseDisk => {
-                self.fault(NodeFault::LoseDisk { directory: rng.one_in(2).then_some(directory) })
+                self.fault(NodeFault::LoseDisk { directory: rng.one_in(3).then_some(directory) })
             }
             Kind::Unregister => self.fault(NodeFault::Unregister { loses_disk: !rng.one_in(3) }),
             Kind::BadDisk => self.fault(rng.pick(&[
