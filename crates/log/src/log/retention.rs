@@ -88,6 +88,7 @@ impl Log {
         let next = self.segments.range(last + 1..).next().map(|(base_offset, _)| *base_offset);
         let new_start = next.expect("a segment always follows the deletable ones");
         self.warn_if_table_is_overtaken("retention", new_start);
+        let relied_on_checkpoint = self.log_start_is_within_segment();
         self.move_log_start(new_start)?;
         if self.remote.tiering.is_some() {
             // A crash must not leave the log without a segment.
@@ -95,6 +96,10 @@ impl Log {
         }
         for base_offset in &deletable {
             self.retire_segment(*base_offset, now_ms)?;
+        }
+        if relied_on_checkpoint {
+            // The next checkpoint may omit this log, so a crash must not bring the segments back.
+            self.sync_directory_entries()?;
         }
         tracing::info!(
             partition = %self.name, ?reason, segments = deletable.len(), log_start_offset = self.log_start,

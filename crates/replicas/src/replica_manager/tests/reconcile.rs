@@ -202,6 +202,31 @@ async fn power_failure_leaves_no_gap_in_a_replicated_log() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn deleted_records_stay_deleted_after_a_power_failure() {
+    let _simulation = ottla_world::worker::simulation::enter(|| None);
+    for seed in 0..50 {
+        let clock = Arc::new(ManualClock::new(START_MS));
+        let disk = MemoryDisk::new(seed);
+        let mut fixture = Fixture::on(disk, clock, &["/data"], MetadataImage::empty());
+        fixture.create("a", 1, &[("internal.segment.bytes", "100")]);
+        let partition = fixture.partition("a", 0);
+        for _ in 0..3 {
+            partition.append(batch(&["value"]), append(1)).expect("appended");
+        }
+        partition.with_log(|log| log.flush(START_MS).expect("flushed"));
+        partition.delete_records(2).expect("deleted");
+        fixture.partitions().run_retention(START_MS);
+        fixture.partitions().checkpoint_log_starts();
+
+        fixture.disk.crash();
+        let Fixture { disk, clock, image, .. } = fixture;
+        let fixture = Fixture::on(disk, clock, &["/data"], image.as_ref().clone());
+        let offsets = fixture.partition("a", 0).log_offsets().expect("open");
+        assert_eq!(offsets.log_start, 2, "seed {seed}");
+    }
+}
+
 #[tokio::test]
 async fn failed_writes_take_the_partition_offline() {
     let mut fixture = Fixture::new();
