@@ -55,7 +55,7 @@ pub(crate) struct Machine {
     process: Option<Process>,
     incarnation: u32,
     /// Whether the next process restores the cluster from the bucket before it starts.
-    pub(super) restores: bool,
+    restores: bool,
     /// How long the node stays down after its next exit, if that exit has been requested.
     downtime: Option<Duration>,
     down_until: Duration,
@@ -135,6 +135,12 @@ impl Machine {
             }
             _ => self.end_process(crash),
         }
+    }
+
+    /// The delay lets the old cluster's last uploads finish, which would look like a running cluster.
+    pub(super) fn schedule_restore(&mut self) {
+        self.restores = true;
+        self.down_until = trace::now() + RESTART_DELAY;
     }
 
     pub fn await_unregistration(&mut self, task: AbortHandle) {

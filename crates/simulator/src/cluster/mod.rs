@@ -75,7 +75,7 @@ impl Cluster {
         restored.cluster.internal_min_insync_replicas = 1;
         let mut machine =
             Machine::new(&restored, &node, &self.network, &self.bucket, seeds.next_u64());
-        machine.restores = true;
+        machine.schedule_restore();
         self.machines.push(machine);
         restored
     }

@@ -103,7 +103,11 @@ impl FaultInjector {
             // A broker that stops before its registration is answered does not know its new epoch,
             // so it cannot prove to the controller that the shutdown was clean (KIP-966).
             NodeFault::Stop if !is_running => Harm::UncleanShutdown,
-            NodeFault::PowerLoss { .. } if !self.scenario.cluster.uses_fsync => Harm::LostRecords,
+            NodeFault::PowerLoss { .. } | NodeFault::FailDisk { fails_syncs: true, .. }
+                if !self.scenario.cluster.uses_fsync =>
+            {
+                Harm::LostRecords
+            }
             NodeFault::LoseDisk { .. } | NodeFault::Unregister { loses_disk: true } => {
                 Harm::LostRecords
             }
@@ -163,8 +167,8 @@ impl FaultInjector {
                 let faults = Faults { capacity_bytes: 1, ..Faults::default() };
                 machine.break_disk(disk_fault(directory, faults, false));
             }
-            NodeFault::FailDisk { directory } => {
-                machine.break_disk(disk_fault(directory, self.disk_errors(), true));
+            NodeFault::FailDisk { directory, fails_syncs } => {
+                machine.break_disk(disk_fault(directory, self.disk_errors(fails_syncs), true));
             }
             NodeFault::SlowDisk => cluster.delays.slow_down(host, duration),
             NodeFault::Freeze => machine.freeze(duration),
@@ -174,12 +178,15 @@ impl FaultInjector {
         }
     }
 
-    fn disk_errors(&self) -> Faults {
+    fn disk_errors(&self, fails_syncs: bool) -> Faults {
         let one_in = self.rng.pick(&[1, 10]);
         let healthy = Faults::default();
+        if fails_syncs {
+            let sync_reports_full = self.rng.one_in(2);
+            return Faults { sync_error_one_in: one_in, sync_reports_full, ..healthy };
+        }
         self.rng.pick(&[
             Faults { write_error_one_in: one_in, directory_error_one_in: one_in, ..healthy },
-            Faults { sync_error_one_in: one_in, sync_reports_full: self.rng.one_in(2), ..healthy },
             Faults { read_error_one_in: one_in, ..healthy },
         ])
     }

@@ -68,6 +68,8 @@ pub enum NodeFault {
     /// Fails reads, writes or syncs in a log directory. The node is restarted after the repair.
     FailDisk {
         directory: usize,
+        /// A failed sync may lose the data that was not yet synced.
+        fails_syncs: bool,
     },
     /// Delays the node's background workers.
     SlowDisk,

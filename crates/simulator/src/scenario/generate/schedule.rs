@@ -142,7 +142,7 @@ impl Generator<'_> {
             Kind::Unregister => self.fault(NodeFault::Unregister { loses_disk: !rng.one_in(3) }),
             Kind::BadDisk => self.fault(rng.pick(&[
                 NodeFault::FillDisk { directory },
-                NodeFault::FailDisk { directory },
+                NodeFault::FailDisk { directory, fails_syncs: rng.one_in(3) },
                 NodeFault::SlowDisk,
             ])),
             Kind::Freeze => self.fault(NodeFault::Freeze),
