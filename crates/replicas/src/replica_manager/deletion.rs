@@ -118,6 +118,15 @@ impl ReplicaManager {
         listed.or_else(|| self.delete_when_loaded.lock().get(name).copied())
     }
 
+    /// Returns true if a log of an unknown topic has records whose topic ID was lost in a power
+    /// failure. They were never flushed, and may belong to a deleted topic with the same name.
+    pub(super) fn has_lost_topic_id(&self, directory: usize, log: &Log) -> bool {
+        let log_directory = &self.directories[directory].log_directory;
+        log.log_end_offset() > 0
+            && log_directory.clean_shutdown_broker_epoch().is_none()
+            && log_directory.inventory().is_complete()
+    }
+
     /// Returns true if the log's diskless partition has failed over to other brokers. Such logs are
     /// normal after a restart.
     fn has_failed_over(&self, log: &Log) -> bool {

@@ -328,7 +328,11 @@ impl ReplicaManager {
     fn claim(&self, name: &TopicPartition, topic_id: Uuid) -> Option<UnclaimedLog> {
         let UnclaimedLog { directory, mut log } = self.unclaimed.lock().remove(name)?;
         let owner = log.topic_id().or_else(|| self.former_topic_id(directory, name));
-        if owner.is_some_and(|id| id != topic_id) {
+        let may_be_foreign = match owner {
+            Some(owner) => owner != topic_id,
+            None => self.has_lost_topic_id(directory, &log),
+        };
+        if may_be_foreign {
             self.discard(directory, log);
             return None;
         }

@@ -105,6 +105,16 @@ async fn topic_recreated_while_the_broker_is_down_has_no_old_offsets() {
 }
 
 #[tokio::test]
+async fn recreated_topic_does_not_adopt_a_log_that_lost_its_topic_id() {
+    let (fixture, _) = with_old_topic(&["/a"]);
+    damage_topic_id(&fixture);
+    replace_file(&fixture.disk, Path::new("/a/ottla-inventory"), b"version: 0\n").expect("written");
+    let fixture = restarted(fixture, &["/a"], Some(recreated_image()));
+    assert!(fixture.subdirectories("/a").iter().any(|name| name.ends_with("-stray")));
+    assert_new_record_survives_a_kill(fixture);
+}
+
+#[tokio::test]
 async fn replica_reassigned_away_and_back_has_no_old_offsets() {
     let (mut fixture, id) = with_old_topic(&["/a"]);
     reassign(&mut fixture, id, 2);
