@@ -126,19 +126,22 @@ impl MetadataSource {
     /// Calls `publish` with the full image, then with every change. Returns after the first call.
     ///
     /// # Errors
-    /// The relay thread cannot be spawned.
+    /// The relay thread cannot be spawned, or the metadata log has failed. A broker must then not
+    /// continue, because it would find none of its logs in the metadata.
     pub(crate) async fn subscribe(&self, publish: Publish) -> Result<(), StartError> {
+        let unavailable = || {
+            StartError::new("cannot load the metadata", "the metadata log is unavailable")
+                .hint("resolve the error that was logged earlier, and restart the node")
+        };
         // No other controller depends on the quorum thread, so publish inline. The broker then sees
         // a change before the client gets its response.
         if self.is_standalone {
-            self.quorum.subscribe(self.wrap_publish(publish)).await;
-            return Ok(());
+            let subscribed = self.quorum.subscribe(self.wrap_publish(publish)).await;
+            return subscribed.map_err(|_| unavailable());
         }
         let (publish, first) = spawn_relay(publish)?;
-        self.quorum.subscribe(self.wrap_publish(publish)).await;
-        // This fails only if the source shut down before publishing an image.
-        let _ = first.await;
-        Ok(())
+        self.quorum.subscribe(self.wrap_publish(publish)).await.map_err(|_| unavailable())?;
+        first.await.map_err(|_| unavailable())
     }
 
     fn wrap_publish(&self, publish: Publish) -> Publish {

@@ -154,7 +154,7 @@ impl Node {
         let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
         let controller_endpoints =
             self::advertised(&endpoints.advertised_controller, &controller_bound);
-        let (stopper, fatal) = NodeStopper::new();
+        let (stopper, mut fatal) = NodeStopper::new();
         let source = SourceParts {
             node,
             storage: &storage,
@@ -221,6 +221,10 @@ impl Node {
                 return Ok(None);
             }
             started = starting => started?,
+            Some(error) = fatal.recv() => {
+                abort_startup(metadata, controller).await;
+                return Err(StartError::new("the node had to stop", &error).hint(error.hint()));
+            }
         };
         let ready = Arc::new(AtomicBool::new(true));
         let serving = broker.as_ref().map(RunningBroker::broker);

@@ -204,6 +204,13 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn subscription_fails_if_no_metadata_is_published() {
+        let (controller, _) = start(&formatted(CHECKPOINT), false).await.expect("a controller");
+        controller.stop().await;
+        assert!(controller.subscribe(Box::new(|_, _| {})).await.is_err());
+    }
+
+    #[tokio::test]
     async fn cluster_formatted_by_kafka_starts_with_the_supported_levels() {
         let environment = formatted(CHECKPOINT);
         let image = run(&environment).await.expect("a new cluster");

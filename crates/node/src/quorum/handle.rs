@@ -51,11 +51,13 @@ impl QuorumHandle {
     }
 
     /// Calls `publish` with all metadata, then with every change. Returns after the first call.
-    pub async fn subscribe(&self, publish: Publish) {
+    ///
+    /// # Errors
+    /// The thread's queue is full, or the thread has exited.
+    pub async fn subscribe(&self, publish: Publish) -> Result<(), ErrorCode> {
         let (done, ready) = oneshot::channel();
-        if self.inbox.send(Message::Subscribe { publish, done }).is_ok() {
-            let _ = ready.await;
-        }
+        self.inbox.send(Message::Subscribe { publish, done })?;
+        ready.await.map_err(|_| ErrorCode::NotController)
     }
 
     /// Passes a request received on `listener` to the quorum. The API must be one of
