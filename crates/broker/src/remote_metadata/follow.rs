@@ -51,6 +51,8 @@ pub(super) async fn run(
     loop {
         let topic = wait_for_topic(&broker).await;
         if known_id.replace(topic.id) != Some(topic.id) {
+            // Anything in the catalog at this point came from a topic that has been deleted.
+            progress.catalog.mark_events_lost(|_| true);
             snapshots.load(topic.id).await;
         }
         let mut followers = JoinSet::new();
@@ -222,6 +224,9 @@ impl Follower {
              -1 and disable unclean leader election"
         );
         self.progress.seek(led.index, to);
+        self.progress.catalog.mark_events_lost(|partition| {
+            partition.metadata_partition(self.partition_count) == led.index
+        });
         Ok(())
     }
 

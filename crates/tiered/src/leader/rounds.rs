@@ -103,6 +103,7 @@ impl Leader {
             tracing::info!(partition = %self.partition, log_start_offset = lineage.log_start, first, "remote storage has no records at the log start");
             raise_log_start(log, first)?;
         }
+        self.relist_lost(log, &lineage).await?;
         self.storage.init_remote_offset(&self.partition, log)
     }
 
@@ -260,6 +261,27 @@ impl Leader {
             return Err(error);
         }
         self.has_searched = true;
+        Ok(())
+    }
+
+    /// Lists the log's segments again if the topic has lost events that this node's catalog still
+    /// has. Followers need them to bootstrap, to serve reads and to run local retention.
+    async fn relist_lost(&mut self, log: &impl LockedLog, lineage: &Lineage) -> Result<()> {
+        let Some(loss_count) = self.storage.catalog().loss_count(&self.partition) else {
+            return Ok(());
+        };
+        let offsets = lineage.log_start..lineage.log_end;
+        let entries: Vec<SegmentEntry> = self.with_index(|index| {
+            let copied = index.entries().filter(|entry| entry.state == SegmentState::CopyFinished);
+            copied.filter(|entry| lineage.holds_any(&entry.segment, &offsets)).cloned().collect()
+        });
+        for entry in entries {
+            with_tiered(log, |_| Ok(()))?;
+            let segment = Arc::unwrap_or_clone(entry.segment);
+            let listed = self.storage.relist(&self.partition, segment, self.leader_epoch).await;
+            self.track_append_result(listed)?;
+        }
+        self.storage.catalog().mark_repaired(&self.partition, loss_count);
         Ok(())
     }
 

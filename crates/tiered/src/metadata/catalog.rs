@@ -17,6 +17,8 @@ pub(crate) const LAST_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
 pub struct Catalog {
     indexes: RwLock<BTreeMap<PartitionId, SegmentIndex>>,
     loaded: watch::Sender<LoadedPartitions>,
+    /// The partitions whose segments other nodes may not know, and how often each has lost events.
+    losses: RwLock<BTreeMap<PartitionId, u64>>,
 }
 
 /// The metadata topic partitions that have completed their initial catch-up.
@@ -67,6 +69,29 @@ impl Catalog {
     /// Records that all partitions are loaded, or that the topic does not exist.
     pub fn mark_all_loaded(&self) {
         self.loaded.send_if_modified(|loaded| !std::mem::replace(&mut loaded.all_loaded, true));
+    }
+
+    /// Records that the topic may have lost events that this catalog has applied. When this node
+    /// leads an affected partition, it lists the segments again for the nodes that never read them.
+    pub fn mark_events_lost(&self, is_affected: impl Fn(&PartitionId) -> bool) {
+        for partition in self.partitions() {
+            if is_affected(&partition) {
+                *self.losses.write().entry(partition).or_default() += 1;
+            }
+        }
+    }
+
+    /// Returns how often a partition has lost events, or `None` if there is nothing to repair.
+    pub(crate) fn loss_count(&self, partition: &PartitionId) -> Option<u64> {
+        self.losses.read().get(partition).copied()
+    }
+
+    /// Records a repair, unless more events were lost after `loss_count` was read.
+    pub(crate) fn mark_repaired(&self, partition: &PartitionId, loss_count: u64) {
+        let mut losses = self.losses.write();
+        if losses.get(partition) == Some(&loss_count) {
+            losses.remove(partition);
+        }
     }
 
     /// Returns true once the segments of `partition` are known.

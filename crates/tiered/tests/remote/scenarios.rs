@@ -311,6 +311,24 @@ async fn segments_are_listed_again_whichever_events_were_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn segments_that_only_the_leader_knows_are_listed_again_once() {
+    let world = World::new(1);
+    let (node, mut leader) = leader_with(&world, config(400), nothing_local());
+    round(&node, &mut leader).await;
+    world.topic.records.lock().clear();
+    *node.feed.applied.lock() = 0;
+    node.feed.catalog.mark_events_lost(|_| true);
+
+    for _ in 0..2 {
+        leader.init_remote_offset(&node.handle()).await.unwrap();
+    }
+    assert_eq!(world.topic.records.lock().len(), 6);
+    let follower = Node::new(&world, 2, config(400), nothing_local());
+    follower.feed.read_to_end();
+    assert_eq!(states(&follower), [SegmentState::CopyFinished; 3]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn read_does_not_skip_a_segment_that_is_only_unlisted() {
     let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
     round(&node, &mut leader).await;
