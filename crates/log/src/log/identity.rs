@@ -41,6 +41,8 @@ impl Log {
                 .map_err(Error::io("write", &path))?;
             log.topic_id = Some(topic_id);
             log.unsynced.paths.push(path);
+            // WAL replay finds the log by its topic ID, so commits must wait for the next flush.
+            log.is_directory_durable = false;
             log.update_inventory();
             Ok(())
         })

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
+use ottla_metadata::MetadataImage;
 use ottla_wire::ErrorCode;
 use ottla_world::Disk;
-use ottla_world::memory::{Faults, MemoryDisk};
+use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
 
 use super::Partition;
 use crate::fixture::{Fixture, START_MS, append, batch, config};
@@ -77,6 +78,28 @@ async fn acknowledged_records_survive_a_crash() {
             let offsets = fixture.partition("a", index).log_offsets().expect("online");
             assert_eq!((offsets.log_end, offsets.high_watermark), (3, 3));
         }
+    }
+}
+
+#[tokio::test]
+async fn acknowledged_record_survives_in_a_log_that_regained_its_topic_id() {
+    for seed in 0..20 {
+        let clock = Arc::new(ManualClock::new(START_MS));
+        let disk = MemoryDisk::new(seed);
+        let mut fixture = Fixture::on(disk, clock, &["/data"], MetadataImage::empty());
+        fixture.create("a", 1, &FSYNC);
+        fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
+        fixture.disk.remove_file(Path::new("/data/a-0/partition.metadata")).expect("removed");
+        fixture.disk.sync_dir(Path::new("/data/a-0")).expect("synced");
+
+        let fixture = restarted(fixture);
+        let partition = fixture.partition("a", 0);
+        partition.append(batch(&["x"]), append(1)).expect("accepted");
+        is_durable(&partition, 1, 1).await.expect("durable");
+        fixture.disk.crash();
+        let fixture = restarted(fixture);
+        let offsets = fixture.partition("a", 0).log_offsets().expect("online");
+        assert_eq!(offsets.log_end, 1, "seed {seed}");
     }
 }
 
