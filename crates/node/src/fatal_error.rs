@@ -72,7 +72,7 @@ impl NodeStopper {
 
     /// Logs the error and stops the node.
     pub(crate) fn stop(&self, error: FatalError) {
-        tracing::error!(reason = %error, "stopping the node");
+        tracing::error!(reason = %error, hint = error.hint(), "stopping the node");
         let _ = self.0.try_send(error);
     }
 }

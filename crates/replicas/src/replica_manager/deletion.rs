@@ -122,9 +122,7 @@ impl ReplicaManager {
     /// failure. They were never flushed, and may belong to a deleted topic with the same name.
     pub(super) fn has_lost_topic_id(&self, directory: usize, log: &Log) -> bool {
         let log_directory = &self.directories[directory].log_directory;
-        log.log_end_offset() > 0
-            && log_directory.clean_shutdown_broker_epoch().is_none()
-            && log_directory.inventory().is_complete()
+        log.log_end_offset() > 0 && log_directory.inventory().is_complete()
     }
 
     /// Returns true if the log's diskless partition has failed over to other brokers. Such logs are

@@ -333,6 +333,13 @@ impl ReplicaManager {
             None => self.has_lost_topic_id(directory, &log),
         };
         if may_be_foreign {
+            if owner.is_none() {
+                tracing::warn!(
+                    partition = %name,
+                    "a log that was never synced has lost its topic ID, so it may belong to a \
+                     deleted topic: the replica starts empty"
+                );
+            }
             self.discard(directory, log);
             return None;
         }
