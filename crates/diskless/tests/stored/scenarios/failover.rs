@@ -6,7 +6,9 @@ use ottla_diskless::{Error, JournalId};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::{Faults, ObjectStore};
 
-use super::{PRODUCER, acknowledged, broker, damage, fail_over, journal_one, lead, produce};
+use super::{
+    PRODUCER, acknowledged, broker, damage, fail_over, journal_one, lead, produce, rebuilt,
+};
 use crate::history::batches_of;
 use crate::node::{Kind, Node, World, partition};
 use crate::topic::advance_time;
@@ -242,4 +244,20 @@ async fn a_log_that_ends_within_the_claimed_epoch_keeps_the_start_of_that_epoch(
     journal_one(&first, 0).await;
     fail_over(&second, 0, 1).await;
     assert_eq!(second.log(0, |log| log.epoch_for_offset(0)), Some(LeaderEpoch(0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn older_snapshot_does_not_refill_a_log_whose_records_were_all_deleted() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let node = broker(&world, 1);
+    let mut former = lead(&node, 0);
+    produce(&node, 0, 0, 5);
+    former.snapshot().await.unwrap();
+    node.delete_records(0, 5);
+    drop(former);
+    node.resign(0);
+
+    fail_over(&node, 0, 1).await;
+    assert_eq!(node.log(0, |log| log.log_start_offset()), 5);
+    assert_eq!(rebuilt(&world, 0).await.log_start_offset(), 5);
 }
