@@ -223,10 +223,11 @@ impl Follower {
              be orphaned in object storage; hint: set its retention.ms and retention.bytes to \
              -1 and disable unclean leader election"
         );
-        self.progress.seek(led.index, to);
+        // Mark the loss first, so that any snapshot with the new position includes it.
         self.progress.catalog.mark_events_lost(|partition| {
             partition.metadata_partition(self.partition_count) == led.index
         });
+        self.progress.seek(led.index, to);
         Ok(())
     }
 

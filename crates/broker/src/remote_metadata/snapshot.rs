@@ -2,8 +2,10 @@
 //! cache of the topic.
 //!
 //! The file consists of record batches with one event per record. The final record has the topic ID
-//! as its key and the positions as its value, which makes a truncated file detectable.
+//! as its key and the positions as its value, which makes a truncated file detectable. A header
+//! marks the events that the topic may have lost, so that their repair survives a restart.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -12,9 +14,9 @@ use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use ottla_ids::LeaderEpoch;
-use ottla_tiered::{METADATA_TOPIC, SegmentEvent};
+use ottla_tiered::{METADATA_TOPIC, PartitionId, SegmentEvent};
 use ottla_wire::Uuid;
-use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
+use ottla_wire::records::{BatchBuilder, BatchOptions, Batches, HeaderView};
 use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
 use parking_lot::Mutex;
@@ -26,8 +28,17 @@ const NEW_EVENTS_MIN: i64 = 100_000;
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const EVENTS_PER_BATCH: usize = 1_000;
 const FILE_BYTES_MAX: u64 = 16 << 30;
+const UNREPAIRED_HEADER: HeaderView<'static> = HeaderView { key: b"unrepaired", value: None };
 
 type BoxError = Box<dyn Error + Send + Sync>;
+
+/// The contents of a snapshot file.
+#[derive(Default)]
+struct Snapshot {
+    positions: Positions,
+    events: Vec<SegmentEvent>,
+    unrepaired: BTreeSet<PartitionId>,
+}
 
 /// A broker's snapshot file.
 pub(super) struct SnapshotFile {
@@ -52,10 +63,11 @@ impl SnapshotFile {
                 tracing::warn!(%path, %error, "cannot use a snapshot: reading {METADATA_TOPIC} from the beginning");
                 None
             });
-            let own = found.filter(|(positions, _)| positions.topic_id == topic_id);
-            let (positions, events) = own.unwrap_or((Positions { topic_id, ..Positions::default() }, Vec::new()));
+            let own = found.filter(|snapshot| snapshot.positions.topic_id == topic_id);
+            let Snapshot { positions, events, unrepaired } = own.unwrap_or_default();
             *written = positions.event_count();
-            file.progress.initialize(positions, &events);
+            file.progress.initialize(Positions { topic_id, ..positions }, &events);
+            file.progress.catalog.mark_events_lost(|partition| unrepaired.contains(partition));
         })
         .await;
     }
@@ -79,9 +91,11 @@ impl SnapshotFile {
                 return;
             }
             let (positions, events) = file.progress.snapshot();
+            let unrepaired = file.progress.catalog.unrepaired_partitions();
+            let snapshot = Snapshot { positions, events, unrepaired };
             let replace = |bytes: Vec<u8>| Ok(replace_file(file.disk.as_ref(), &file.path, &bytes)?);
-            match encode(&positions, &events).and_then(replace) {
-                Ok(()) => *written = positions.event_count(),
+            match encode(&snapshot).and_then(replace) {
+                Ok(()) => *written = snapshot.positions.event_count(),
                 Err(error) => {
                     let path = file.path.display();
                     tracing::warn!(%path, %error, "cannot write a snapshot of {METADATA_TOPIC}: the next startup will take \
@@ -102,7 +116,7 @@ impl SnapshotFile {
         }
     }
 
-    fn read(&self) -> Result<Option<(Positions, Vec<SegmentEvent>)>, BoxError> {
+    fn read(&self) -> Result<Option<Snapshot>, BoxError> {
         match read_file(self.disk.as_ref(), &self.path, FILE_BYTES_MAX) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             bytes => decode(bytes?.into()).map(Some),
@@ -110,12 +124,14 @@ impl SnapshotFile {
     }
 }
 
-fn encode(positions: &Positions, events: &[SegmentEvent]) -> Result<Vec<u8>, BoxError> {
+fn encode(snapshot: &Snapshot) -> Result<Vec<u8>, BoxError> {
+    let Snapshot { positions, events, unrepaired } = snapshot;
     let mut bytes = Vec::new();
     for events in events.chunks(EVENTS_PER_BATCH) {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         for event in events {
-            batch.append(0, None, Some(&event.encode()?), &[])?;
+            let header = unrepaired.contains(&event.partition).then_some(UNREPAIRED_HEADER);
+            batch.append(0, None, Some(&event.encode()?), header.as_slice())?;
         }
         bytes.extend_from_slice(&batch.build()?);
     }
@@ -131,13 +147,20 @@ fn encode(positions: &Positions, events: &[SegmentEvent]) -> Result<Vec<u8>, Box
     Ok(bytes)
 }
 
-fn decode(bytes: Bytes) -> Result<(Positions, Vec<SegmentEvent>), BoxError> {
+fn decode(bytes: Bytes) -> Result<Snapshot, BoxError> {
+    let mut unrepaired = BTreeSet::new();
     let mut events = Vec::new();
     for batch in Batches::new(bytes) {
         for record in decode_records(&batch?)? {
+            let is_unrepaired =
+                record.headers.iter().any(|header| header.key == UNREPAIRED_HEADER.key);
             let mut value = record.value.unwrap_or_default();
             let Some(key) = record.key else {
-                events.extend(SegmentEvent::decode(&value)?);
+                let Some(event) = SegmentEvent::decode(&value)? else { continue };
+                if is_unrepaired {
+                    unrepaired.insert(event.partition.clone());
+                }
+                events.push(event);
                 continue;
             };
             let mut positions = Positions {
@@ -152,7 +175,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<SegmentEvent>), BoxError> {
                 };
                 positions.by_partition.insert(partition, position);
             }
-            return Ok((positions, events));
+            return Ok(Snapshot { positions, events, unrepaired });
         }
     }
     Err("the file is truncated".into())
@@ -161,7 +184,7 @@ fn decode(bytes: Bytes) -> Result<(Positions, Vec<SegmentEvent>), BoxError> {
 #[cfg(test)]
 mod tests {
     use ottla_ids::{LeaderEpoch, NodeId};
-    use ottla_tiered::{PartitionId, RemoteSegment, SegmentChange, SegmentState, Writer};
+    use ottla_tiered::{RemoteSegment, SegmentChange, SegmentState, Writer};
     use ottla_world::memory::MemoryDisk;
 
     use super::*;
@@ -241,12 +264,28 @@ mod tests {
         assert!(other_topic.progress.catalog.partitions().is_empty());
     }
 
+    #[tokio::test]
+    async fn pending_repair_survives_a_restart() {
+        for is_lost in [false, true] {
+            let disk = Arc::new(MemoryDisk::new(1));
+            let first = started(&disk, TOPIC_ID).await;
+            append(&first.progress, &events(1, SegmentState::CopyFinished, LeaderEpoch(5)));
+            first.progress.catalog.mark_events_lost(|_| is_lost);
+            first.write_if_stale().await;
+
+            let second = started(&disk, TOPIC_ID).await;
+            let unrepaired = second.progress.catalog.unrepaired_partitions();
+            assert_eq!(unrepaired.contains(&partition()), is_lost);
+        }
+    }
+
     #[test]
     fn truncated_or_corrupt_snapshot_is_rejected() {
         let positions =
             Positions { topic_id: TOPIC_ID, by_partition: [(3, Position::at(2))].into() };
-        let bytes = encode(&positions, &events(1, SegmentState::CopyFinished, LeaderEpoch(0)))
-            .expect("encoded");
+        let events = events(1, SegmentState::CopyFinished, LeaderEpoch(0));
+        let bytes =
+            encode(&Snapshot { positions, events, ..Snapshot::default() }).expect("encoded");
         assert!(decode(bytes.clone().into()).is_ok());
         for length in 0..bytes.len() {
             assert!(decode(Bytes::copy_from_slice(&bytes[..length])).is_err(), "{length}");

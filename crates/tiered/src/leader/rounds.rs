@@ -1,8 +1,10 @@
 //! The periodic rounds in which a partition leader copies and expires segments.
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, ClosedSegment, Log};
+use ottla_wire::Uuid;
 
 use super::decisions::{is_due, retained_from};
 use super::upload::SegmentCopy;
@@ -36,6 +38,9 @@ pub struct Leader {
     has_searched: bool,
     /// Whether the listed copies of local segments were confirmed to exist.
     has_confirmed_copies: bool,
+    /// The segments that an unfinished repair has listed again, each with the catalog's loss count
+    /// at that time. The next round resumes the repair.
+    relisted: BTreeMap<Uuid, u64>,
 }
 
 /// Outcome of [`Leader::copy`].
@@ -82,6 +87,7 @@ impl Leader {
             should_probe_store: false,
             has_searched: false,
             has_confirmed_copies: false,
+            relisted: BTreeMap::new(),
         }
     }
 
@@ -276,11 +282,17 @@ impl Leader {
             copied.filter(|entry| lineage.holds_any(&entry.segment, &offsets)).cloned().collect()
         });
         for entry in entries {
+            let segment_id = entry.segment.id;
+            if self.relisted.get(&segment_id) == Some(&loss_count) {
+                continue;
+            }
             with_tiered(log, |_| Ok(()))?;
             let segment = Arc::unwrap_or_clone(entry.segment);
             let listed = self.storage.relist(&self.partition, segment, self.leader_epoch).await;
             self.track_append_result(listed)?;
+            self.relisted.insert(segment_id, loss_count);
         }
+        self.relisted.clear();
         self.storage.catalog().mark_repaired(&self.partition, loss_count);
         Ok(())
     }

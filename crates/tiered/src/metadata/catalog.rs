@@ -54,6 +54,7 @@ impl Catalog {
         }
         if index.len() == 0 && index.leader_epoch() == LAST_EPOCH {
             indexes.remove(&event.partition);
+            self.losses.write().remove(&event.partition);
         }
     }
 
@@ -79,6 +80,12 @@ impl Catalog {
                 *self.losses.write().entry(partition).or_default() += 1;
             }
         }
+    }
+
+    /// Returns the partitions that have lost events and were not repaired yet, for a snapshot.
+    #[must_use]
+    pub fn unrepaired_partitions(&self) -> BTreeSet<PartitionId> {
+        self.losses.read().keys().cloned().collect()
     }
 
     /// Returns how often a partition has lost events, or `None` if there is nothing to repair.
