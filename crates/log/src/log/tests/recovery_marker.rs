@@ -364,6 +364,24 @@ fn clean_shutdown_makes_deletions_durable() {
     }
 }
 
+#[test]
+fn log_start_stays_in_the_checkpoint_if_deleting_segments_fails() {
+    for stop in 0.. {
+        let disk = disk(1);
+        let mut log = small_segments(&disk, 0);
+        (0..8).for_each(|_| append_in(&mut log, 0));
+        log.update_high_watermark(8).unwrap();
+        let start = log.closed_segments(0).next().unwrap().next_offset;
+        log.increment_log_start_offset(start).unwrap();
+        disk.stop_after(stop);
+        if log.delete_old_segments(NOW).is_ok() {
+            assert!(!log.log_start_needs_checkpoint());
+            break;
+        }
+        assert!(log.log_start_needs_checkpoint(), "after {stop} operations");
+    }
+}
+
 /// The log's first flush fails while syncing `partition.metadata`.
 #[test]
 fn topic_id_of_failed_sync_is_written_again() {

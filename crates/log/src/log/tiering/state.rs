@@ -3,7 +3,7 @@ use ottla_ids::LeaderEpoch;
 
 use crate::epochs::EpochStart;
 use crate::error::Result;
-use crate::log::status::Requirement;
+use crate::log::status::{LogStatus, Requirement};
 use crate::log::{AbortedTransaction, Log, TieringConfig};
 use crate::segment::Scan;
 
@@ -62,9 +62,12 @@ impl Log {
     }
 
     /// Returns true if the log belongs in `log-start-offset-checkpoint`. As in Kafka, that is every
-    /// tiered log and every log that starts in the middle of its first segment.
+    /// tiered log and every log that starts in the middle of its first segment. A failed log is
+    /// included too, because a power failure may bring back the segments that it deleted last.
     pub fn log_start_needs_checkpoint(&self) -> bool {
-        self.remote.tiering.is_some() || self.log_start_is_within_segment()
+        self.remote.tiering.is_some()
+            || self.log_start_is_within_segment()
+            || self.status == LogStatus::Offline
     }
 
     /// Returns the highest offset that has been copied to remote storage, or -1 if nothing has.
