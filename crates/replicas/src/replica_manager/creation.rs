@@ -52,7 +52,7 @@ impl CreationQueue {
         next
     }
 
-    fn is_stopped(&self) -> bool {
+    pub(super) fn is_stopped(&self) -> bool {
         self.state.lock().is_stopped
     }
 }

@@ -38,6 +38,11 @@ impl ReplicaManager {
 
     fn change(&self, changes: &Changes, image: &Arc<MetadataImage>, now_ms: i64) {
         let _state_change_guard = self.state_change_lock.lock();
+        // An aborted startup shuts down while still subscribed to the metadata. Opening a log now
+        // would leave unsynced files in a directory that is marked as cleanly shut down.
+        if self.creation.is_stopped() {
+            return;
+        }
         *self.image.lock() = Some(Arc::clone(image));
         self.cluster.publish(image);
         // A topic may be deleted and recreated with the same name within a single delta.

@@ -416,3 +416,11 @@ async fn preallocated_space_is_trimmed_once_a_log_is_quiet() {
     }
     assert_eq!(file_bytes(), bytes);
 }
+
+#[tokio::test]
+async fn metadata_that_arrives_after_shutdown_leaves_the_disk_unchanged() {
+    let mut fixture = Fixture::new();
+    fixture.partitions().shutdown(ottla_ids::BrokerEpoch(5), START_MS);
+    fixture.create("late", 1, &[]);
+    assert_eq!(fixture.subdirectories("/data"), [] as [&str; 0]);
+}
