@@ -35,6 +35,8 @@ struct RequestedPartition {
     fetch: PartitionFetch,
     /// The position version at the time of the request.
     version: u64,
+    /// True if the broker is known to be the leader in the requested leader epoch.
+    is_leader: bool,
 }
 
 /// The outcome of a fetch request.
@@ -128,7 +130,10 @@ impl Fetcher {
                 continue;
             }
             let fetch = partition_fetch(&image, key, position, config.partition_bytes_max);
-            let requested = RequestedPartition { fetch, version: state.version };
+            let known_epoch =
+                image.partition(&key.topic, key.partition).map(|partition| partition.leader_epoch);
+            let is_leader = preferred.is_none() && known_epoch == Some(fetch.leader_epoch);
+            let requested = RequestedPartition { fetch, version: state.version, is_leader };
             by_node.entry(node).or_default().insert(key.clone(), requested);
         }
         for (node, requested) in by_node {
@@ -282,16 +287,17 @@ impl Fetcher {
         positions: &mut Positions,
         config: &ConsumerConfig,
     ) -> Result<(), Error> {
-        let RequestedPartition { fetch, version } = requested;
+        let RequestedPartition { fetch, version, is_leader } = requested;
         let Some(state) = positions.get_mut(&key).filter(|state| state.version == version) else {
             return Ok(());
         };
         let position = state.position.ok().filter(|position| position.offset == fetch.offset);
         let Some(position) = position else { return Ok(()) };
-        let code = ErrorCode::from_code(data.error_code);
-        if code == ErrorCode::OffsetOutOfRange && state.forget_preferred_replica() {
-            // A follower may lag behind; only the leader can say that an offset is out of range.
-            return Ok(());
+        let mut code = ErrorCode::from_code(data.error_code);
+        let has_diverged = data.diverging_epoch.end_offset >= 0;
+        if !is_leader && (has_diverged || code == ErrorCode::OffsetOutOfRange) {
+            // A follower may lag behind, so only the leader can invalidate a position.
+            code = ErrorCode::NotLeaderOrFollower;
         }
         if code.is_error() {
             return self.handle_partition_error(key, code, positions, config);
@@ -302,7 +308,7 @@ impl Fetcher {
         state.position = Ok(position);
         state.topic_id = Some(fetch.topic_id);
         state.epoch_rejected_since = None;
-        if data.diverging_epoch.end_offset >= 0 {
+        if has_diverged {
             return handle_truncation(
                 key,
                 position,

@@ -89,11 +89,6 @@ impl PartitionState {
             self.preferred = Some((node, expires_at));
         }
     }
-
-    /// Switches back to the leader. Returns whether there was a preferred follower.
-    pub(super) fn forget_preferred_replica(&mut self) -> bool {
-        self.preferred.take().is_some()
-    }
 }
 
 /// State of all assigned partitions.
@@ -173,7 +168,7 @@ impl Positions {
     /// Fetches the partition from its leader again.
     pub(super) fn forget_preferred_replica(&mut self, partition: &TopicPartition) {
         if let Some(state) = self.partitions.get_mut(partition) {
-            state.forget_preferred_replica();
+            state.preferred = None;
         }
     }
 

@@ -98,7 +98,10 @@ pub fn fetch(
 
 /// Returns whether this partition makes the broker respond immediately.
 fn completes_fetch(data: &PartitionData) -> bool {
-    data.error_code != 0 || data.records.is_some() || data.preferred_read_replica >= 0
+    data.error_code != 0
+        || data.diverging_epoch.end_offset >= 0
+        || data.records.is_some()
+        || data.preferred_read_replica >= 0
 }
 
 fn partition_error(index: i32, code: ErrorCode) -> PartitionData {
@@ -133,6 +136,16 @@ fn read(
         }
         () => ErrorCode::None,
     };
+    if code == ErrorCode::OffsetOutOfRange
+        && partition.reports_divergence
+        && requested.fetch_offset > end
+    {
+        // A lagging follower reports the end of its log as the end of the epoch.
+        let mut data = partition_error(index, ErrorCode::None);
+        data.diverging_epoch.epoch = own_epoch;
+        data.diverging_epoch.end_offset = end;
+        return data;
+    }
     if code.is_error() {
         return partition_error(index, code);
     }

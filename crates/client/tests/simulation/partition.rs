@@ -21,6 +21,8 @@ pub struct Partition {
     /// An isolated former leader that is unaware of its successor: its node ID, leader epoch and
     /// log end offset.
     pub isolated_leader: Option<(i32, i32, i64)>,
+    /// Whether a fetch beyond a replica's log end returns a diverging epoch instead of an error.
+    pub reports_divergence: bool,
     pub log: Vec<AppendedBatch>,
     pub log_start: i64,
     /// Offset up to which members have read everything.

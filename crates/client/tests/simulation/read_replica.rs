@@ -79,3 +79,15 @@ fn consumer_asks_the_leader_again_after_metadata_max_age() {
     }));
     assert!(elapsed <= METADATA_MAX_AGE + Duration::from_secs(2), "{elapsed:?}");
 }
+
+#[test]
+fn consumer_does_not_rewind_to_the_log_end_of_a_follower() {
+    let elapsed = in_virtual_time(time_to_next_record(|simulated| {
+        with_partition(simulated, |partition| {
+            partition.read_replica = None;
+            partition.stale_replica = Some((FOLLOWER, 1));
+            partition.reports_divergence = true;
+        });
+    }));
+    assert!(elapsed < Duration::from_secs(2), "{elapsed:?}");
+}
