@@ -233,6 +233,7 @@ impl Accumulator {
             match queue.take(self.sealed_count, drain_context.identity) {
                 Ok(batch) => {
                     self.sealed_count += 1;
+                    queue.sequences.on_sent(leader);
                     queue.add_in_flight(&batch, self.config.delivery_timeout);
                     update_compression_ratio(&mut self.ratios, &batch);
                     batches.push(batch);
@@ -286,6 +287,7 @@ impl Accumulator {
         let Some(first) = batches.first() else { return };
         let Some(queue) = self.queues.get_mut(&first.partition) else { return };
         queue.remove_in_flight(order);
+        queue.sequences.on_retry();
         for batch in batches {
             let position = queue.retries.partition_point(|other| other.order < batch.order);
             queue.retries.insert(position, batch);

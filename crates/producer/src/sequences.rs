@@ -34,6 +34,10 @@ pub(super) struct Sequences {
     next: i32,
     /// The last acknowledged sequence number.
     acknowledged: Option<i32>,
+    /// The broker to which the last batch was sent.
+    leader: Option<i32>,
+    /// Whether a batch was acknowledged since the last failed attempt or leader change.
+    is_known_to_leader: bool,
 }
 
 impl Sequences {
@@ -42,20 +46,34 @@ impl Sequences {
         self.identity != Some(identity)
     }
 
-    /// Returns the maximum number of in-flight batches, which is 1 until the first acknowledgement.
+    /// Returns the maximum number of in-flight batches, which is 1 until the leader acknowledges one.
     /// A broker accepts any initial sequence number from an unknown producer, so if it rejected the
     /// first batch and accepted the second, the first could never be written.
     pub(super) fn in_flight_max(&self) -> usize {
-        match (self.identity, self.acknowledged) {
+        match (self.identity, self.is_known_to_leader) {
             (None, _) => usize::MAX,
-            (Some(_), None) => 1,
-            (Some(_), Some(_)) => IDEMPOTENT_IN_FLIGHT_MAX,
+            (Some(_), false) => 1,
+            (Some(_), true) => IDEMPOTENT_IN_FLIGHT_MAX,
         }
+    }
+
+    /// Records the destination of a batch. A new leader does not know this producer if the
+    /// producer's records were deleted before it replicated them.
+    pub(super) fn on_sent(&mut self, leader: i32) {
+        if self.leader.replace(leader) != Some(leader) {
+            self.is_known_to_leader = false;
+        }
+    }
+
+    /// Records a failed attempt. The leader may have restarted, and then forgets the producers
+    /// whose records were deleted.
+    pub(super) fn on_retry(&mut self) {
+        self.is_known_to_leader = false;
     }
 
     /// Starts at 0 under `identity`.
     pub(super) fn restart(&mut self, identity: ProducerIdentity) {
-        *self = Self { identity: Some(identity), next: 0, acknowledged: None };
+        *self = Self { identity: Some(identity), ..Self::default() };
     }
 
     /// Allocates sequence numbers for `count` records and returns the first.
@@ -73,6 +91,7 @@ impl Sequences {
         if self.acknowledged.is_none_or(is_ahead) {
             self.acknowledged = Some(last);
         }
+        self.is_known_to_leader = true;
     }
 
     /// Returns whether the last allocated sequence number has been acknowledged.

@@ -398,3 +398,24 @@ fn batches_of_an_aborted_transaction_fail_unless_they_may_be_written() {
     assert!(completions[1].is_complete(), "nothing after a gap is written");
     assert!(accumulator.is_empty());
 }
+
+#[test]
+fn batches_are_not_pipelined_to_a_leader_that_may_not_know_the_producer() {
+    for is_new_leader in [false, true] {
+        let mut accumulator = Accumulator::new(config());
+        begin(&mut accumulator, Some(IDENTITY));
+        add(&mut accumulator, 0, 0);
+        if !is_new_leader {
+            let failed = only(drain(&mut accumulator, 0, Some(IDENTITY)));
+            accumulator.requeue(&failed.order.clone(), vec![failed]);
+        }
+        let leader = |_: &TopicPartition| Some(i32::from(is_new_leader));
+        let context = drain_context(&leader, Some(IDENTITY));
+        let first = only(accumulator.drain(0, &context));
+
+        add(&mut accumulator, 0, 0);
+        assert!(accumulator.drain(0, &context).by_leader.is_empty());
+        accumulator.complete(&first);
+        assert_eq!(only(accumulator.drain(0, &context)).base_sequence, Some(2));
+    }
+}
