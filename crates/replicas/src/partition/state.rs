@@ -217,7 +217,12 @@ impl Partition {
         }
         let is_relaxed = settings.log.durability < state.settings.log.durability;
         state.settings = settings;
+        let is_flush_due = state.is_flush_due();
         drop(state);
+        if is_flush_due {
+            // Uncommitted records now wait for the disk, and there may be no further append.
+            self.request_flush();
+        }
         if is_relaxed {
             // Pending requests no longer need to wait for the disk.
             self.on_durable_end_moved(u64::MAX);

@@ -229,3 +229,13 @@ async fn wal_files_are_reused_after_their_topic_is_deleted() {
     }
     assert!(started_at.elapsed() < Duration::from_secs(30));
 }
+
+#[tokio::test]
+async fn enabling_fsync_flushes_an_idle_partition() {
+    let mut fixture = Fixture::new();
+    fixture.create("a", 1, &[]);
+    let partition = fixture.partition("a", 0);
+    partition.append(batch(&["x"]), append(1)).expect("accepted");
+    fixture.apply([config("a", FSYNC[0].0, Some(FSYNC[0].1))]);
+    is_durable(&partition, 1, 1).await.expect("durable");
+}
