@@ -1,6 +1,7 @@
 //! Installs each third-party client in a cache directory, and reinstalls it only when its
 //! requirements change.
 
+mod flink;
 mod mirror_maker;
 
 use crate::log_directory;
@@ -155,11 +156,15 @@ impl Clients {
         Ok(plugins.cache)
     }
 
-    /// Downloads a Maven project's dependencies and returns their class path.
+    /// Downloads a suite's jars and returns their class path.
     fn jars_for(&self, sources: &str, name: &str) -> Result<String> {
+        self.maven_dependencies(&self.sources(sources).join("pom.xml"), name)
+    }
+
+    /// Downloads a Maven project's dependencies and returns their class path.
+    fn maven_dependencies(&self, project: &Path, name: &str) -> Result<String> {
         let directory = self.cache.join(name);
-        let project = self.sources(sources).join("pom.xml");
-        self.install_once(&directory, &project, || {
+        self.install_once(&directory, project, || {
             // Otherwise jars from another release would stay on the class path.
             if directory.exists() {
                 fs::remove_dir_all(&directory)?;
@@ -167,7 +172,7 @@ impl Clients {
             fs::create_dir_all(&directory)?;
             run(Command::new("mvn")
                 .args(["--batch-mode", "--quiet", "dependency:copy-dependencies", "--file"])
-                .arg(&project)
+                .arg(project)
                 .arg(format!("-DoutputDirectory={}", directory.display())))
         })?;
         Ok(format!("{}/*", directory.display()))
@@ -211,9 +216,14 @@ impl Clients {
         self.compiled_with(&jars, &[self.sources("cluster"), self.sources("java")])
     }
 
+    /// Like `compile`, without warnings.
+    fn compiled_with(&self, jars: &str, directories: &[PathBuf]) -> Result<String> {
+        self.compile(jars, directories, &["-nowarn"])
+    }
+
     /// Compiles the sources into a separate build directory for each set of sources. The classes
     /// come first on the returned class path.
-    fn compiled_with(&self, jars: &str, directories: &[PathBuf]) -> Result<String> {
+    fn compile(&self, jars: &str, directories: &[PathBuf], lints: &[&str]) -> Result<String> {
         let mut files: Vec<PathBuf> = Vec::new();
         for sources in directories {
             for entry in fs::read_dir(sources)? {
@@ -234,7 +244,8 @@ impl Clients {
         if !directory.exists() {
             let unfinished = directory.with_extension("new");
             run(Command::new("javac")
-                .args(["-nowarn", "-cp", jars, "-d"])
+                .args(lints)
+                .args(["-cp", jars, "-d"])
                 .arg(&unfinished)
                 .args(files))?;
             fs::rename(unfinished, &directory)?;

@@ -1,0 +1,9 @@
+-- Average winning price for each category.
+SELECT category, AVG(price) AS price
+FROM (
+  SELECT a.category, MAX(b.price) AS price
+  FROM auction a JOIN bid b ON a.id = b.auction
+  WHERE b.date_time BETWEEN a.date_time AND a.expires
+  GROUP BY a.id, a.category
+)
+GROUP BY category;

@@ -1,0 +1,13 @@
+-- New users who opened an auction in the window in which they registered.
+WITH people AS (
+  SELECT id, name, window_start, window_end
+  FROM TABLE(TUMBLE(TABLE person, DESCRIPTOR(event_time), INTERVAL '10' SECOND))
+  GROUP BY id, name, window_start, window_end
+), sellers AS (
+  SELECT seller, window_start, window_end
+  FROM TABLE(TUMBLE(TABLE auction, DESCRIPTOR(event_time), INTERVAL '10' SECOND))
+  GROUP BY seller, window_start, window_end
+)
+SELECT p.id, p.name, EPOCH_MS(p.window_start) AS start_time
+FROM people p JOIN sellers s
+  ON p.id = s.seller AND p.window_start = s.window_start AND p.window_end = s.window_end;

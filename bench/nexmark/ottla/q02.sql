@@ -1,0 +1,3 @@
+-- Selection.
+CREATE STREAM results AS
+SELECT auction, price FROM bid WHERE auction % 123 = 0;

@@ -1,0 +1,166 @@
+//! The Ottla node that holds the input and output topics of both engines.
+
+use super::generator::{self, Topic};
+use crate::server::{Process, ServerDirectory, Side};
+use crate::streams::output;
+use crate::tools::Tools;
+use anyhow::{Context, Result, ensure};
+use std::cell::Cell;
+use std::fs::{self, File};
+use std::io::{BufWriter, Write as _};
+use std::path::PathBuf;
+use std::process::Command;
+
+const SEED: u64 = 1;
+const PARTITIONS: &str = "4";
+/// Output records carry event times in the past, so retention must not delete them.
+const SETTINGS: &str = "\
+log.retention.ms=-1
+log.retention.check.interval.ms=86400000
+group.initial.rebalance.delay.ms=0
+";
+/// Windowed keys are binary, and this deserializer escapes their tabs and line breaks.
+const ESCAPED_KEYS: &str =
+    "key.deserializer=org.apache.kafka.common.serialization.BytesDeserializer";
+
+/// One execution of a query on one engine.
+pub struct Run {
+    /// A unique string that occurs in the names of all of the run's topics and groups.
+    pub id: String,
+}
+
+impl Run {
+    pub fn results_topic(&self) -> String {
+        format!("{}.RESULTS", self.id)
+    }
+}
+
+/// A running node, which is killed on drop.
+pub struct Broker {
+    pub node: Process,
+    _server_dir: ServerDirectory,
+    binary: PathBuf,
+    directory: PathBuf,
+    runs: Cell<u32>,
+}
+
+impl Broker {
+    pub fn start(tools: &Tools) -> Result<Broker> {
+        let mut server_dir =
+            ServerDirectory::prepare_with(tools, Side::Ottla, |_| SETTINGS.to_owned())?;
+        Ok(Broker {
+            node: server_dir.start()?,
+            _server_dir: server_dir,
+            binary: tools.binary.clone(),
+            directory: tools.directory.clone(),
+            runs: Cell::new(0),
+        })
+    }
+
+    /// Creates and fills the input topics.
+    pub fn load(&self, events: u64) -> Result<()> {
+        let mut generated = 0;
+        let mut files = Vec::new();
+        for topic in Topic::ALL {
+            files.push(BufWriter::new(File::create(self.input_file(topic))?));
+        }
+        for event in generator::side_input().chain(generator::events(SEED, events)) {
+            let value = serde_json::to_string(&event)?;
+            writeln!(files[event.topic() as usize], "{}\t{value}", event.key())?;
+            generated += 1;
+        }
+        let mut stored = 0;
+        for topic in Topic::ALL {
+            files[topic as usize].flush()?;
+            self.produce(topic)?;
+            stored += self.record_count(topic.name())?;
+        }
+        ensure!(stored == generated, "the topics contain {stored} of {generated} records");
+        Ok(())
+    }
+
+    /// Returns the file from which a topic is filled. Only the side input's file is kept, for Flink.
+    pub fn input_file(&self, topic: Topic) -> PathBuf {
+        self.directory.join(format!("{}.tsv", topic.name()))
+    }
+
+    /// Allocates a run and creates its output topic.
+    pub fn begin_run(&self) -> Result<Run> {
+        self.runs.set(self.runs.get() + 1);
+        let run = Run { id: format!("run{:05}", self.runs.get()) };
+        self.create_topic(&run.results_topic())?;
+        Ok(run)
+    }
+
+    /// Returns the names of a run's consumer groups.
+    pub fn groups(&self, run: &Run) -> Result<Vec<String>> {
+        let groups = output(self.tool("consumer-groups").arg("--list"))?;
+        Ok(groups.lines().filter(|group| group.contains(&run.id)).map(str::to_owned).collect())
+    }
+
+    /// Returns the table of offsets that `ottla consumer-groups` prints.
+    pub fn describe_group(&self, group: &str) -> Result<String> {
+        output(self.tool("consumer-groups").args(["--describe", "--group", group]))
+    }
+
+    pub fn record_count(&self, topic: &str) -> Result<u64> {
+        let mut count = 0;
+        for line in output(self.tool("get-offsets").args(["--topic", topic]))?.lines() {
+            let offset = line.rsplit_once(':').and_then(|(_, offset)| offset.parse::<u64>().ok());
+            count += offset.with_context(|| format!("cannot parse the end offset in {line}"))?;
+        }
+        Ok(count)
+    }
+
+    /// Returns a line for each record in the topic: the key, a tab and the value.
+    pub fn consume(&self, topic: &str) -> Result<String> {
+        let count = self.record_count(topic)?;
+        if count == 0 {
+            return Ok(String::new());
+        }
+        let mut command = self.tool("console-consumer");
+        command.args(["--topic", topic, "--from-beginning", "--timeout-ms", "60000"]);
+        command.args(["--max-messages", &count.to_string()]);
+        command.args(["--formatter-property", "print.key=true"]);
+        command.args(["--formatter-property", ESCAPED_KEYS]);
+        let records = output(&mut command)?;
+        let consumed = records.lines().count() as u64;
+        ensure!(consumed == count, "consumed {consumed} of {count} records from {topic}");
+        Ok(records)
+    }
+
+    /// Deletes a run's output, intermediate and internal topics.
+    pub fn delete_topics(&self, run: &Run) -> Result<()> {
+        output(self.tool("topics").args(["--delete", "--topic", &format!(".*{}.*", run.id)]))?;
+        Ok(())
+    }
+
+    fn produce(&self, topic: Topic) -> Result<()> {
+        self.create_topic(topic.name())?;
+        let path = self.input_file(topic);
+        let mut command = self.tool("console-producer");
+        command.args(["--topic", topic.name(), "--reader-property", "parse.key=true"]);
+        output(command.stdin(File::open(&path)?))?;
+        if topic != Topic::SideInput {
+            fs::remove_file(path)?;
+        }
+        Ok(())
+    }
+
+    fn create_topic(&self, topic: &str) -> Result<()> {
+        output(self.tool("topics").args([
+            "--create",
+            "--topic",
+            topic,
+            "--partitions",
+            PARTITIONS,
+        ]))?;
+        Ok(())
+    }
+
+    fn tool(&self, name: &str) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.args([name, "--bootstrap-server", self.node.bootstrap()]);
+        command
+    }
+}

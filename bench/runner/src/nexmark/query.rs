@@ -1,0 +1,118 @@
+//! The list of queries. Their SQL is in `bench/nexmark`.
+
+use super::generator::Topic::{self, Auction, Bid, Person};
+use super::rows::Changelog;
+use anyhow::{Context, Result};
+use std::fmt;
+use std::fs;
+use std::path::PathBuf;
+
+pub const QUERIES: [Query; 20] = [
+    Query::new("q00", &[Bid], Output::Stream),
+    Query::new("q01", &[Bid], Output::Stream),
+    Query::new("q02", &[Bid], Output::Stream),
+    Query::new("q03", &[Person, Auction], Output::Stream),
+    Query::new("q04", &[Auction, Bid], Output::Table(&["CATEGORY"])),
+    Query::new("q05", &[Bid], Output::Windows),
+    Query::new("q07", &[Bid], Output::Stream),
+    Query::new("q08", &[Person, Auction], Output::Windows),
+    Query::new("q09", &[Auction, Bid], Output::Table(&["ID"])),
+    Query::new("q11", &[Bid], Output::Windows),
+    Query::new("q13", &[Bid], Output::Stream),
+    Query::new("q14", &[Bid], Output::Stream),
+    Query::new("q15", &[Bid], Output::Table(&["BID_DAY"])),
+    Query::new("q16", &[Bid], Output::Table(&["CHANNEL", "BID_DAY"])),
+    Query::new("q17", &[Bid], Output::Table(&["AUCTION", "BID_DAY"])),
+    Query::new("q18", &[Bid], Output::Table(&["AUCTION", "BIDDER"])),
+    Query::new("q19", &[Bid], Output::Table(&["AUCTION", "RANK_NUMBER"])),
+    Query::new("q20", &[Auction, Bid], Output::Stream),
+    Query::new("q21", &[Bid], Output::Stream),
+    Query::new("q22", &[Bid], Output::Stream),
+];
+
+/// A Nexmark query.
+pub struct Query {
+    /// The number has two digits, so that cases sort in order and `--case` can select any query.
+    pub name: &'static str,
+    /// The topics whose records count toward the throughput.
+    pub inputs: &'static [Topic],
+    output: Output,
+}
+
+/// The kind of result that a query produces.
+#[derive(Clone, Copy)]
+enum Output {
+    /// Both engines append rows.
+    Stream,
+    /// Both engines update rows that have this primary key.
+    Table(&'static [&'static str]),
+    /// Ottla updates the rows of an open window, and Flink appends them when the window closes.
+    Windows,
+}
+
+impl Query {
+    const fn new(name: &'static str, inputs: &'static [Topic], output: Output) -> Query {
+        Query { name, inputs, output }
+    }
+
+    /// Returns the declarations of the sources, followed by the query's statements.
+    pub fn script(&self, engine: Engine) -> Result<String> {
+        let mut script = String::new();
+        for name in ["sources", self.name] {
+            let path = engine.directory().join(format!("{name}.sql"));
+            script += &fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+        }
+        Ok(script)
+    }
+
+    /// Returns the primary key of Flink's sink, which is empty if the sink only appends.
+    pub fn flink_key(&self) -> &'static [&'static str] {
+        match self.output {
+            Output::Table(key) => key,
+            Output::Stream | Output::Windows => &[],
+        }
+    }
+
+    pub fn changelog(&self, engine: Engine) -> Changelog {
+        match (self.output, engine) {
+            (Output::Stream, _) | (Output::Windows, Engine::Flink) => Changelog::Append,
+            (Output::Table(_), _) | (Output::Windows, Engine::Ottla) => Changelog::Upsert,
+        }
+    }
+}
+
+/// The engine being measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Engine {
+    Ottla,
+    Flink,
+}
+
+impl Engine {
+    /// Returns the directory with the engine's SQL.
+    pub fn directory(self) -> PathBuf {
+        tooling::root().join("bench/nexmark").join(self.to_string())
+    }
+}
+
+impl fmt::Display for Engine {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Engine::Ottla => "ottla",
+            Engine::Flink => "flink",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_query_has_sql_for_both_engines() {
+        for query in &QUERIES {
+            query.script(Engine::Ottla).expect("SQL for Ottla");
+            query.script(Engine::Flink).expect("SQL for Flink");
+        }
+    }
+}
