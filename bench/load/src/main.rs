@@ -11,6 +11,7 @@
 //! - `connections`: polling of many connections
 //! - `pace`: requests at a fixed rate
 //! - `produce`: producing at maximum throughput or at a fixed rate
+//! - `trickle`: producing records at a fixed rate, batched as by a real producer
 //! - `consume`: tailing consumers and end-to-end latency
 //! - `share_join`, `share_consume`: share group members that acquire and accept records
 //! - `topics`: creating topics, and waiting until every partition accepts writes
@@ -37,6 +38,7 @@ mod share_join;
 mod silence;
 mod template;
 mod topics;
+mod trickle;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
@@ -70,7 +72,9 @@ enum Operation {
     Silence(silence::Options),
     /// Produce records
     Produce(produce::Options),
-    /// Write objects to object storage sequentially
+    /// Produce records at a fixed rate, batching those that are due
+    Trickle(trickle::Options),
+    /// Write requests that arrive at a fixed rate directly to object storage
     Put(put::Options),
     /// Tail a topic and measure end-to-end latency
     Consume(consume::Options),
@@ -114,6 +118,7 @@ fn run(operation: Operation) -> Result<serde_json::Value> {
         Operation::Diskless(options) => diskless::run(&options),
         Operation::Silence(options) => silence::run(&options),
         Operation::Produce(options) => produce::run(&options),
+        Operation::Trickle(options) => trickle::run(&options),
         Operation::Put(options) => put::run(&options),
         Operation::Consume(options) => consume::run(&options),
         Operation::ShareJoin(options) => share_join::run(&options),

@@ -1,16 +1,18 @@
 //! Open-loop load: sends requests at a fixed rate, regardless of the responses.
 //!
-//! One thread sends requests and another reads responses. Request `n` is scheduled for
-//! `start + n / rate`, and `n` is its correlation ID, so the response alone is enough to compute
-//! the latency.
+//! In `open_loop`, one thread sends requests and another reads responses. Request `n` is scheduled
+//! for `start + n / rate`, and `n` is its correlation ID, so the response alone is enough to compute
+//! the latency. `batching_loop` keeps the same schedule with one request in flight, by combining
+//! everything that is due.
 
 use crate::connections::{LoadConnection, Poller};
 use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::now_ns;
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 use std::io::Write;
+use std::iter;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -124,4 +126,55 @@ pub fn open_loop(
     })?;
     let seconds = now_ns().saturating_sub(start_ns) as f64 / 1e9;
     Ok(RunStats { requests: response_count, latencies, seconds })
+}
+
+/// Schedules items at a fixed rate, and repeatedly passes the scheduled times of all items that are
+/// due to `send`, at most once per `interval`. An item's latency ends when `send` returns.
+pub fn batching_loop(
+    pace: &Pace,
+    interval: Duration,
+    mut send: impl FnMut(&[u64]) -> Result<()>,
+) -> Result<RunStats> {
+    ensure!(pace.rate > 0, "the rate must be positive");
+    let start_ns = now_ns();
+    let warm_ns = start_ns + Duration::from_secs_f64(pace.warm_up).as_nanos() as u64;
+    let count = (pace.seconds * pace.rate as f64) as u64;
+    let mut schedule =
+        (0..count).map(|number| start_ns + number * 1_000_000_000 / pace.rate).peekable();
+    let mut stats = RunStats { requests: 0, latencies: histogram()?, seconds: 0.0 };
+    let mut earliest_ns = start_ns;
+    while let Some(first_ns) = schedule.next() {
+        thread::sleep(Duration::from_nanos(first_ns.max(earliest_ns).saturating_sub(now_ns())));
+        let sent_ns = now_ns();
+        earliest_ns = sent_ns + interval.as_nanos() as u64;
+        let mut batch = vec![first_ns];
+        batch.extend(iter::from_fn(|| schedule.next_if(|due_ns| *due_ns <= sent_ns)));
+        send(&batch)?;
+        let completed_ns = now_ns();
+        for due_ns in batch.into_iter().filter(|due_ns| *due_ns >= warm_ns) {
+            stats.latencies.saturating_record(completed_ns.saturating_sub(due_ns));
+        }
+        stats.requests += 1;
+    }
+    stats.seconds = now_ns().saturating_sub(start_ns) as f64 / 1e9;
+    Ok(stats)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn items_that_are_due_together_share_a_batch_and_each_has_a_latency() {
+        let pace = Pace { rate: 100_000, seconds: 0.001, warm_up: 0.0 };
+        let mut sent = Vec::new();
+        let stats = batching_loop(&pace, Duration::from_millis(1), |batch| {
+            sent.extend_from_slice(batch);
+            Ok(())
+        })
+        .unwrap();
+        assert!(stats.requests <= 2);
+        assert_eq!(stats.latencies.len(), 100);
+        assert!(sent.windows(2).all(|pair| pair[1] - pair[0] == 10_000));
+    }
 }

@@ -3,7 +3,7 @@
 use crate::connections::{LoadConnection, Poller, open};
 use crate::pace::{Frames, Pace, RunStats, SCRATCH_BYTES, histogram, open_loop};
 use crate::peer::RESPONSE_TIMEOUT;
-use crate::template::{RecordOptions, Template, now_ns};
+use crate::template::{RecordOptions, Template, batch, now_ns};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -29,6 +29,9 @@ pub struct Options {
     /// Maximum in-flight requests per connection, if no rate is set
     #[arg(long, default_value_t = 1)]
     in_flight: usize,
+    /// Send this many requests at full speed, of which the first tenth are warm-up
+    #[arg(long, conflicts_with_all = ["rate", "seconds", "warm_up"])]
+    requests: Option<usize>,
     #[command(flatten)]
     pace: Pace,
     #[command(flatten)]
@@ -48,6 +51,7 @@ pub fn run(options: &Options) -> Result<Value> {
     let mut report = stats.report();
     report["records"] = json!(records);
     report["bytes"] = json!(records * options.shape.record_bytes as u64);
+    report["batch_bytes"] = json!(stats.requests * batch(&options.shape)?.len() as u64);
     Ok(report)
 }
 
@@ -94,7 +98,15 @@ fn closed_loop(options: &Options, mut connections: Vec<LoadConnection>) -> Resul
     let start_ns = now_ns();
     let end = Duration::from_secs_f64(options.pace.seconds);
     let warm_ns = start_ns + Duration::from_secs_f64(options.pace.warm_up).as_nanos() as u64;
+    let warm_requests = options.requests.map_or(0, |requests| requests / 10);
     let mut send = |stream: &mut std::net::TcpStream, sent_at: &mut Vec<u64>| -> Result<()> {
+        let is_finished = match options.requests {
+            Some(requests) => sent_at.len() >= requests,
+            None => started_at.elapsed() >= end,
+        };
+        if is_finished {
+            return Ok(());
+        }
         let number = sent_at.len() as u64;
         let now = now_ns();
         sent_at.push(now);
@@ -114,17 +126,16 @@ fn closed_loop(options: &Options, mut connections: Vec<LoadConnection>) -> Resul
             let connection = &mut connections[index];
             connection.read(&mut scratch)?;
             let count = connection.frames(|frame| {
-                let sent = sent_at[check(options, frame)? as usize];
-                if sent >= warm_ns {
+                let number = check(options, frame)? as usize;
+                let sent = sent_at[number];
+                if sent >= warm_ns && number >= warm_requests {
                     latencies.saturating_record(now_ns().saturating_sub(sent));
                 }
                 Ok(())
             })?;
             response_count += count as u64;
-            if started_at.elapsed() < end {
-                for _ in 0..count {
-                    send(&mut connection.stream, &mut sent_at)?;
-                }
+            for _ in 0..count {
+                send(&mut connection.stream, &mut sent_at)?;
             }
         }
     }

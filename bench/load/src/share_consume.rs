@@ -27,7 +27,6 @@ const VERSION: i16 = 2;
 const ACCEPT: i8 = 1;
 const FINAL_EPOCH: i32 = -1;
 const WAIT_MS: i32 = 500;
-const FETCH_BYTES_MAX: i32 = 50 << 20;
 
 /// Options for `share-consume`.
 #[derive(Debug, clap::Args)]
@@ -43,6 +42,9 @@ pub struct Options {
     /// Maximum number of records per fetch
     #[arg(long, default_value_t = 500)]
     fetch_records: i32,
+    /// The consumer's fetch.max.bytes
+    #[arg(long, default_value_t = 50 << 20)]
+    fetch_bytes: i32,
     /// Stop after this many records
     #[arg(long, default_value_t = u64::MAX)]
     records: u64,
@@ -165,7 +167,7 @@ impl Member<'_> {
             share_session_epoch: self.epoch,
             max_wait_ms: WAIT_MS,
             min_bytes: 1,
-            max_bytes: FETCH_BYTES_MAX,
+            max_bytes: options.fetch_bytes,
             max_records: options.fetch_records,
             batch_size: options.fetch_records,
             topics: Vec::from_iter(Some(topic).filter(|topic| !topic.partitions.is_empty())),

@@ -224,7 +224,8 @@ pub fn ack_all(options: &AckAll) -> Result<Value> {
     Ok(json!({ "seconds": started_at.elapsed().as_secs_f64(), "acked_at_ns": now_ns() }))
 }
 
-fn produce_request(topic: &str, data: Vec<PartitionProduceData>, acks: i16) -> ProduceRequest {
+/// Builds a produce request for one topic.
+pub fn produce_request(topic: &str, data: Vec<PartitionProduceData>, acks: i16) -> ProduceRequest {
     ProduceRequest {
         acks,
         timeout_ms: 30_000,
@@ -238,7 +239,7 @@ fn produce_request(topic: &str, data: Vec<PartitionProduceData>, acks: i16) -> P
 }
 
 /// Sends the request and returns the partitions that failed.
-fn failed_partitions(peer: &mut Peer, request: &ProduceRequest) -> Result<Vec<i32>> {
+pub fn failed_partitions(peer: &mut Peer, request: &ProduceRequest) -> Result<Vec<i32>> {
     let response = peer.call(request, PRODUCE_VERSION)?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     Ok(partitions.filter(|each| each.error_code != 0).map(|each| each.index).collect())

@@ -19,6 +19,9 @@ const WARM_TENTHS: u64 = 3;
 /// client's.
 const PRODUCER: [&str; 4] =
     ["acks=all", "enable.idempotence=true", "linger.ms=5", "batch.size=16384"];
+/// Size of every producer's buffer. A client that outpaces the node fills it, so it determines the
+/// memory usage. It matches librdkafka's default limit of 100,000 records of 100 B.
+const BUFFER_KIB: u64 = 10 << 10;
 /// Consumer settings.
 const CONSUMER: [&str; 5] = [
     "auto.offset.reset=earliest",
@@ -97,7 +100,12 @@ impl Load {
         library: Library,
         topic: &str,
     ) -> Result<Metrics> {
-        self.measure(suite, node, library, ["produce", topic], &PRODUCER)
+        let buffer = match library {
+            Library::Librdkafka => format!("queue.buffering.max.kbytes={BUFFER_KIB}"),
+            Library::Ottla | Library::Java => format!("buffer.memory={}", BUFFER_KIB * 1024),
+        };
+        let settings = [&PRODUCER[..], &[&buffer]].concat();
+        self.measure(suite, node, library, ["produce", topic], &settings)
     }
 
     /// Runs a client over all records, excluding the warm-up records from the measurement.

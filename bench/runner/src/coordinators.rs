@@ -75,7 +75,7 @@ pub fn memory(suite: &mut Suite) -> Result<()> {
         let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
         let process = server_dir.start()?;
         let topic = fresh_topic(suite, &process, PARTITIONS, &[])?;
-        let before = process.resident_mb()?;
+        let before = process.retained_mb(side)?;
         let numbers = [PARTITIONS, groups, ids, groups / GROUPS_PER_CONNECTION];
         let [partitions, groups, ids, connections] = numbers.map(|number| number.to_string());
         let report = suite.tools.load(&[
@@ -97,9 +97,10 @@ pub fn memory(suite: &mut Suite) -> Result<()> {
         ])?;
         thread::sleep(IDLE);
         let resident = process.resident_mb()?;
+        let grown = process.retained_mb(side)? - before;
         process.stop()?;
         Ok(vec![
-            ("grown_mb", resident - before),
+            ("grown_mb", grown),
             ("resident_mb", resident),
             ("groups_s", number(&report, "groups_s")?),
             ("transactions_s", number(&report, "transactions_s")?),

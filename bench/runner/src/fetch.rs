@@ -3,6 +3,7 @@
 use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_servers};
 use super::server::{Process, Side};
 use super::suite::{Metrics, Suite, number};
+use super::tailing;
 use anyhow::Result;
 
 const PARTITIONS: u64 = 16;
@@ -16,18 +17,13 @@ pub fn cached(suite: &mut Suite) -> Result<()> {
         filled(suite, servers.get(Side::Ottla), bytes)?,
         filled(suite, servers.get(Side::Kafka), bytes)?,
     ];
-    suite.pairs("cached, Kafka's consumer", |suite, side| {
+    suite.warmed_pairs("cached, Kafka's consumer", |suite, side| {
         read_all(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)], bytes)
     })?;
     for side in Side::BOTH {
         delete_topic(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)])?;
     }
-    for consumers in [1, 8, 32] {
-        suite.pairs(&format!("tail, {consumers} consumers"), |suite, side| {
-            tail(suite, servers.get(side), consumers)
-        })?;
-    }
-    Ok(())
+    tailing::latency(suite, &servers)
 }
 
 /// Creates a topic and fills it with at least `bytes` bytes.
@@ -48,15 +44,10 @@ pub fn filled_with(
         batch_records: 16,
         connections: 4,
         in_flight: 5,
+        requests: Some(bytes.div_ceil(16 * RECORD_BYTES)),
         ..LoadSettings::default()
     };
-    let mut written = 0.0;
-    while written < bytes as f64 {
-        let arguments =
-            LoadSettings { seconds: 1, ..load_settings.clone() }.arguments(process, &topic);
-        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        written += number(&suite.tools.load(&arguments)?, "bytes")?;
-    }
+    load_settings.spawn(suite, process, &topic)?.report()?;
     Ok(topic)
 }
 
@@ -104,49 +95,6 @@ pub fn read_all_through(
     Ok(vec![("cpu_s_per_gb", cpu / read_gb), ("mb_per_s", fetch_rate * 1.048_576)])
 }
 
-/// Measures consumers that tail a fixed-rate producer.
-fn tail(suite: &Suite, process: &Process, consumers: u64) -> Result<Metrics> {
-    let topic = fresh_topic(suite, process, PARTITIONS, &[])?;
-    let seconds = suite.seconds(10);
-    let load_settings = LoadSettings {
-        partitions: PARTITIONS,
-        connections: 1,
-        rate: 2000,
-        seconds: seconds + 1,
-        ..LoadSettings::default()
-    };
-    let count = consumers.to_string();
-    let partitions = PARTITIONS.to_string();
-    let lasting = seconds.to_string();
-    let before = process.cpu_seconds()?;
-    let consuming = suite.tools.spawn_load(&[
-        "consume",
-        "--bootstrap",
-        process.bootstrap(),
-        "--topic",
-        &topic,
-        "--consumers",
-        &count,
-        "--partitions",
-        &partitions,
-        "--seconds",
-        &lasting,
-        "--warm-up",
-        "1",
-    ])?;
-    let producing = load_settings.arguments(process, &topic);
-    suite.tools.load(&producing.iter().map(String::as_str).collect::<Vec<_>>())?;
-    let report = consuming.report()?;
-    let cpu = process.cpu_seconds()? - before;
-    delete_topic(suite, process, &topic)?;
-    Ok(vec![
-        ("cpu_us_per_record", cpu * 1e6 / number(&report, "records")?),
-        ("p50_us", number(&report, "p50_us")?),
-        ("p99_us", number(&report, "p99_us")?),
-        ("p999_us", number(&report, "p999_us")?),
-    ])
-}
-
 /// Runs benchmark F2: a consumer reads a whole topic, from disk or from the page cache, while a
 /// producer writes at a fixed rate.
 pub fn catch_up(suite: &mut Suite) -> Result<()> {
@@ -157,7 +105,7 @@ pub fn catch_up(suite: &mut Suite) -> Result<()> {
         filled(suite, servers.get(Side::Kafka), bytes)?,
     ];
     for (case, is_cold) in [("cold, 50 MB/s produced", true), ("cached, 50 MB/s produced", false)] {
-        suite.pairs(case, |suite, side| {
+        suite.warmed_pairs(case, |suite, side| {
             let process = servers.get(side);
             let topic = &topics[usize::from(side == Side::Kafka)];
             if is_cold {
@@ -165,6 +113,9 @@ pub fn catch_up(suite: &mut Suite) -> Result<()> {
             }
             read_while_producing(suite, process, topic, bytes)
         })?;
+    }
+    for (side, topic) in Side::BOTH.into_iter().zip(&topics) {
+        delete_topic(suite, servers.get(side), topic)?;
     }
     Ok(())
 }
@@ -184,12 +135,11 @@ fn read_while_producing(
         seconds: suite.seconds(12),
         ..LoadSettings::default()
     };
-    let arguments = load_settings.arguments(process, &other);
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let producing = suite.tools.spawn_load(&arguments)?;
+    let producing = load_settings.spawn(suite, process, &other)?;
     let mut metrics = read_all(suite, process, topic, bytes)?;
     let report = producing.report()?;
     delete_topic(suite, process, &other)?;
+    metrics.push(("produce_p50_us", number(&report, "p50_us")?));
     metrics.push(("produce_p99_us", number(&report, "p99_us")?));
     metrics.push(("produce_p999_us", number(&report, "p999_us")?));
     metrics.retain(|(name, _)| *name != "cpu_s_per_gb");

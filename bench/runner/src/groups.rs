@@ -1,7 +1,7 @@
 //! H2: time until every partition is consumed again after members join or leave a group.
 
 use super::produce::{fresh_topic, warm_servers};
-use super::server::Process;
+use super::server::{Process, ServerPair};
 use super::suite::{Metrics, Suite, number};
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -18,6 +18,11 @@ const METRICS: [&str; 8] = [
     "kill_ms",
     "kill_stall_ms",
 ];
+/// A member learns of its new assignment with its next heartbeat. With the default interval of 5 s,
+/// the result depends mostly on when in that interval the change happens.
+const FAST_HEARTBEATS: &str = "group.consumer.heartbeat.interval.ms=200\n\
+                               group.consumer.min.heartbeat.interval.ms=200\n\
+                               group.consumer.assignment.interval.ms=0\n";
 
 /// Runs benchmark H2.
 pub fn rebalances(suite: &mut Suite) -> Result<()> {
@@ -35,7 +40,10 @@ pub fn rebalances(suite: &mut Suite) -> Result<()> {
     for (case, settings) in cases {
         suite.pairs(case, |suite, side| measure_rebalances(suite, servers.get(side), &settings))?;
     }
-    Ok(())
+    let servers = ServerPair::start_with(&suite.tools, |_, _| FAST_HEARTBEATS.to_owned())?;
+    suite.warmed_pairs("consumer protocol, 200 ms heartbeats", |suite, side| {
+        measure_rebalances(suite, servers.get(side), &["group.protocol=consumer".to_owned()])
+    })
 }
 
 /// Runs Java consumers in one process through all membership changes.

@@ -1,9 +1,10 @@
 //! `cargo xtask bench`: compares Ottla with Apache Kafka on the same machine in the same run.
 //!
 //! Measurements are taken in pairs, in the order A B B A, and the result is the median of the
-//! pairs' ratios. Each measurement is stored as a line in `bench/results`, from which the table in
-//! `docs/benchmarks.md` is generated. That page also describes the method.
+//! pairs' ratios. Each measurement is stored as a line in `bench/results`, from which the tables in
+//! `docs/benchmarks.md` are generated. That page also describes the method.
 
+mod baseline;
 mod clients;
 mod cluster;
 mod connect;
@@ -14,9 +15,11 @@ mod fetch;
 mod groups;
 mod http;
 mod many;
+mod nexmark;
 mod produce;
 mod queues;
 mod registry;
+mod report;
 mod results;
 mod secure;
 mod server;
@@ -25,6 +28,7 @@ mod start;
 mod store;
 mod streams;
 mod suite;
+mod tailing;
 mod tools;
 mod transactions;
 mod usage;
@@ -34,6 +38,7 @@ use clap::{Parser, ValueEnum};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Instant;
 
 use suite::Suite;
 
@@ -66,7 +71,7 @@ struct Options {
     /// Measure this binary instead of building one; nothing is recorded
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// Regenerate the tables without measuring
+    /// Regenerate the tables and the chart without measuring
     #[arg(long)]
     table: bool,
 }
@@ -89,6 +94,8 @@ enum Workload {
     P4,
     /// Durable writes, compared with flush.messages=1
     P5,
+    /// Batches of 1 KB, 16 KB and 512 KB, compared with a minimal server
+    P7,
     /// Fetching from the page cache, and tailing a producer
     F1,
     /// Producing while a consumer catches up
@@ -129,6 +136,8 @@ enum Workload {
     X1,
     /// SQL queries, compared with equivalent handwritten topologies
     X2,
+    /// The Nexmark queries in SQL, compared with Apache Flink
+    X3,
     /// Schema registry with 10,000 schemas: start, lookups, memory
     R1,
     /// The web console's list of 5,000 topics
@@ -147,13 +156,13 @@ impl Workload {
     /// Returns whether the workload leaves no state and measures no memory, so that consecutive
     /// workloads can share warmed-up servers.
     fn shares_servers(self) -> bool {
-        use Workload::{F1, F2, P1, P2, P3, P4, P5, T1};
-        matches!(self, P1 | P2 | P3 | P4 | P5 | F1 | F2 | T1)
+        use Workload::{F1, F2, P1, P2, P3, P4, P5, P7, T1};
+        matches!(self, P1 | P2 | P3 | P4 | P5 | P7 | F1 | F2 | T1)
     }
 
     /// Returns whether the workload needs the programs in `bench/load`.
     fn needs_load(self) -> bool {
-        !matches!(self, Workload::K1 | Workload::K2)
+        !matches!(self, Workload::K1 | Workload::K2 | Workload::X3)
     }
 }
 
@@ -171,7 +180,7 @@ fn main() -> ExitCode {
 /// Runs the selected workloads, and prints and records the results.
 fn run(root: &Path, options: &Options) -> Result<()> {
     if options.table {
-        return results::write_table(root);
+        return report::write(root);
     }
     let workloads = match options.workloads.as_slice() {
         _ if options.all => Workload::value_variants().to_vec(),
@@ -181,6 +190,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
     let mut suite = Suite::prepare(root, options, &workloads)?;
     for workload in &workloads {
         println!("bench: {workload}");
+        let started_at = Instant::now();
         suite.begin(*workload);
         match workload {
             Workload::S1 => start::first_ack(&mut suite)?,
@@ -190,6 +200,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::P3 => produce::compressed(&mut suite)?,
             Workload::P4 => produce::latency(&mut suite)?,
             Workload::P5 => durable::flushed(&mut suite)?,
+            Workload::P7 => baseline::overhead(&mut suite)?,
             Workload::F1 => fetch::cached(&mut suite)?,
             Workload::F2 => fetch::catch_up(&mut suite)?,
             Workload::F3 => secure::encrypted(&mut suite)?,
@@ -210,6 +221,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::K2 => connect::changes::table(&mut suite)?,
             Workload::X1 => streams::applications(&mut suite)?,
             Workload::X2 => sql::queries(&mut suite)?,
+            Workload::X3 => nexmark::queries(&mut suite)?,
             Workload::R1 => registry::ten_thousand_schemas(&mut suite)?,
             Workload::W1 => console::topic_list(&mut suite)?,
             Workload::L1 => clients::libraries(&mut suite)?,
@@ -217,6 +229,7 @@ fn run(root: &Path, options: &Options) -> Result<()> {
             Workload::O2 => store::diskless(&mut suite)?,
         }
         suite.record()?;
+        println!("bench: {workload} took {} s", started_at.elapsed().as_secs());
     }
     println!("{}", suite.summary());
     Ok(())

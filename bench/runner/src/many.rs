@@ -1,51 +1,63 @@
 //! C1: many connections. M1: many partitions. S3: crash recovery with a lot of data.
 
-use super::produce::{
-    LoadSettings, delete_topic, fresh_topic, run_load, select_metrics, warm_servers,
-};
-use super::server::{Process, ServerDirectory};
-use super::suite::{Suite, number};
+use super::produce::{LoadSettings, fresh_topic, run_load, select_metrics, warm_servers};
+use super::server::{Process, ServerDirectory, Side};
+use super::suite::{Metrics, Suite, number, wait_until};
 use super::tools::Tools;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::Value;
+use std::thread;
+use std::time::Duration;
 
-/// C1: memory per connection, at 10,000 requests per second across all connections.
+const LATENCIES: [&str; 3] = ["p50_us", "p99_us", "p999_us"];
+/// Time between two requests on a connection while memory is measured.
+const REQUEST_INTERVAL: Duration = Duration::from_secs(4);
+
+/// C1: memory per connection, and latency at 10,000 requests per second across all connections.
 pub fn connections(suite: &mut Suite) -> Result<()> {
-    let servers = warm_servers(suite)?;
     let connections = suite.scaled(5000);
+    let load_settings = LoadSettings {
+        connections,
+        rate: 10_000,
+        record_bytes: 100,
+        partitions: 16,
+        seconds: suite.seconds(12),
+        ..LoadSettings::default()
+    };
+    suite.pairs(&format!("{connections} connections, memory"), |suite, side| {
+        connection_memory(suite, side, &load_settings)
+    })?;
+    let servers = warm_servers(suite)?;
     suite.pairs(&format!("{connections} connections"), |suite, side| {
-        let process = servers.get(side);
-        let load_settings = LoadSettings {
-            connections,
-            rate: 10_000,
-            record_bytes: 100,
-            partitions: 16,
-            seconds: suite.seconds(12),
-            ..LoadSettings::default()
-        };
-        let topic = fresh_topic(suite, process, load_settings.partitions, &[])?;
-        let before = process.resident_mb()?;
-        let arguments = load_settings.arguments(process, &topic);
-        let load =
-            suite.tools.spawn_load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())?;
-        std::thread::sleep(std::time::Duration::from_millis(load_settings.seconds * 700));
-        let grown = process.resident_mb()? - before;
-        let report = load.report()?;
-        delete_topic(suite, process, &topic)?;
-        Ok(vec![
-            ("kb_per_connection", grown * 1e6 / 1024.0 / connections as f64),
-            ("p99_us", number(&report, "p99_us")?),
-            ("p999_us", number(&report, "p999_us")?),
-        ])
+        Ok(select_metrics(run_load(suite, servers.get(side), &load_settings)?, &LATENCIES))
     })?;
     suite.pairs("afterwards, 64 connections", |suite, side| {
         let load_settings =
             LoadSettings { rate: 10_000, seconds: suite.seconds(6), ..LoadSettings::default() };
-        Ok(select_metrics(
-            run_load(suite, servers.get(side), &load_settings)?,
-            &["p99_us", "p999_us"],
-        ))
+        Ok(select_metrics(run_load(suite, servers.get(side), &load_settings)?, &LATENCIES))
     })
+}
+
+/// Measures a new process, because one that has served connections before reuses their memory.
+fn connection_memory(suite: &Suite, side: Side, load: &LoadSettings) -> Result<Metrics> {
+    let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
+    let process = server_dir.start()?;
+    let topic = fresh_topic(suite, &process, load.partitions, &[])?;
+    // Exclude the memory that the requests need regardless of the number of connections.
+    let warm_up = LoadSettings { connections: 4, requests: Some(load.connections), ..load.clone() };
+    warm_up.spawn(suite, &process, &topic)?.report()?;
+    let before = process.retained_mb(side)?;
+
+    let rate = load.connections / REQUEST_INTERVAL.as_secs();
+    let _clients =
+        LoadSettings { rate, seconds: 600, ..load.clone() }.spawn(suite, &process, &topic)?;
+    let connections = load.connections as f64;
+    let are_connected = || Ok(process.descriptors()? >= connections);
+    wait_until("the connections to open", are_connected)?;
+    thread::sleep(2 * REQUEST_INTERVAL);
+    let grown = process.retained_mb(side)? - before;
+    ensure!(are_connected()?, "the connections closed during the measurement");
+    Ok(vec![("kb_per_connection", grown * 1e6 / 1024.0 / connections)])
 }
 
 /// M1: creates as many partitions as one request allows, produces a record to each, and restarts.
@@ -54,10 +66,12 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
     suite.pairs(&format!("{partitions} partitions"), |suite, side| {
         let mut server_dir = ServerDirectory::prepare(&suite.tools, side)?;
         let process = server_dir.start()?;
-        let before = process.resident_mb()?;
+        // The server accepts connections before it has finished starting.
+        fresh_topic(suite, &process, 1, &[])?;
+        let before = process.retained_mb(side)?;
         let created = on_topic(&suite.tools, &process, "create", partitions)?;
         let produced = on_topic(&suite.tools, &process, "ack-all", partitions)?;
-        let grown = process.resident_mb()? - before;
+        let grown = process.retained_mb(side)? - before;
         let descriptors = process.descriptors()?;
         process.stop()?;
         let process = server_dir.spawn()?;

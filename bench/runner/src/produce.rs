@@ -1,7 +1,8 @@
 //! P1 to P4: produce benchmarks.
 
 use super::server::{Process, ServerPair, Side};
-use super::suite::{Metrics, Suite, number};
+use super::suite::{Metrics, Suite, metric_value, number};
+use super::tools::ChildProcess;
 use anyhow::{Context, Result};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,6 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub const GIGABYTE: f64 = 1e9;
 pub const PRODUCERS: u64 = 4;
 const WARM_UP_SECONDS: u64 = 60;
+/// The rate at which latencies are compared, as a fraction of the slower server's maximum.
+const EQUAL_LOAD_FRACTION: f64 = 0.7;
+/// By default, a deleted topic's files stay for a minute, and are written back and removed during
+/// a later measurement.
+const PROMPT_DELETION: &str = "log.segment.delete.delay.ms=250\nlog.initial.task.delay.ms=0\n";
 
 /// The producer's `acks` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +68,7 @@ pub fn warm_servers(suite: &mut Suite) -> Result<Rc<ServerPair>> {
     if let Some(servers) = &suite.warm {
         return Ok(Rc::clone(servers));
     }
-    let servers = Rc::new(ServerPair::start(&suite.tools)?);
+    let servers = Rc::new(ServerPair::start_with(&suite.tools, |_, _| PROMPT_DELETION.to_owned())?);
     warm_up(suite, &servers)?;
     suite.warm = Some(Rc::clone(&servers));
     Ok(servers)
@@ -92,7 +98,7 @@ pub fn batches(suite: &mut Suite) -> Result<()> {
     let servers = warm_servers(suite)?;
     for acks in [Acks::One, Acks::All] {
         let case = format!("acks={}", acks.name());
-        suite.pairs(&case, |suite, side| load_batches(suite, servers.get(side), acks))?;
+        suite.warmed_pairs(&case, |suite, side| load_batches(suite, servers.get(side), acks))?;
     }
     for (case, record_bytes, batch_records) in [
         ("own load, 1 KB", 1024, 16),
@@ -112,8 +118,35 @@ pub fn batches(suite: &mut Suite) -> Result<()> {
             let all = run_load(suite, servers.get(side), &load_settings)?;
             Ok(select_metrics(all, &["cpu_s_per_gb", "records_per_s", "p99_us"]))
         })?;
+        at_equal_load(suite, &servers, case, &load_settings)?;
     }
     Ok(())
+}
+
+/// Compares latencies at a rate that both servers sustain. Under `full_load`, the faster server
+/// carries more requests.
+fn at_equal_load(
+    suite: &mut Suite,
+    servers: &ServerPair,
+    full_load_case: &str,
+    full_load: &LoadSettings,
+) -> Result<()> {
+    let case = format!("{full_load_case}, equal rate");
+    if !suite.includes(&case) {
+        return Ok(());
+    }
+    let mut slower = f64::INFINITY;
+    for side in Side::BOTH {
+        let metrics = run_load(suite, servers.get(side), full_load)?;
+        slower = slower.min(metric_value(&metrics, "requests_per_s"));
+    }
+    let rate = (slower * EQUAL_LOAD_FRACTION).ceil() as u64;
+    println!("  {case}: {rate} requests per second");
+    let load_settings = LoadSettings { rate, ..full_load.clone() };
+    suite.pairs(&case, |suite, side| {
+        let all = run_load(suite, servers.get(side), &load_settings)?;
+        Ok(select_metrics(all, &["p50_us", "p99_us"]))
+    })
 }
 
 /// Takes one measurement of P1.
@@ -182,6 +215,8 @@ pub struct LoadSettings {
     pub batch_records: u64,
     pub codec: &'static str,
     pub seconds: u64,
+    /// A fixed number of requests at full speed, instead of `rate` and `seconds`.
+    pub requests: Option<u64>,
     pub configs: &'static [&'static str],
 }
 
@@ -196,6 +231,7 @@ impl Default for LoadSettings {
             batch_records: 1,
             codec: "none",
             seconds: 6,
+            requests: None,
             configs: &[],
         }
     }
@@ -205,9 +241,7 @@ impl Default for LoadSettings {
 pub fn run_load(suite: &Suite, process: &Process, load_settings: &LoadSettings) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, load_settings.partitions, load_settings.configs)?;
     let before = process.cpu_seconds()?;
-    let report = suite.tools.load(
-        &load_settings.arguments(process, &topic).iter().map(String::as_str).collect::<Vec<_>>(),
-    )?;
+    let report = load_settings.spawn(suite, process, &topic)?.report()?;
     let cpu = process.cpu_seconds()? - before;
     delete_topic(suite, process, &topic)?;
     let requests = number(&report, "requests")?;
@@ -226,8 +260,13 @@ pub fn run_load(suite: &Suite, process: &Process, load_settings: &LoadSettings) 
 }
 
 impl LoadSettings {
-    /// Returns the command-line arguments for `ottla-load`.
-    pub fn arguments(&self, process: &Process, topic: &str) -> Vec<String> {
+    /// Starts producing to an existing topic.
+    pub fn spawn(&self, suite: &Suite, process: &Process, topic: &str) -> Result<ChildProcess> {
+        let arguments = self.arguments(process, topic);
+        suite.tools.spawn_load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
+    fn arguments(&self, process: &Process, topic: &str) -> Vec<String> {
         let mut arguments: Vec<String> =
             ["produce", "--bootstrap", process.bootstrap(), "--topic", topic]
                 .iter()
@@ -237,19 +276,27 @@ impl LoadSettings {
             ("--partitions", self.partitions),
             ("--connections", self.connections),
             ("--in-flight", self.in_flight),
-            ("--rate", self.rate),
             ("--record-bytes", self.record_bytes),
             ("--batch-records", self.batch_records),
-            ("--seconds", self.seconds),
         ];
         for (name, value) in numbers {
             arguments.extend([name.to_owned(), value.to_string()]);
         }
         arguments.extend(["--codec".to_owned(), self.codec.to_owned()]);
-        // Exclude connection setup and initial allocations from the latencies.
-        let warm_up = if self.rate > 0 { self.seconds as f64 / 10.0 } else { 0.5 };
-        arguments.extend(["--warm-up".to_owned(), warm_up.to_string()]);
+        if let Some(requests) = self.requests {
+            arguments.extend(["--requests".to_owned(), requests.to_string()]);
+            return arguments;
+        }
+        arguments.extend(["--rate".to_owned(), self.rate.to_string()]);
+        arguments.extend(["--seconds".to_owned(), self.seconds.to_string()]);
+        arguments.extend(["--warm-up".to_owned(), self.warm_up_seconds().to_string()]);
         arguments
+    }
+
+    /// Returns the period that is excluded from the latencies, because of connection setup and
+    /// initial allocations.
+    pub fn warm_up_seconds(&self) -> f64 {
+        if self.rate > 0 { self.seconds as f64 / 10.0 } else { 0.5 }
     }
 }
 
@@ -285,7 +332,7 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
             seconds: suite.seconds(6),
             ..LoadSettings::default()
         };
-        suite.pairs(codec, |suite, side| {
+        suite.warmed_pairs(codec, |suite, side| {
             let all = run_load(suite, servers.get(side), &load_settings)?;
             Ok(select_metrics(all, &["cpu_s_per_gb", "mb_per_s"]))
         })?;

@@ -132,6 +132,18 @@ impl ServerDirectory {
         })
     }
 
+    /// Creates a directory for the minimal server in `bench/baseline`.
+    pub fn baseline(tools: &Tools, partitions: u64, options: &[&str]) -> Result<ServerDirectory> {
+        let port = free_port()?;
+        let bootstrap = format!("127.0.0.1:{port}");
+        let directory = tools.directory.join(format!("baseline-{port}"));
+        fs::create_dir_all(&directory)?;
+        let mut command = tools.baseline();
+        command.args(["--listen", &bootstrap, "--partitions", &partitions.to_string()]);
+        command.arg("--directory").arg(&directory).args(options);
+        Ok(ServerDirectory { directory, command, bootstrap })
+    }
+
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
@@ -204,6 +216,22 @@ impl Process {
     /// Returns the peak resident memory in MB (10^6 bytes).
     pub fn peak_mb(&self) -> Result<f64> {
         self.with_log_context(usage::peak_mb(self.child.id()))
+    }
+
+    /// Returns a figure in MB (10^6 bytes) whose growth is the cost of added state.
+    ///
+    /// A JVM's resident size shows only how much of its heap it has ever touched, so Kafka's figure
+    /// is its live heap. That favors Kafka, because it omits native memory and collector headroom.
+    pub fn retained_mb(&self, side: Side) -> Result<f64> {
+        match side {
+            Side::Ottla => self.resident_mb(),
+            Side::Kafka => usage::live_heap_mb(self.child.id()),
+        }
+    }
+
+    /// Returns the number of bytes passed to `write` system calls since the process started.
+    pub fn written_bytes(&self) -> Result<f64> {
+        self.with_log_context(usage::written_bytes(self.child.id()))
     }
 
     /// Returns the last lines of the server's log.

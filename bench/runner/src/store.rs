@@ -4,22 +4,17 @@
 use super::fetch::{filled_with, read_all};
 use super::produce::{LoadSettings, delete_topic, run_load, select_metrics};
 use super::server::{Process, ServerDirectory, Side};
-use super::suite::{Suite, number};
-use anyhow::{Context, Result, ensure};
+use super::suite::{Suite, number, wait_until};
+use anyhow::{Context, Result};
 use std::fs;
 use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
 use tooling::{free_port, minio};
-
-const TIMEOUT: Duration = Duration::from_secs(600);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 const SEGMENTS: &str = "segment.bytes=67108864";
 /// Settings for a topic that moves all of its records to object storage.
 const TIERED: [&str; 3] = [SEGMENTS, "remote.storage.enable=true", "local.retention.ms=1000"];
-/// The default of `ottla.diskless.upload.interval.ms`, in uploads per second.
-const UPLOADS_PER_S: u64 = 100;
+/// The default of `ottla.diskless.upload.interval.ms`.
+const UPLOAD_INTERVAL_MS: u64 = 10;
 
 /// A node with MinIO as its object storage.
 struct Testbed {
@@ -56,28 +51,25 @@ impl Testbed {
             Testbed { node: server_dir.start()?, store, variables, _server_dir: server_dir };
         wait_until("MinIO to accept an object", || {
             testbed.store.cpu_seconds().context("hint: put minio on the PATH")?;
-            Ok(testbed.put(suite, 1, 1).is_ok())
+            let probe = LoadSettings { rate: 1, seconds: 1, ..LoadSettings::default() };
+            Ok(testbed.put(suite, &probe).is_ok())
         })?;
         Ok(testbed)
     }
 
-    /// Writes objects directly, bypassing the node.
-    fn put(&self, suite: &Suite, bytes: u64, objects: u64) -> Result<serde_json::Value> {
-        let url = format!("s3://{}/alone", minio::BUCKET);
-        let bytes = bytes.to_string();
-        let objects = objects.to_string();
-        let arguments = ["put", "--url", &url, "--bytes", &bytes, "--objects", &objects];
+    /// Writes the load directly to object storage, bypassing the node.
+    fn put(&self, suite: &Suite, load: &LoadSettings) -> Result<serde_json::Value> {
+        let arguments = [
+            "put",
+            &format!("--url=s3://{}/alone", minio::BUCKET),
+            &format!("--request-bytes={}", load.record_bytes * load.batch_records),
+            &format!("--interval-ms={UPLOAD_INTERVAL_MS}"),
+            &format!("--rate={}", load.rate),
+            &format!("--seconds={}", load.seconds),
+            &format!("--warm-up={}", load.warm_up_seconds()),
+        ];
         suite.tools.load_with(&arguments, &self.variables)
     }
-}
-
-fn wait_until(what: &str, condition: impl Fn() -> Result<bool>) -> Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition()? {
-        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
 }
 
 /// Runs benchmark O1.
@@ -101,9 +93,6 @@ pub fn old_records(suite: &mut Suite) -> Result<()> {
 
 /// Runs benchmark O2.
 pub fn diskless(suite: &mut Suite) -> Result<()> {
-    // MinIO syncs each object, and would otherwise wait for gigabytes of dirty pages from earlier
-    // workloads.
-    rustix::fs::sync();
     let testbed = Testbed::start(suite)?;
     for (case, rate, batch_records, connections) in [
         ("20 requests of 1 KB a second", 20, 1, 1),
@@ -119,15 +108,14 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
             configs: &["ottla.diskless.enable=true"],
             ..LoadSettings::default()
         };
-        suite.compare(case, ["diskless", "the store alone"], |suite, side| {
+        suite.compare(case, ["diskless", "direct writes"], |suite, side| {
             if side == "diskless" {
                 return Ok(select_metrics(
                     run_load(suite, &testbed.node, &load_settings)?,
                     &["p50_us", "p99_us"],
                 ));
             }
-            let bytes = load_settings.record_bytes * batch_records * rate.div_ceil(UPLOADS_PER_S);
-            let report = testbed.put(suite, bytes, suite.scaled(500))?;
+            let report = testbed.put(suite, &load_settings)?;
             Ok(vec![("p50_us", number(&report, "p50_us")?), ("p99_us", number(&report, "p99_us")?)])
         })?;
     }

@@ -3,12 +3,22 @@
 use super::results::{Measurement, Results};
 use super::server::{ServerPair, Side};
 use super::tools::Tools;
-use super::{Options, Workload};
-use anyhow::{Context, Result};
+use super::{Options, Workload, report, usage};
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The machine is idle if fewer than `IDLE_CORES` are busy on average during `IDLE_PERIOD`.
+const IDLE_CORES: f64 = 0.2;
+const IDLE_PERIOD: Duration = Duration::from_millis(750);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The named metrics from a measurement.
 pub type Metrics = Vec<(&'static str, f64)>;
@@ -70,6 +80,11 @@ impl Suite {
         if self.is_smoke { 2 } else { long }
     }
 
+    /// Returns whether `--case` selects this case.
+    pub fn includes(&self, case: &str) -> bool {
+        case.contains(&self.case_filter)
+    }
+
     /// Measures one case on both servers, in pairs: A B, B A, A B and so on.
     pub fn pairs(
         &mut self,
@@ -79,14 +94,27 @@ impl Suite {
         self.compare(case, Side::BOTH, measure)
     }
 
-    /// Measures one case on any two sides, in the same alternating order as `pairs`.
+    /// Like `pairs`, after an unmeasured run in which Kafka's JIT compiler sees the case's code.
+    pub fn warmed_pairs(
+        &mut self,
+        case: &str,
+        mut measure: impl FnMut(&Suite, Side) -> Result<Metrics>,
+    ) -> Result<()> {
+        if self.includes(case) && !self.is_smoke {
+            measure(self, Side::Kafka).with_context(|| format!("warm-up for {case}"))?;
+        }
+        self.pairs(case, measure)
+    }
+
+    /// Measures one case on any two sides, in the same alternating order as `pairs`. Ratios are the
+    /// first side divided by the second.
     pub fn compare<S: Copy + Display>(
         &mut self,
         case: &str,
         sides: [S; 2],
         mut measure: impl FnMut(&Suite, S) -> Result<Metrics>,
     ) -> Result<()> {
-        if !case.contains(&self.case_filter) {
+        if !self.includes(case) {
             return Ok(());
         }
         for pair in 0..self.pairs {
@@ -95,6 +123,9 @@ impl Suite {
                 order.reverse();
             }
             for side in order {
+                if !self.is_smoke {
+                    settle()?;
+                }
                 let metrics = measure(self, side)
                     .with_context(|| format!("{} {case} on {side}", self.workload))?;
                 let shown: Vec<String> =
@@ -115,13 +146,37 @@ impl Suite {
             return Ok(());
         }
         self.results.record(&self.root)?;
-        super::results::write_table(&self.root)
+        report::write(&self.root)
     }
 
     /// Formats the ratios measured so far.
     pub fn summary(&self) -> String {
-        self.results.summary()
+        report::summary(self.results.measurements())
     }
+}
+
+/// Waits for work that the previous measurement left behind, such as JIT compilation, file deletion
+/// and writeback, so that it does not delay the other side.
+fn settle() -> Result<()> {
+    let deadline = Instant::now() + IDLE_TIMEOUT;
+    while usage::busy_cores(IDLE_PERIOD)? >= IDLE_CORES {
+        if Instant::now() > deadline {
+            eprintln!("warning: the machine is not idle");
+            break;
+        }
+    }
+    rustix::fs::sync();
+    Ok(())
+}
+
+/// Polls until `condition` holds. `what` describes the condition in the timeout error.
+pub fn wait_until(what: &str, condition: impl Fn() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while !condition()? {
+        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
 }
 
 /// Returns the named metric, or NaN if it is missing.

@@ -11,6 +11,8 @@ use tooling::{Clients, cache_directory, target_directory};
 const LOAD: &str = "ottla-load";
 /// The Ottla client program for L1.
 const CLIENT_LOAD: &str = "ottla-client-load";
+/// The minimal server for P7.
+const BASELINE: &str = "ottla-baseline";
 
 /// The JVM options from `kafka-server-start.sh` and `kafka-run-class.sh`.
 const SERVER_OPTIONS: [&str; 8] = [
@@ -44,7 +46,7 @@ impl Tools {
         is_smoke: bool,
         needs_load: bool,
     ) -> Result<Tools> {
-        let loads: &[&str] = if needs_load { &[LOAD, CLIENT_LOAD] } else { &[] };
+        let loads: &[&str] = if needs_load { &[LOAD, CLIENT_LOAD, BASELINE] } else { &[] };
         let mut targets: Vec<_> = loads.iter().map(|name| ("ottla-load", "--bin", *name)).collect();
         if binary.is_none() {
             targets.push(("ottla-cli", "--bin", "ottla"));
@@ -116,6 +118,11 @@ impl Tools {
                 Ok(command)
             }
         }
+    }
+
+    /// Returns the command that runs the minimal server.
+    pub fn baseline(&self) -> Command {
+        Command::new(self.directory.join(BASELINE))
     }
 
     /// Starts `ottla-load`.

@@ -11,7 +11,7 @@ const PARTITIONS: u64 = 16;
 /// without transactions.
 pub fn commits(suite: &mut Suite) -> Result<()> {
     let servers = warm_servers(suite)?;
-    suite.pairs("one producer, a commit every 100 ms", |suite, side| {
+    suite.warmed_pairs("one producer, a commit every 100 ms", |suite, side| {
         let process = servers.get(side);
         let plain = produced(suite, process, &[])?;
         let id = format!("bench-{}", process.cpu_seconds()?);
