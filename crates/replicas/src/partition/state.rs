@@ -209,7 +209,7 @@ impl Partition {
     }
 
     /// Applies changed settings.
-    pub(crate) fn update_settings(&self, settings: Arc<TopicSettings>) {
+    pub(crate) fn update_settings(self: &Arc<Self>, settings: Arc<TopicSettings>) {
         let mut state = self.state.lock();
         if let Some(log) = &mut state.log {
             log.update_config(Arc::clone(&settings.log));
