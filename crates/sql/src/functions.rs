@@ -7,6 +7,7 @@
 //! - [`aggregate`]: the interface for aggregate functions
 //! - `aggregates`, `moments`, `distinct`, `ranked`: the built-in aggregate functions
 //! - `descriptions`: a one-sentence description of each function
+//! - `regex_cache`: compiled regular expressions
 //! - `rows`: where table functions are allowed
 //! - `text`, `numbers`, `times`, `collections`, `documents`, `urls`: the other functions, by
 //!   category
@@ -23,6 +24,7 @@ mod moments;
 mod numbers;
 mod overloads;
 mod ranked;
+mod regex_cache;
 mod rows;
 pub mod signature;
 mod text;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use fancy_regex::Regex;
 use md5::{Digest, Md5};
 
+use super::regex_cache::regex;
 use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;
 
@@ -285,19 +285,13 @@ fn find_nth(arguments: &[Datum], from: i64, nth: i64) -> usize {
     found.map_or(0, |index| index + 1)
 }
 
-/// Compiles a regular expression. Fails for an invalid pattern, as Java does.
-fn regex(pattern: &str) -> Result<Regex, String> {
-    Regex::new(pattern)
-        .map_err(|error| format!("Invalid regular expression pattern: {pattern} ({error})"))
-}
-
 fn register_regexes(functions: &mut FunctionRegistry) {
     fn extract(arguments: &[Datum], group: i64) -> CallResult {
         let captures = regex(string_arg(arguments, 0))?
             .captures(string_arg(arguments, 1))
             .map_err(|error| error.to_string())?;
         let group = usize::try_from(group).ok();
-        let found = captures.and_then(|captures| Some(captures.get(group?)?.as_str().to_owned()));
+        let found = captures.and_then(|captures| Some(captures.get(group?)?.as_str()));
         Ok(found.map_or(Datum::Null, Datum::string))
     }
     fn extract_all(arguments: &[Datum], group: i64) -> CallResult {
@@ -325,12 +319,10 @@ fn register_regexes(functions: &mut FunctionRegistry) {
     });
     functions.add_strict("REGEXP_REPLACE", "STRING, STRING, STRING", "STRING", |a| {
         // In Java, `$1a` is group 1 followed by `a`, but here it would be a group named `1a`.
-        let new = Regex::new(r"\$(\d)").map_err(|error| error.to_string())?;
-        let new = new.replace_all(string_arg(a, 2), "$${${1}}").into_owned();
+        let new = regex(r"\$(\d)")?.replace_all(string_arg(a, 2), "$${${1}}");
         let replaced = regex(string_arg(a, 1))?
             .try_replacen(string_arg(a, 0), 0, &new[..])
-            .map_err(|error| error.to_string())?
-            .into_owned();
+            .map_err(|error| error.to_string())?;
         Ok(Datum::string(replaced))
     });
     functions.add_strict("REGEXP_SPLIT_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |a| {
