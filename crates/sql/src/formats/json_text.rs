@@ -1,22 +1,29 @@
 //! The `JSON` format.
 
+mod writer;
+
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use num_bigint::BigInt;
 use ottla_java::decimal::Decimal;
 use ottla_registry::decoding::Budget;
 use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
+use self::writer::{write_object, write_value};
 use super::codec::Codec;
 use super::infer::{are_union_fields, union_field_index};
 use crate::datum::{Datum, Row};
 use crate::json::Json;
 use crate::time;
 use crate::types::SqlType;
+
+/// Initial buffer capacity for each column of a serialized row.
+const COLUMN_BYTES: usize = 32;
 
 /// The scales of a document's Base64-encoded decimals, keyed by the address of each JSON string.
 pub(super) type Scales = BTreeMap<*const Json, i32>;
@@ -37,13 +44,13 @@ impl JsonCodec {
     /// Converts a row to JSON.
     pub fn to_json(&self, row: &[Datum]) -> Json {
         if self.is_unwrapped {
-            return row.first().map_or(Json::Null, write);
+            return row.first().map_or(Json::Null, value_to_json);
         }
         Json::Object(
             self.columns
                 .iter()
                 .zip(row)
-                .map(|((name, _), value)| (name.clone(), write(value)))
+                .map(|((name, _), value)| (name.clone(), value_to_json(value)))
                 .collect(),
         )
     }
@@ -104,7 +111,18 @@ impl JsonCodec {
 
 impl Codec for JsonCodec {
     fn write(&self, row: &[Datum]) -> Result<Bytes, String> {
-        Ok(format!("{:#}", self.to_json(row)).into())
+        let mut out = BytesMut::with_capacity(COLUMN_BYTES * row.len());
+        self.write_into(row, &mut out)?;
+        Ok(out.freeze())
+    }
+
+    fn write_into(&self, row: &[Datum], out: &mut BytesMut) -> Result<bool, String> {
+        let written = if self.is_unwrapped {
+            write_value(row.first().unwrap_or(&Datum::Null), out)
+        } else {
+            write_object(self.columns.iter().map(|(name, _)| name).zip(row), out)
+        };
+        written.map(|()| true).map_err(|error| error.to_string())
     }
 
     fn read(&self, bytes: &Bytes) -> Result<Row, String> {
@@ -120,11 +138,19 @@ impl Codec for JsonCodec {
 /// Finds a column's JSON member by exact name, or else by the member's name in uppercase.
 fn member<'m>(members: &'m [(String, Json)], name: &str) -> Option<&'m Json> {
     let exact = members.iter().rev().find(|(member, _)| member == name);
-    let upper = || members.iter().rev().find(|(member, _)| member.to_uppercase() == name);
+    let upper = || members.iter().rev().find(|(member, _)| uppercase_equals(member, name));
     exact.or_else(upper).map(|(_, value)| value)
 }
 
-fn write(value: &Datum) -> Json {
+/// Returns true if `text` in uppercase equals `name`. Does not allocate for ASCII text.
+fn uppercase_equals(text: &str, name: &str) -> bool {
+    if !text.is_ascii() {
+        return text.to_uppercase() == name;
+    }
+    text.len() == name.len() && text.bytes().map(|byte| byte.to_ascii_uppercase()).eq(name.bytes())
+}
+
+fn value_to_json(value: &Datum) -> Json {
     match value {
         Datum::Null => Json::Null,
         Datum::Boolean(value) => Json::Boolean(*value),
@@ -133,25 +159,31 @@ fn write(value: &Datum) -> Json {
         Datum::Date(number) | Datum::Time(number) => Json::Number(number.to_string()),
         Datum::Timestamp(number) => Json::Number(number.to_string()),
         Datum::String(_) | Datum::Bytes(_) => Json::String(value.to_string()),
-        Datum::Array(elements) => Json::Array(elements.iter().map(write).collect()),
+        Datum::Array(elements) => Json::Array(elements.iter().map(value_to_json).collect()),
         Datum::Map(entries) => Json::Object(
-            entries.iter().map(|(key, value)| (key.to_string(), write(value))).collect(),
+            entries.iter().map(|(key, value)| (key.to_string(), value_to_json(value))).collect(),
         ),
         Datum::Struct(fields) => Json::Object(
-            fields.iter().map(|(name, value)| (name.to_string(), write(value))).collect(),
+            fields.iter().map(|(name, value)| (name.to_string(), value_to_json(value))).collect(),
         ),
     }
 }
 
 /// Converts a value for a string column. Arrays are formatted as lists, and objects as JSON.
-fn coerce_to_string(value: &Json) -> String {
+fn coerce_to_string(value: &Json) -> Cow<'_, str> {
     match value {
-        Json::String(text) => text.clone(),
+        Json::String(text) => Cow::Borrowed(text),
         Json::Array(elements) => {
-            format!("[{}]", elements.iter().map(coerce_to_string).collect::<Vec<_>>().join(", "))
+            let elements: Vec<_> = elements.iter().map(coerce_to_string).collect();
+            Cow::Owned(format!("[{}]", elements.join(", ")))
         }
-        other => format!("{other:#}"),
+        other => Cow::Owned(format!("{other:#}")),
     }
+}
+
+/// Parses a number and returns its integer part, wrapped to 64 bits as in Java.
+fn parse_integer(text: &str) -> Option<i64> {
+    text.parse().ok().or_else(|| Decimal::parse(text.trim()).map(|number| number.to_bigint()))
 }
 
 /// Returns true if the fields represent a union's branches and the value is a bare branch value. A
@@ -240,12 +272,19 @@ impl Reader<'_> {
         }
     }
 
+    fn integer(&self, value: &Json) -> Option<i64> {
+        match value {
+            Json::Number(text) => parse_integer(text),
+            _ => self.number(value).map(|number| number.to_bigint()),
+        }
+    }
+
     fn scalar(&self, value: &Json, kind: &SqlType) -> Option<Datum> {
         match (kind, value) {
             (SqlType::Boolean, Json::Boolean(value)) => Some(Datum::Boolean(*value)),
             #[expect(clippy::cast_possible_truncation, reason = "numbers are truncated as in Java")]
-            (SqlType::Integer, _) => Some(Datum::Integer(self.number(value)?.to_bigint() as i32)),
-            (SqlType::Bigint, _) => Some(Datum::Bigint(self.number(value)?.to_bigint())),
+            (SqlType::Integer, _) => Some(Datum::Integer(self.integer(value)? as i32)),
+            (SqlType::Bigint, _) => Some(Datum::Bigint(self.integer(value)?)),
             (SqlType::Double, _) if self.scales.contains_key(&std::ptr::from_ref(value)) => {
                 Some(Datum::Double(self.number(value)?.to_double()))
             }
@@ -301,7 +340,7 @@ impl JsonTarget for &SqlType {
 
 fn instant(value: &Json, kind: &SqlType) -> Option<Datum> {
     let (Json::Number(text) | Json::String(text)) = value else { return None };
-    let number = Decimal::parse(text.trim()).map(|number| number.to_bigint());
+    let number = parse_integer(text);
     Some(match kind {
         SqlType::Date => Datum::Date(match number {
             Some(number) => i32::try_from(number).ok()?,
@@ -313,4 +352,31 @@ fn instant(value: &Json, kind: &SqlType) -> Option<Datum> {
         }),
         _ => Datum::Timestamp(number.or_else(|| time::parse_timestamp(text))?),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_bigint(column: &str, document: &str) -> Option<i64> {
+        let codec = JsonCodec::new(vec![(column.to_owned(), SqlType::Bigint)], false);
+        codec.parse_row(document.as_bytes()).expect(document)[0].as_i64()
+    }
+
+    #[test]
+    fn exact_name_wins_and_then_the_last_uppercase_match() {
+        assert_eq!(read_bigint("ID", r#"{"ID":1,"id":2}"#), Some(1));
+        assert_eq!(read_bigint("ID", r#"{"Id":1,"id":2}"#), Some(2));
+        assert_eq!(read_bigint("id", r#"{"ID":1}"#), None);
+        assert_eq!(read_bigint("MASS", r#"{"maß":1}"#), Some(1));
+    }
+
+    #[test]
+    fn integers_are_truncated_and_wrapped() {
+        for (text, expected) in
+            [("-0", 0), ("-1.9", -1), ("1e3", 1000), ("9223372036854775808", i64::MIN)]
+        {
+            assert_eq!(read_bigint("N", &format!(r#"{{"n":{text}}}"#)), Some(expected), "{text}");
+        }
+    }
 }
