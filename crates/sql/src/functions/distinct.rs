@@ -27,10 +27,26 @@ fn hash_value(value: &Datum) -> u64 {
     hash ^ (hash >> 33)
 }
 
-fn update_registers(registers: &mut [u8], hash: u64) {
+/// Returns the index of the register for a hash, and the rank to record in it.
+fn register_and_rank(hash: u64) -> (usize, u8) {
     let register = usize::try_from(hash >> (64 - REGISTER_BITS)).unwrap_or(0);
     let zeros = (hash << REGISTER_BITS | 1 << (REGISTER_BITS - 1)).leading_zeros() + 1;
-    registers[register] = registers[register].max(u8::try_from(zeros).unwrap_or(u8::MAX));
+    (register, u8::try_from(zeros).unwrap_or(u8::MAX))
+}
+
+fn update_registers(registers: &mut [u8], hash: u64) {
+    let (register, rank) = register_and_rank(hash);
+    registers[register] = registers[register].max(rank);
+}
+
+/// Returns true if adding the hash would leave the state unchanged.
+fn is_counted(state: &[u8], hash: u64) -> bool {
+    if state.len() == REGISTERS {
+        let (register, rank) = register_and_rank(hash);
+        return state[register] >= rank;
+    }
+    let (hashes, _) = state.as_chunks::<8>();
+    hashes.binary_search(&hash.to_be_bytes()).is_ok()
 }
 
 /// Returns the HyperLogLog registers for a state in either representation.
@@ -77,6 +93,9 @@ impl Fold for CountDistinct {
         }
         let bytes = state_bytes(&state);
         let hash = hash_value(&arguments[0]);
+        if is_counted(bytes, hash) {
+            return Ok(state);
+        }
         if bytes.len() != REGISTERS {
             return Ok(Datum::Bytes(with_hash(bytes, hash).into()));
         }

@@ -78,6 +78,14 @@ fn sort_key(value: &Datum) -> &Datum {
 }
 
 impl TopK {
+    /// Returns true if a value with this sort key would leave the state unchanged.
+    fn ignores(&self, state: &Datum, key: &Datum) -> bool {
+        let kept = array_arg(std::slice::from_ref(state), 0);
+        let is_outranked =
+            kept.len() == self.count && kept.last().is_some_and(|last| sort_key(last) >= key);
+        is_outranked || (self.is_distinct && kept.contains(key))
+    }
+
     fn extend(&self, state: &Datum, values: impl IntoIterator<Item = Datum>) -> Datum {
         let mut kept = array_arg(std::slice::from_ref(state), 0).to_vec();
         for value in values {
@@ -98,7 +106,7 @@ impl Fold for TopK {
     }
 
     fn add(&self, state: Datum, arguments: &[Datum], _: i64) -> CallResult {
-        if arguments[0].is_null() {
+        if arguments[0].is_null() || self.ignores(&state, &arguments[0]) {
             return Ok(state);
         }
         let value = match &self.fields {
@@ -116,7 +124,7 @@ impl Fold for TopK {
 }
 
 /// Keeps the earliest or latest values in processing order. The state is a list of (sequence
-/// number, value) pairs.
+/// number, value) pairs in ascending order.
 struct ByOffset {
     is_latest: bool,
     ignores_nulls: bool,
@@ -158,11 +166,16 @@ impl Fold for ByOffset {
         if self.ignores_nulls && arguments[0].is_null() {
             return Ok(state);
         }
-        let mut rows = array_arg(&[state], 0).to_vec();
+        let rows = array_arg(std::slice::from_ref(&state), 0);
+        let count = self.count.unwrap_or(1);
+        if !self.is_latest && rows.len() == count {
+            return Ok(state);
+        }
         // The previous value may have been added by a server whose clock is ahead.
         let order = rows.last().and_then(sequence_number).map_or(order, |last| order.max(last + 1));
-        rows.push(Datum::array([Datum::Bigint(order), arguments[0].clone()]));
-        Ok(self.truncate(rows))
+        let row = Datum::array([Datum::Bigint(order), arguments[0].clone()]);
+        let dropped = if self.is_latest { (rows.len() + 1).saturating_sub(count) } else { 0 };
+        Ok(Datum::array(rows[dropped..].iter().cloned().chain([row]).take(count)))
     }
 
     fn merge(&self, left: Datum, right: Datum) -> CallResult {
@@ -179,6 +192,35 @@ impl Fold for ByOffset {
         match self.count {
             Some(_) => Datum::array(values),
             None => values.next().unwrap_or_default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Adds all values with the same sequence number, and formats the result.
+    fn result(fold: &dyn Fold, values: &[i32]) -> String {
+        let mut state = fold.initial();
+        for (position, value) in (0..).zip(values) {
+            state = fold.add(state, &[*value, position].map(Datum::Integer), 0).expect("a state");
+        }
+        fold.result(&state).to_string()
+    }
+
+    #[test]
+    fn top_k_keeps_the_earlier_of_equal_values() {
+        let fields = Some(vec!["v".into(), "at".into()]);
+        let fold = TopK { count: 2, is_distinct: false, fields };
+        assert_eq!(result(&fold, &[5, 1, 3, 3, 2]), "[Struct{v=5,at=0}, Struct{v=3,at=2}]");
+    }
+
+    #[test]
+    fn by_offset_keeps_processing_order_if_the_sequence_does_not_advance() {
+        for (is_latest, expected) in [(false, "[4, 3]"), (true, "[2, 1]")] {
+            let fold = ByOffset { is_latest, ignores_nulls: true, count: Some(2) };
+            assert_eq!(result(&fold, &[4, 3, 2, 1]), expected);
         }
     }
 }
