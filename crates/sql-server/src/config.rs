@@ -92,6 +92,9 @@ const UNAUTHENTICATED_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
 /// Prefix for settings passed to Kafka Streams.
 pub(crate) const STREAMS_PREFIX: &str = "ksql.streams.";
 
+/// Kafka Streams' internal setting for the minimum interval between scans for closed windows.
+pub(crate) const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
+
 /// Removes the `ksql.streams.` prefix from a setting name.
 pub(crate) fn strip_streams_prefix(key: &str) -> &str {
     key.strip_prefix(STREAMS_PREFIX).unwrap_or(key)
@@ -103,6 +106,7 @@ pub(crate) fn is_recognized(key: &str) -> bool {
     let key = strip_streams_prefix(key);
     let client_key = KEY_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
     key.starts_with("ksql.")
+        || key == EMIT_INTERVAL
         || StreamsConfig::is_known_key(key)
         || of_clients::find(client_key).is_some()
 }

@@ -1,6 +1,7 @@
 //! Corner cases in which results must match ksqlDB's.
 
 use ottla_registry::schema::Dependency;
+use ottla_sql_server::SqlConfig;
 
 use super::*;
 
@@ -178,4 +179,12 @@ fn failed_expressions_are_reported_in_every_clause() {
         output(&query, [test_record(&("clicks", b"p", r#"{"user_id":0}"#, 0))]);
         assert_eq!(reported.lock().expect("not poisoned").len(), 1, "{statement}");
     }
+}
+
+#[test]
+fn emit_interval_is_a_known_setting() {
+    let key = "ksql.streams.__emit.interval.ms.kstreams.windowed.aggregation__";
+    let properties = [(key.to_owned(), "0".to_owned())].into();
+    let (_, warnings) = SqlConfig::from_properties(&properties).expect("valid");
+    assert!(warnings.is_empty(), "{warnings:?}");
 }

@@ -22,10 +22,7 @@ use ottla_streams::task::{InputRecord, ProducerRecord, PunctuationType, Task, Ta
 use ottla_streams::topology::{PartitionCounts, SubtopologyTopics, TaskOptions, TaskPlan};
 use ottla_streams::{Error, ErrorKind, Result, StreamsConfig, Topology};
 
-/// The setting for the minimum interval between scans for closed windows. It defaults to 0 here,
-/// because the scan is cheap in memory and a delay would withhold a backlog's results until another
-/// record arrives.
-const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
+use crate::config::EMIT_INTERVAL;
 
 pub(super) struct Tasks {
     topology: Topology,
@@ -146,6 +143,8 @@ impl Tasks {
             .ok()
             .and_then(|index| self.topology.subtopology(index))
             .expect("the plan was made from the same topology");
+        // The default is 0 here, because the scan for closed windows is cheap in memory and a delay
+        // would withhold a backlog's results until another record arrives.
         let emit_interval = self.config.number(EMIT_INTERVAL)?.unwrap_or(0);
         let options = TaskOptions { id, wall_clock: now, emit_interval };
         let mut task = topology.start(&self.config, &options)?;
