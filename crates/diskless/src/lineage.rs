@@ -17,8 +17,6 @@ pub(crate) struct Lineage {
 /// Facts about a local log that its epochs do not show.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RepairContext {
-    /// Log start offset according to the snapshot and its journal.
-    pub(crate) stored_start: i64,
     /// End offset of the snapshot and its journal.
     pub(crate) stored_end: i64,
     /// True if an earlier attempt had started building the log from this manifest.
@@ -72,16 +70,17 @@ impl Lineage {
 
     /// Decides how to repair this local log.
     pub(crate) fn repair(&self, manifest: &Manifest, local: RepairContext) -> Repair {
-        let RepairContext { stored_start, stored_end, is_resumed } = local;
+        let RepairContext { stored_end, is_resumed } = local;
         let leader_epoch = manifest.fencing_token.leader_epoch;
         let Some(last) = self.epochs.last() else {
+            // Without a claim, the local log is authoritative. An interrupted rebuild also leaves
+            // an empty log, but never one that starts after the snapshot does.
+            let has_deleted_all = manifest.claim.is_none()
+                && self.end == stored_end
+                && self.end > manifest.log_start.max(manifest.start);
             return match self.end {
                 end if end > stored_end => Repair::KeepAll,
-                // All stored records have since been deleted. An interrupted rebuild also leaves
-                // an empty log, but never one that starts after the snapshot does.
-                end if end == stored_end && end > stored_start.max(manifest.start) => {
-                    Repair::KeepAll
-                }
+                _ if has_deleted_all => Repair::KeepAll,
                 end if end == manifest.start && manifest.remote.is_none() => Repair::KeepUpTo(end),
                 _ => Repair::Rebuild,
             };

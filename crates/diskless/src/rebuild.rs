@@ -153,11 +153,7 @@ impl LogStore {
         let stored = tail.describe_log(manifest);
         let now_ms = self.now_ms();
         let is_resumed = *building_from == Some(manifest.number);
-        let local = RepairContext {
-            stored_start: stored.log_start,
-            stored_end: stored.log_end,
-            is_resumed,
-        };
+        let local = RepairContext { stored_end: stored.log_end, is_resumed };
         if !with_locked_log(log, |log| truncate_divergent(log, manifest, local, now_ms))? {
             return Ok(());
         }
