@@ -66,8 +66,9 @@ impl FoundSegments {
         Self::list_where(store, partition, known, &[needed], |_| true).await
     }
 
-    /// Lists the segments whose IDs `is_match` accepts. A segment with only a manifest is damaged
-    /// if it has `needed` offsets that no complete segment has, and is otherwise unfinished.
+    /// Lists the segments whose IDs `is_match` accepts. Late uploads can recreate some objects of a
+    /// deleted copy, so a segment that lacks objects is damaged only if it has `needed` offsets
+    /// that no complete segment has. Otherwise it is unfinished, or ignored if its records exist.
     pub(crate) async fn list_where(
         store: &dyn ObjectStore,
         partition: &PartitionId,
@@ -87,7 +88,7 @@ impl FoundSegments {
         by_segment.retain(|(_, id), _| is_match(*id));
         let known: BTreeMap<Uuid, &RemoteSegment> = known.iter().map(|one| (one.id, one)).collect();
         let mut found = Self::default();
-        let mut lone_manifests = Vec::new();
+        let mut incomplete = Vec::new();
         for ((start_offset, id), objects) in by_segment {
             let written_ms = objects.iter().map(|object| object.modified_ms).max().unwrap_or(0);
             let segment = placeholder_segment(start_offset, id);
@@ -103,12 +104,10 @@ impl FoundSegments {
             };
             match (described, [&keys.records, &keys.indexes].into_iter().find(lacks)) {
                 (Ok(segment), None) => found.complete.push(FoundSegment { segment, written_ms }),
-                (Ok(described), Some(key)) if objects.len() == 1 => {
-                    lone_manifests.push((
-                        FoundSegment { segment, written_ms },
-                        described,
-                        key.clone(),
-                    ));
+                (Ok(described), Some(key)) => {
+                    let leftover =
+                        lacks(&&keys.records).then_some(FoundSegment { segment, written_ms });
+                    incomplete.push((leftover, described, key.clone()));
                 }
                 (_, Some(key)) => found.damaged.push(unreadable(store, key, "it is missing")),
                 (Err(detail), None) => {
@@ -116,11 +115,11 @@ impl FoundSegments {
                 }
             }
         }
-        for (leftover, segment, missing_key) in lone_manifests {
+        for (leftover, segment, missing_key) in incomplete {
             if found.depends_on(&segment, needed) {
                 found.damaged.push(unreadable(store, &missing_key, "it is missing"));
             } else {
-                found.unfinished.push(leftover);
+                found.unfinished.extend(leftover);
             }
         }
         Ok(found)
@@ -225,5 +224,9 @@ mod tests {
             store.put(&key, Bytes::new()).await.unwrap();
         }
         assert_eq!(damaged_and_unfinished(5).await, (0, 1));
+
+        let [records, ..] = partition.object_keys(&copies[0]);
+        store.put(&records, Bytes::new()).await.unwrap();
+        assert_eq!(damaged_and_unfinished(5).await, (0, 0));
     }
 }
