@@ -36,6 +36,10 @@ use super::write_buffer::WriteBuffer;
 /// Responses are written once they reach this size, even while more requests wait to be handled.
 const WRITE_BUFFER_BYTES: usize = 256 * 1024;
 
+/// How long a connection may run request handlers before it yields. Tokio's own budget counts
+/// socket operations, which would let a busy producer hold a thread for a hundred requests.
+const TIME_SLICE: Duration = Duration::from_micros(500);
+
 /// The only API whose requests keep their memory reservation while waiting, because they hold
 /// records.
 const PRODUCE: [u8; 2] = ApiKey::Produce.number().to_be_bytes();
@@ -163,6 +167,8 @@ struct ConnectionHandler<'a, I, O> {
     limits: ConnectionLimits,
     /// The client's SASL session, if the listener requires one.
     sasl: Option<Box<SaslAuthenticator>>,
+    /// The part of [`TIME_SLICE`] that has been used.
+    busy_time: Duration,
 }
 
 impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
@@ -178,7 +184,16 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         let write_buffer =
             WriteBuffer::new(limits.idle_timeout, ResponseTimes::new(Arc::clone(broker)));
         let pipeline = Pipeline::new(broker, writer, write_buffer);
-        Self { reader, broker, connection, read_buffer, pipeline, limits, sasl }
+        Self {
+            reader,
+            broker,
+            connection,
+            read_buffer,
+            pipeline,
+            limits,
+            sasl,
+            busy_time: Duration::ZERO,
+        }
     }
 
     /// Serves the connection until it ends.
@@ -207,7 +222,11 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         while let Some(length) = self.read_buffer.frame_length() {
             self.wait_until_unmuted().await?;
             self.handle_request(length, arrived_at).await?;
-            if self.pipeline.len() >= WRITE_BUFFER_BYTES {
+            if self.busy_time >= TIME_SLICE {
+                self.busy_time = Duration::ZERO;
+                self.pipeline.write().await?;
+                tokio::task::yield_now().await;
+            } else if self.pipeline.len() >= WRITE_BUFFER_BYTES {
                 self.pipeline.write().await?;
             }
         }
@@ -355,7 +374,9 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         request: &mut InFlight,
         mut handling: Pin<&mut Handling>,
     ) -> Result<Completion, Disconnect> {
+        let started_at = self.broker.monotonic_time();
         if let Poll::Ready(completion) = poll_once(handling.as_mut()).await {
+            self.busy_time += self.broker.monotonic_time().duration_since(started_at);
             return Ok(completion);
         }
         let api = request.api.to_be_bytes();
