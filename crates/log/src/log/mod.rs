@@ -16,6 +16,7 @@
 //! - `full_disk`: recovery from a full disk
 //! - `durability`: flushes, the write-ahead log (WAL), and failed syncs
 //! - `history`: producer state and epochs for a log rebuilt from another log's batches
+//! - `restore_marker`: marks a log that waits for recovery from object storage
 //! - `tiering`: records in remote storage
 //! - `memory_slice`: slices of records read from remote storage
 //! - `consistency`: assertions and the consistency check
@@ -34,6 +35,7 @@ mod open;
 mod read;
 mod recent;
 mod replay;
+mod restore_marker;
 mod retention;
 mod roll;
 mod slice_batches;

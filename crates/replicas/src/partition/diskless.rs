@@ -135,6 +135,32 @@ impl PartitionState {
         }
     }
 
+    /// Checks once whether an earlier process left this log waiting for recovery.
+    pub(super) fn load_restore_marker(&mut self) -> Result<(), ottla_log::Error> {
+        if let (Some(log), None) = (&self.log, self.stored.has_restore_marker) {
+            let is_marked = log.has_restore_marker()?;
+            self.stored.has_restore_marker = Some(is_marked);
+            self.stored.is_new |= is_marked;
+        }
+        Ok(())
+    }
+
+    /// Keeps a restore marker for as long as the log may need recovery from object storage. A
+    /// diskless partition needs none, because it recovers after every restart.
+    pub(super) fn update_restore_marker(&mut self) {
+        let Self { log: Some(log), stored, .. } = self else { return };
+        let is_needed = !stored.settings.is_diskless && (stored.is_new || stored.needs_recovery);
+        let updated = match (stored.has_restore_marker, is_needed) {
+            (Some(false), true) => log.create_restore_marker(),
+            (Some(true), false) => log.remove_restore_marker(),
+            _ => return,
+        };
+        match updated {
+            Ok(()) => stored.has_restore_marker = Some(is_needed),
+            Err(error) => tracing::warn!(%error, "cannot update a log's restore marker"),
+        }
+    }
+
     /// Commits the records that are in object storage if the ISR is too small for the high
     /// watermark to advance normally.
     fn commit_uploaded(&mut self) -> Result<(), ottla_log::Error> {
@@ -214,6 +240,7 @@ impl LeaderLogHandle {
             return Err(Error::Cancelled);
         }
         state.stored.needs_recovery = false;
+        state.update_restore_marker();
         partition.publish_role(&state);
         partition.report_recovery(&mut state);
         partition.wake_follower_fetches(&state);

@@ -258,6 +258,9 @@ impl Partition {
     pub(crate) fn assign(self: &Arc<Self>, assignment: Assignment) -> Result<(), ottla_log::Error> {
         let (advanced, waits_for_flush) = {
             let mut state = self.state.lock();
+            if self.cluster.has_store() {
+                state.load_restore_marker()?;
+            }
             let known = &state.leadership.assignment;
             if known.leader_epoch.is_valid() && assignment.partition_epoch < known.partition_epoch {
                 return Ok(());
@@ -298,6 +301,7 @@ impl Partition {
                 }
             }
             state.enable_prefix_guarantee_if_needed();
+            state.update_restore_marker();
             self.publish_role(&state);
             self.report_recovery(&mut state);
             let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);

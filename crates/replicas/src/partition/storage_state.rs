@@ -51,8 +51,11 @@ pub(super) struct Election {
 #[derive(Debug, Default)]
 pub(super) struct ObjectStorageState {
     pub settings: SnapshotSettings,
-    /// True for a log that this process has created, until the partition has a leader.
+    /// True for a log that this process has created or found with a restore marker, until the
+    /// partition has a leader.
     pub is_new: bool,
+    /// Whether the log has a restore marker. Stays `None` on a broker without object storage.
+    pub has_restore_marker: Option<bool>,
     /// True while object storage may contain acknowledged records that are missing from the log.
     pub needs_recovery: bool,
     /// True after a failover may have replaced committed records, until the cleaner has seen the

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_diskless::LockedLog;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Isolation;
-use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_metadata::config::tiering::{DISKLESS_ENABLE, SNAPSHOT_ENABLE};
 use ottla_object_store::Faults;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
@@ -205,4 +205,19 @@ async fn acknowledged_records_survive_leaders_on_a_store_that_fails() {
         assert!(next.high_watermark() >= acknowledged.max(host.high_watermark()), "round {round}");
         former.push(std::mem::replace(&mut host, next));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_log_resumes_its_recovery_after_a_restart() {
+    let host = Host::new(&[(SNAPSHOT_ENABLE, "true")]);
+    host.produce(3).await;
+    sleep(OUTAGE).await;
+    assert_eq!(host.stored_end().await, Some(3));
+    host.fixture.partitions().stop_remote_storage().await;
+
+    host.bucket.store.start_outage(OUTAGE);
+    let next = host.successor(MemoryDisk::new(2), &[]).restart().await;
+    next.served().await;
+    assert_eq!(next.high_watermark(), 3);
+    assert!(!next.restart().await.partition.is_serving_blocked());
 }
