@@ -36,6 +36,9 @@ impl LogDirectory {
 
     /// Writes `replication-offset-checkpoint`.
     pub fn checkpoint_high_watermarks(&self, offsets: &OffsetsByPartition) -> Result<()> {
+        // Without its inventory entry, an offset would count as evidence that a later topic with
+        // the same name has lost records.
+        self.inventory.sync();
         self.checkpoint(HIGH_WATERMARKS, offsets)
     }
 

@@ -6,9 +6,10 @@
 //! unreadable, which topic does the log belong to?
 //!
 //! A log is added when its first record is appended, before that record is acknowledged. The entry
-//! is not synced: it survives a process crash, and a power failure can lose it only along with
-//! other recent writes. An existing log is added again when it is opened. Nothing is inferred from
-//! a missing inventory, so the file is removed if it cannot be kept complete.
+//! is not synced until the next high watermark checkpoint: it survives a process crash, and a power
+//! failure can lose it only along with other recent writes. An existing log is added again when it
+//! is opened. Nothing is inferred from a missing inventory, so the file is removed if it cannot be
+//! kept complete.
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
@@ -41,6 +42,8 @@ struct State {
     topic_ids: BTreeMap<TopicPartition, Uuid>,
     /// Number of entries in the file; `None` while changes are kept in memory only.
     lines: Option<usize>,
+    /// True if the file may have entries that are not on disk yet.
+    is_unsynced: bool,
 }
 
 impl Inventory {
@@ -59,6 +62,7 @@ impl Inventory {
             topic_ids: entries.lines().filter_map(parse).collect(),
             // A line appended after a torn line would be unreadable.
             lines: text.ends_with('\n').then(|| entries.lines().count()),
+            is_unsynced: true,
         });
         Self { disk, path, was_found: entries.is_some(), state: Mutex::new(state) }
     }
@@ -90,6 +94,7 @@ impl Inventory {
             return;
         }
         let Some(lines) = state.lines else { return };
+        state.is_unsynced = true;
         match self.append(&line(partition, topic_id)) {
             Ok(()) => state.lines = Some(lines + 1),
             Err(error) => self.abandon(&mut state, &error),
@@ -103,6 +108,19 @@ impl Inventory {
         let lines_max = 2 * state.topic_ids.len() + OBSOLETE_LINES_MAX;
         if state.lines.is_some_and(|lines| lines > lines_max) {
             self.rewrite(&mut state);
+        }
+    }
+
+    /// Makes the entries durable, without blocking the logs that add further entries.
+    pub(super) fn sync(&self) {
+        let mut state = self.state.lock();
+        if !std::mem::take(&mut state.is_unsynced) || state.lines.is_none() {
+            return;
+        }
+        drop(state);
+        let synced = self.disk.open(&self.path, OpenMode::Write).and_then(|file| file.sync_data());
+        if let Err(error) = synced {
+            self.abandon(&mut self.state.lock(), &error);
         }
     }
 
@@ -175,6 +193,19 @@ mod tests {
             [0, 1, 2].map(|index| next.topic_id(&partition(index))),
             [Some(OLD), Some(NEW), None]
         );
+    }
+
+    #[test]
+    fn synced_entry_survives_a_power_failure() {
+        for seed in 0..20 {
+            let disk = MemoryDisk::new(seed);
+            let inventory = read(&disk);
+            inventory.begin();
+            inventory.add(&partition(0), OLD);
+            inventory.sync();
+            disk.crash();
+            assert_eq!(read(&disk).topic_id(&partition(0)), Some(OLD), "seed {seed}");
+        }
     }
 
     #[test]
