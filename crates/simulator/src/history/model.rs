@@ -157,8 +157,13 @@ impl Model {
         } else {
             0
         };
+        expired.max(self.deletion_requested_before(partition))
+    }
+
+    /// Returns the highest offset of any DeleteRecords request, whether or not it succeeded.
+    pub fn deletion_requested_before(&self, partition: &TopicPartition) -> i64 {
         let deletions = self.deletions.values().filter(|deletion| deletion.partition == *partition);
-        deletions.map(|deletion| deletion.offset).fold(expired, i64::max)
+        deletions.map(|deletion| deletion.offset).fold(0, i64::max)
     }
 
     /// Returns a predicate for the records that compaction may remove, because the latest scan

@@ -317,3 +317,11 @@ fn consumer_may_skip_only_expired_records() {
     fixture.model.expiry_limits.insert(partition(), 1);
     fixture.violates("no lost write");
 }
+
+#[test]
+fn unconfirmed_deletion_may_remove_only_records_in_its_range() {
+    let mut history = Fixture::new();
+    history.produce(0, 1).produce(1, 2).produce(2, 3).request_deletion(2);
+    history.scan(0, &[(0, 1), (2, 3)]).passes();
+    history.scan(0, &[(0, 1), (1, 2)]).violates("no unseen write");
+}

@@ -150,7 +150,9 @@ pub(super) fn complete_scan(
     let is_compacted = model.topic(partition).is_compacted;
     let found: BTreeSet<_> = log.scanned().map(|read| read.offset).collect();
     let is_superseded = model.superseded_in_scan(partition);
-    for (offset, value) in log.records_from(scan.offsets.start) {
+    // A failed DeleteRecords request may have removed any part of its range.
+    let start = scan.offsets.start.max(model.deletion_requested_before(partition));
+    for (offset, value) in log.records_from(start) {
         if found.contains(&offset) || is_superseded(offset, value) || !model.is_committed(value) {
             continue;
         }
