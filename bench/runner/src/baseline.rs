@@ -53,7 +53,7 @@ pub fn overhead(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
-/// Only Kafka needs warming up. The other servers start anew for each measurement.
+/// Only Kafka needs warming up. The other servers restart for each measurement.
 fn compare(suite: &mut Suite, sides: [Server; 2], load: &LoadSettings) -> Result<()> {
     let case = format!("{} KB, {} vs. {}", load.batch_records, sides[0], sides[1]);
     let needs_kafka = suite.includes(&case) && sides.contains(&Server::Kafka);
