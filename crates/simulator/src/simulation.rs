@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_metadata::{LeaderRecovery, PartitionImage, directory};
+use ottla_metadata::directory;
 use ottla_wire::TopicIdPartition;
 use ottla_world::Random as _;
 use ottla_world::memory::SeededRandom;
@@ -25,9 +25,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The time until an idle cluster has a current snapshot of every partition in the bucket.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(15);
-
-/// The time that an operator waits for an automatic failover.
-const FAILOVER_WAIT: Duration = Duration::from_secs(25);
 
 /// The number of ticks so far. The watchdog thread reads it.
 pub(crate) static TICKS: AtomicU64 = AtomicU64::new(0);
@@ -129,7 +126,6 @@ impl Simulation {
         self.clients.remove_throttle();
         if self.scenario.permits_loss || self.faults.has_erased_disk {
             self.elect_unclean_leaders();
-            self.resolve_blocked_failovers()?;
         }
         self.wait_for("operations complete", Self::clients_idle)?;
         self.wait_for("replicas recover", Self::replicated)?;
@@ -167,32 +163,6 @@ impl Simulation {
                 }
             }
         }
-    }
-
-    /// A diskless partition does not fail over if several leaders in a row failed before they wrote
-    /// a snapshot. An operator has to act if the last of them lost its disk (`docs/diskless.md`).
-    fn resolve_blocked_failovers(&mut self) -> Result<(), Violation> {
-        if !self.elections_for_blocked_failovers().is_empty() {
-            self.run_until(trace::now() + FAILOVER_WAIT)?;
-            for election in self.elections_for_blocked_failovers() {
-                self.clients.execute(election);
-            }
-        }
-        Ok(())
-    }
-
-    fn elections_for_blocked_failovers(&self) -> Vec<AdminOperation> {
-        let Some(image) = self.cluster.image() else { return Vec::new() };
-        let mut elections = Vec::new();
-        for topic in image.diskless_topics() {
-            for (&partition, state) in &topic.partitions {
-                if has_lost_recovering_leader(state) {
-                    let topic = topic.name.to_string();
-                    elections.push(AdminOperation::ElectUncleanLeader { topic, partition });
-                }
-            }
-        }
-        elections
     }
 
     fn restore(&mut self) -> Result<(), Violation> {
@@ -277,12 +247,4 @@ impl Simulation {
     fn clients_idle(&self) -> Result<(), String> {
         if self.clients.is_idle() { Ok(()) } else { Err("a client is still waiting".to_owned()) }
     }
-}
-
-/// Returns true if the partition's last leader lost its disk before it had finished recovering.
-fn has_lost_recovering_leader(partition: &PartitionImage) -> bool {
-    let last_leader = partition.last_known_elr.first();
-    !partition.has_leader()
-        && partition.leader_recovery == LeaderRecovery::Recovering
-        && last_leader.and_then(|id| partition.directory_of(*id)) == Some(directory::LOST)
 }

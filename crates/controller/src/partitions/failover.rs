@@ -32,10 +32,13 @@ pub const FAILOVER_VERSION: i16 = -1;
 /// Returns true if object storage has every acknowledged record of a leaderless diskless partition,
 /// given that this was true in `claimed_epoch`.
 ///
-/// Records are acknowledged without reaching object storage only while diskless mode is disabled.
-/// Disabling and re-enabling it bumps the leader epoch twice. Losing a leader (through fencing,
-/// shutdown or a failed directory) bumps it once, as does each election. The number of bumps since
-/// the claim must rule out that diskless mode was toggled:
+/// While diskless mode stays enabled, a later leader acknowledges nothing until it has replaced the
+/// claim. A claim from [`PartitionImage::diskless_since`] or later is therefore valid, however many
+/// leaders have failed since.
+///
+/// A metadata snapshot from an earlier release lacks that epoch, so a claim is also valid if the
+/// number of epoch bumps rules out that diskless mode was toggled. Disabling and re-enabling it bumps
+/// the leader epoch twice. Losing a leader bumps it once, as does each election.
 /// - One bump is safe, because it must be the loss of the leader.
 /// - Two or three bumps are safe if the partition is RECOVERING. Diskless mode cannot be disabled
 ///   in that state, so toggling it would also have required an election and a leader loss, for a
@@ -47,8 +50,13 @@ pub const FAILOVER_VERSION: i16 = -1;
 pub fn is_complete_in_storage(partition: &PartitionImage, claimed_epoch: LeaderEpoch) -> bool {
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
     let epochs_since_claim = partition.leader_epoch.0.wrapping_sub(claimed_epoch.0);
+    let has_stayed_diskless = partition
+        .diskless_since
+        .is_some_and(|since| (since..partition.leader_epoch).contains(&claimed_epoch));
     !partition.has_leader()
-        && (epochs_since_claim == 1 || (matches!(epochs_since_claim, 2 | 3) && is_recovering))
+        && (has_stayed_diskless
+            || epochs_since_claim == 1
+            || (matches!(epochs_since_claim, 2 | 3) && is_recovering))
 }
 
 /// Returns true if diskless partitions may fail over to this broker.

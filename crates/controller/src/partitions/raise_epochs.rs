@@ -58,6 +58,8 @@ impl Controller {
         Ok(PartitionImage {
             leader_epoch: LeaderEpoch(requested.leader_epoch),
             partition_epoch: PartitionEpoch(partition.partition_epoch.0.wrapping_add(1)),
+            // Diskless mode may have been disabled in the skipped epochs.
+            diskless_since: None,
             ..PartitionImage::clone(partition)
         })
     }

@@ -254,6 +254,7 @@ impl Controller {
             elr: Vec::new(),
             last_known_elr: Vec::new(),
             leader_recovery: LeaderRecovery::Recovered,
+            diskless_since: None,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
         })

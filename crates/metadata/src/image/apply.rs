@@ -16,6 +16,7 @@ use ottla_wire::messages::{
 use super::broker::sorted;
 use super::partition::PartitionImage;
 use super::{BrokerImage, MetadataImage, ResourceType, TopicImage};
+use crate::config::tiering::is_diskless;
 
 /// A record that is inconsistent with the image. The log is corrupt or was written by a newer
 /// version.
@@ -222,8 +223,9 @@ impl MetadataImage {
             });
         }
         let topic = self.topics.get_mut(id).expect("looked up just above");
+        let is_diskless = self.configs.topic(&topic.name).is_some_and(|own| is_diskless(own));
         let image = topic.partitions.get_mut(&partition).expect("looked up just above");
-        Arc::make_mut(image).merge(change);
+        Arc::make_mut(image).apply(change, is_diskless);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_wire::Uuid;
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::{PartitionChangeRecord, PartitionRecord};
 
 /// The leader ID of a partition that has no leader.
@@ -9,6 +10,10 @@ pub const NO_LEADER: NodeId = NodeId::NONE;
 
 /// The value of `leader` in a [`PartitionChangeRecord`] that does not change the leader.
 const NO_LEADER_CHANGE: i32 = -2;
+
+/// The tag of the [`PartitionRecord`] field that stores [`PartitionImage::diskless_since`] as a
+/// 32-bit integer. Apache Kafka and earlier releases skip it (KIP-482).
+const DISKLESS_SINCE_TAG: u32 = 0x4f74;
 
 /// Reserved directory IDs (KIP-858).
 pub mod directory {
@@ -76,6 +81,9 @@ pub struct PartitionImage {
     pub leader_recovery: LeaderRecovery,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
+    /// A leader epoch after which diskless mode was never disabled and no new leader finished
+    /// recovering, if known. It is derived from the log and preserved in snapshots.
+    pub diskless_since: Option<LeaderEpoch>,
 }
 
 impl PartitionImage {
@@ -95,6 +103,7 @@ impl PartitionImage {
                 .unwrap_or_default(),
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: PartitionEpoch(record.partition_epoch),
+            diskless_since: read_diskless_since(&record.unknown_tagged_fields),
         }
     }
 
@@ -116,7 +125,11 @@ impl PartitionImage {
             directories: self.directories.clone(),
             eligible_leader_replicas: list(&self.elr),
             last_known_elr: list(&self.last_known_elr),
-            ..PartitionRecord::default()
+            unknown_tagged_fields: self
+                .diskless_since
+                .map(diskless_since_field)
+                .into_iter()
+                .collect(),
         }
     }
 
@@ -145,6 +158,21 @@ impl PartitionImage {
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0.wrapping_add(1));
     }
 
+    /// Like [`PartitionImage::merge`], but also maintains `diskless_since`. Disabling diskless mode
+    /// always clears it, because the controller changes every partition right after the setting.
+    pub(super) fn apply(&mut self, change: &PartitionChangeRecord, is_diskless: bool) {
+        let since = self.diskless_since.unwrap_or(self.leader_epoch);
+        let previous = self.recovered_leader();
+        self.merge(change);
+        let has_new_leader = self.recovered_leader().is_some_and(|id| Some(id) != previous);
+        self.diskless_since = (is_diskless && !has_new_leader).then_some(since);
+    }
+
+    fn recovered_leader(&self) -> Option<NodeId> {
+        (self.has_leader() && self.leader_recovery == LeaderRecovery::Recovered)
+            .then_some(self.leader)
+    }
+
     /// Returns the directory that holds a broker's replica.
     #[must_use]
     pub fn directory_of(&self, broker: NodeId) -> Option<Uuid> {
@@ -169,6 +197,15 @@ impl PartitionImage {
     pub fn is_reassigning(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
+}
+
+fn diskless_since_field(epoch: LeaderEpoch) -> RawTaggedField {
+    RawTaggedField { tag: DISKLESS_SINCE_TAG, data: epoch.0.to_be_bytes().to_vec().into() }
+}
+
+fn read_diskless_since(fields: &[RawTaggedField]) -> Option<LeaderEpoch> {
+    let field = fields.iter().find(|field| field.tag == DISKLESS_SINCE_TAG)?;
+    Some(LeaderEpoch(i32::from_be_bytes(*field.data.first_chunk()?)))
 }
 
 fn replace(list: &mut Vec<NodeId>, with: Option<&Vec<i32>>) {

@@ -1,5 +1,5 @@
-use ottla_metadata::NO_LEADER;
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_metadata::{MetadataImage, NO_LEADER};
 use ottla_state_machine::Machine;
 use ottla_wire::Uuid;
 use ottla_wire::messages::{
@@ -132,6 +132,38 @@ fn new_leader_that_never_served_passes_the_claim_on() {
     expire_session(&mut fixture, 2, &[3]);
     assert!(is_complete_in_storage(&fixture.partition("t", 0), LeaderEpoch(0)));
     assert_eq!(fail_over(&mut fixture).replicas, [NodeId(3)]);
+}
+
+#[test]
+fn claim_outlives_any_number_of_recovering_leaders_and_a_controller_change() {
+    let mut fixture = fixture_with(&[1, 2, 3, 4, 5], &[&[1, 2]], true);
+    expire_session(&mut fixture, 1, &[2, 3, 4, 5]);
+    for (leader, others) in [(2, &[3, 4, 5][..]), (3, &[4, 5]), (4, &[5])] {
+        expire_session(&mut fixture, leader, others);
+        let mut reloaded = MetadataImage::empty();
+        for record in fixture.controller.image.records() {
+            reloaded.apply(&record).unwrap();
+        }
+        let partition = reloaded.topics.by_name("t").unwrap().partition(0).unwrap();
+        assert!(is_complete_in_storage(partition, LeaderEpoch(0)), "{partition:?}");
+        assert!(!is_complete_in_storage(partition, partition.leader_epoch.next()));
+        fail_over(&mut fixture);
+    }
+}
+
+#[test]
+fn leader_that_has_recovered_needs_its_own_claim() {
+    let mut fixture = fixture_with(&[1, 2], &[&[1]], true);
+    crash(&mut fixture, 1, 2);
+    let served_epoch = fixture.partition("t", 0).leader_epoch;
+    let recovered = isr_request(&fixture, &[1]);
+    alter(&mut fixture, 1, recovered);
+    crash(&mut fixture, 1, 3);
+    crash(&mut fixture, 1, 4);
+    expire_session(&mut fixture, 1, &[]);
+    let partition = fixture.partition("t", 0);
+    assert!(!is_complete_in_storage(&partition, LeaderEpoch(0)));
+    assert!(is_complete_in_storage(&partition, served_epoch));
 }
 
 #[test]

@@ -7,9 +7,9 @@
 //! acknowledged records may exist only on that leader's disk, so the partition stays offline.
 //!
 //! Reading the claim races with metadata changes. The request therefore carries the leader epoch
-//! that was checked, and the controller rejects it if the epoch has changed. A broker chosen by an
-//! earlier failover that never finished recovering has acknowledged nothing, so it does not block
-//! another failover.
+//! that was checked, and the controller rejects it if the epoch has changed. A leader that never
+//! finished recovering has acknowledged nothing, so it does not block another failover. The decision
+//! depends only on the metadata and the bucket, so it survives a controller change.
 //!
 //! The task wakes only for metadata changes in a cluster with diskless topics, and uses a timer
 //! only while a diskless partition has no leader.
@@ -23,7 +23,7 @@ use std::time::Duration;
 use ottla_controller::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
 use ottla_diskless::{LogStore, PartitionId};
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
+use ottla_metadata::{MetadataImage, PartitionImage};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
@@ -59,9 +59,6 @@ pub(super) struct Failovers {
     store: Arc<LogStore>,
     quorum: Arc<QuorumHandle>,
     waiting: BTreeMap<TopicIdPartition, LeaderlessPartition>,
-    /// Leader epochs created by this task's failovers, kept while the new leaders recover. Such an
-    /// epoch is treated as claimed.
-    granted_epochs: BTreeMap<TopicIdPartition, LeaderEpoch>,
     /// Set when warning that no broker is available, and cleared when a broker returns.
     lacks_brokers: bool,
     job: Job,
@@ -94,14 +91,11 @@ impl Failovers {
         quorum: Arc<QuorumHandle>,
         jobs: &JobMonitor,
     ) -> Self {
-        let waiting = BTreeMap::new();
-        let granted_epochs = BTreeMap::new();
         Self {
             node_id,
             store,
             quorum,
-            waiting,
-            granted_epochs,
+            waiting: BTreeMap::new(),
             lacks_brokers: false,
             job: jobs.job(&FAILOVER),
         }
@@ -155,12 +149,6 @@ impl Failovers {
 
     /// Updates the set of leaderless partitions from the image.
     fn update(&mut self, image: &MetadataImage, earliest: Instant) {
-        self.granted_epochs.retain(|key, epoch| {
-            image.partition(key.topic_id, key.partition).is_some_and(|partition| {
-                partition.leader_epoch < *epoch
-                    || partition.leader_recovery == LeaderRecovery::Recovering
-            })
-        });
         let mut before = std::mem::take(&mut self.waiting);
         let due = earliest.max(Instant::now());
         for topic in image.diskless_topics() {
@@ -222,13 +210,9 @@ impl Failovers {
         while let Some(read) = reads.join_next().await {
             let Ok((key, claimed)) = read else { continue };
             let Some(waiting) = self.waiting.get_mut(&key) else { continue };
-            let is_valid = |epoch| is_complete_in_storage(&waiting.partition, epoch);
             match claimed {
                 Err(error) => waiting.postpone(Blocker::Store, &error.to_string()),
-                Ok(Some(epoch))
-                    if is_valid(epoch)
-                        || self.granted_epochs.get(&key).copied().is_some_and(is_valid) =>
-                {
+                Ok(Some(epoch)) if is_complete_in_storage(&waiting.partition, epoch) => {
                     complete.push((key, waiting.partition.leader_epoch));
                 }
                 Ok(_) => waiting.postpone(Blocker::NoClaim, ""),
@@ -260,7 +244,6 @@ impl Failovers {
                 let partition = &waiting.id;
                 let broker = response.leader_id;
                 tracing::info!(%partition, broker, "diskless partition without a leader is taken over");
-                self.granted_epochs.insert(*key, LeaderEpoch(response.leader_epoch));
             } else if response.error_code == ErrorCode::EligibleLeadersNotAvailable.code() {
                 waiting.postpone(Blocker::NoBroker, "");
             }
