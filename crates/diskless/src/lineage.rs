@@ -17,8 +17,12 @@ pub(crate) struct Lineage {
 /// Facts about a local log that its epochs do not show.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RepairContext {
+    /// Log start offset of the snapshot and its journal.
+    pub(crate) stored_start: i64,
     /// End offset of the snapshot and its journal.
     pub(crate) stored_end: i64,
+    /// The log start offset of a leader that served after the snapshot's writer, if known.
+    pub(crate) newer_start: Option<i64>,
     /// True if an earlier attempt had started building the log from this manifest.
     pub(crate) is_resumed: bool,
 }
@@ -70,20 +74,9 @@ impl Lineage {
 
     /// Decides how to repair this local log.
     pub(crate) fn repair(&self, manifest: &Manifest, local: RepairContext) -> Repair {
-        let RepairContext { stored_end, is_resumed } = local;
         let leader_epoch = manifest.fencing_token.leader_epoch;
         let Some(last) = self.epochs.last() else {
-            // Without a claim, the local log is authoritative. An interrupted rebuild also leaves
-            // an empty log, but never one that starts after the snapshot does.
-            let has_deleted_all = manifest.claim.is_none()
-                && self.end == stored_end
-                && self.end > manifest.log_start.max(manifest.start);
-            return match self.end {
-                end if end > stored_end => Repair::KeepAll,
-                _ if has_deleted_all => Repair::KeepAll,
-                end if end == manifest.start && manifest.remote.is_none() => Repair::KeepUpTo(end),
-                _ => Repair::Rebuild,
-            };
+            return self.repair_empty(manifest, local);
         };
         // The claim is stale: a later leader acknowledged records without using object storage.
         if last.leader_epoch > leader_epoch {
@@ -101,10 +94,32 @@ impl Lineage {
         // Compaction may have removed the tombstone or marker for a record that the local log still
         // has.
         let lacks_removals = manifest.start < shared && shared < manifest.compacted_to();
-        if shared < manifest.start || (lacks_removals && !is_resumed) {
+        if shared < manifest.start || (lacks_removals && !local.is_resumed) {
             return Repair::Rebuild;
         }
         Repair::KeepUpTo(shared)
+    }
+
+    /// Decides how to repair a local log that has no records, and therefore no epochs to compare.
+    fn repair_empty(&self, manifest: &Manifest, local: RepairContext) -> Repair {
+        let RepairContext { stored_start, stored_end, newer_start, .. } = local;
+        let replaces_stored_log = if manifest.claim.is_some() {
+            // A higher offset does not prove that the stored records were deleted, because this
+            // replica may have missed an unclean election.
+            newer_start.is_some_and(|start| start.min(self.end) >= stored_end)
+                || (self.end > stored_end && stored_start >= stored_end)
+        } else {
+            // Without a claim, the local log is authoritative. An interrupted rebuild also leaves
+            // an empty log, but never one that starts after the snapshot does.
+            self.end >= stored_end && self.end > manifest.log_start.max(manifest.start)
+        };
+        if replaces_stored_log {
+            Repair::KeepAll
+        } else if self.end == manifest.start && manifest.remote.is_none() {
+            Repair::KeepUpTo(self.end)
+        } else {
+            Repair::Rebuild
+        }
     }
 }
 

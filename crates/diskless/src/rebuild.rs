@@ -153,7 +153,17 @@ impl LogStore {
         let stored = tail.describe_log(manifest);
         let now_ms = self.now_ms();
         let is_resumed = *building_from == Some(manifest.number);
-        let local = RepairContext { stored_end: stored.log_end, is_resumed };
+        // A later leader's deletion applies to every stored record. An earlier deletion is either
+        // reflected in the stored log or was discarded by an unclean election.
+        let newer_start = with_locked_log(log, |log| Ok(log.read_emptied_marker()?))?
+            .filter(|marker| marker.leader_epoch > stored.leader_epoch)
+            .map(|marker| marker.log_start);
+        let local = RepairContext {
+            stored_start: stored.log_start,
+            stored_end: stored.log_end,
+            newer_start,
+            is_resumed,
+        };
         if !with_locked_log(log, |log| truncate_divergent(log, manifest, local, now_ms))? {
             return Ok(());
         }
@@ -171,7 +181,8 @@ impl LogStore {
         })?;
         self.append_all(tail.sources, log, false).await?;
         with_locked_log(log, |log| {
-            let log_start = stored.log_start.min(log.log_end_offset());
+            let log_start =
+                stored.log_start.max(newer_start.unwrap_or(0)).min(log.log_end_offset());
             log.update_high_watermark(log.high_watermark().max(log_start))?;
             Ok(log.increment_log_start_offset(log_start).map(drop)?)
         })

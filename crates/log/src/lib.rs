@@ -43,7 +43,7 @@ pub use directory::{
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
-    AbortedTransaction, AppendInfo, ClosedSegment, FileSlice, FlushedTo, Isolation,
+    AbortedTransaction, AppendInfo, ClosedSegment, EmptiedMarker, FileSlice, FlushedTo, Isolation,
     LeaderAppendOptions, Log, LogRead, Offsets, OpenLogOptions, PendingFlush, ProducersAt,
     RECOVERY_MARKER_FILE, ReadOptions, RecoveryProgress, RemotePart, SegmentIndexes,
     SegmentSummary, SliceBatch, SliceBatches, TableHold, TablePosition, TieringConfig,

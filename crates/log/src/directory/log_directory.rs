@@ -16,7 +16,7 @@ use super::inventory::Inventory;
 use super::wal::DirectoryWal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLogOptions, topic_id_in};
+use crate::log::{Log, OpenLogOptions, create_restore_marker_in, topic_id_in};
 
 const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
@@ -169,11 +169,60 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
+        let directory = self.prepare_log_path(partition, topic_id)?;
+        self.open_new_log(directory, topic_id, config, now_ms)
+    }
+
+    /// Like [`LogDirectory::create_log`], but the log has a restore marker, and no crash can leave
+    /// it without one. `unique` is the same as for [`LogDirectory::delete_log`].
+    pub fn create_restoring_log(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: Arc<LogConfig>,
+        unique: &str,
+        now_ms: i64,
+    ) -> Result<Log> {
+        let disk = self.disk.as_ref();
+        let directory = self.prepare_log_path(partition, Some(topic_id))?;
+        if disk.exists(&directory).map_err(Error::io("stat", &directory))? {
+            create_restore_marker_in(disk, &directory)?;
+        } else {
+            // Even an empty directory is loaded as a log, so the marker is written under a name
+            // that the next startup deletes.
+            let staged = self.path.join(name_with_suffix(partition, unique, DELETE_SUFFIX));
+            disk.create_dir_all(&staged).map_err(Error::io("create", &staged))?;
+            create_restore_marker_in(disk, &staged)
+                .and_then(|()| {
+                    disk.rename(&staged, &directory).map_err(Error::io("rename", &staged))
+                })
+                .inspect_err(|_| drop(self.remove(&staged)))?;
+        }
+        sync_parent_directory(disk, &directory)?;
+        self.open_new_log(directory, Some(topic_id), config, now_ms)
+    }
+
+    /// Returns the path for a new log, after removing the checkpoints of any earlier log there.
+    fn prepare_log_path(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Option<Uuid>,
+    ) -> Result<PathBuf> {
         let directory = self.log_path(partition);
         if !self.is_free_for(partition, topic_id)? {
             return Err(Error::Occupied { path: directory });
         }
         self.remove_from_checkpoints(partition)?;
+        Ok(directory)
+    }
+
+    fn open_new_log(
+        &self,
+        directory: PathBuf,
+        topic_id: Option<Uuid>,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+    ) -> Result<Log> {
         let mut options = OpenLogOptions::new(directory, config, now_ms);
         options.descriptors = Arc::clone(&self.descriptors);
         let mut log = Log::open(Arc::clone(&self.disk), options)?;

@@ -17,6 +17,7 @@
 //! - `durability`: flushes, the write-ahead log (WAL), and failed syncs
 //! - `history`: producer state and epochs for a log rebuilt from another log's batches
 //! - `restore_marker`: marks a log that waits for recovery from object storage
+//! - `emptied_marker`: records the leader epoch in which all records were deleted
 //! - `tiering`: records in remote storage
 //! - `memory_slice`: slices of records read from remote storage
 //! - `consistency`: assertions and the consistency check
@@ -25,6 +26,7 @@ mod append;
 mod compact;
 mod consistency;
 mod durability;
+mod emptied_marker;
 mod full_disk;
 mod history;
 mod identity;
@@ -49,6 +51,7 @@ mod truncate;
 
 pub use append::{AppendInfo, LeaderAppendOptions};
 pub use durability::{FlushedTo, PendingFlush, RECOVERY_MARKER_FILE};
+pub use emptied_marker::EmptiedMarker;
 pub use history::ProducersAt;
 pub use offsets::{Offsets, TimestampOffset};
 pub use open::{OpenLogOptions, RecoveryProgress, UnopenedLog};
@@ -59,3 +62,4 @@ pub use table_hold::{TableHold, TablePosition};
 pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, TieringConfig};
 
 pub(crate) use identity::{topic_id_in, topic_id_written_ms};
+pub(crate) use restore_marker::create_restore_marker_in;

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use ottla_diskless::{Error, JournaledOffsets, LeaderLog, LockedLog};
 use ottla_ids::LeaderEpoch;
-use ottla_log::Log;
+use ottla_log::{EmptiedMarker, Log};
 use ottla_supervision::panics::CriticalGuard;
 use tokio::sync::Notify;
 
@@ -83,7 +83,47 @@ impl Partition {
         if log.log_start_offset() > log_start {
             stored.request_upload(0);
         }
+        self.mark_if_emptied_as_leader(&mut state);
         Some(outcome)
+    }
+
+    /// Writes the emptied marker if this broker is the serving leader and all records are deleted.
+    pub(super) fn mark_if_emptied_as_leader(&self, state: &mut PartitionState) {
+        if let (Role::Leader(_), Some(log)) = (&state.leadership.role, &state.log) {
+            let log_start = log.log_start_offset();
+            self.mark_if_emptied(state, log_start);
+        }
+    }
+
+    /// Writes the emptied marker if the log is empty at `leader_start`, the current leader's log
+    /// start offset. This applies to every topic, because a claim outlives diskless mode.
+    ///
+    /// A failure does not stop the log: deletion must work on a full disk, and a failover without
+    /// the marker loses no records.
+    pub(super) fn mark_if_emptied(&self, state: &mut PartitionState, leader_start: i64) {
+        let PartitionState { log: Some(log), leadership, stored, .. } = state else { return };
+        let marker =
+            EmptiedMarker { leader_epoch: leadership.leader_epoch(), log_start: leader_start };
+        if log.log_end_offset() != leader_start
+            || !log.is_emptied()
+            || stored.checked_emptied_marker == Some(marker)
+            || !self.cluster.has_store()
+        {
+            return;
+        }
+        let written = log.read_emptied_marker().and_then(|known| match known {
+            Some(known) if known == marker => Ok(()),
+            // Ordinary topics do not pay for a sync in each leader epoch.
+            Some(known) if known.log_start == leader_start && !stored.has_been_diskless => Ok(()),
+            _ => log.write_emptied_marker(marker),
+        });
+        match written {
+            Ok(()) => {}
+            // The next check retries.
+            Err(error) if error.is_disk_full() => return,
+            Err(error) => tracing::warn!(%error, "cannot write the marker of an emptied log"),
+        }
+        stored.checked_emptied_marker = Some(marker);
     }
 
     /// Applies the topic's settings for snapshots and the journal.
@@ -91,6 +131,7 @@ impl Partition {
         let mut state = self.state.lock();
         // The previous process may have exited after a failover but before the cleaner noticed it.
         state.stored.is_rebuilt |= settings.is_diskless && !state.stored.settings.is_diskless;
+        state.stored.has_been_diskless |= settings.is_diskless;
         state.stored.settings = settings;
         state.enable_prefix_guarantee_if_needed();
     }
@@ -147,17 +188,29 @@ impl PartitionState {
 
     /// Keeps a restore marker for as long as the log may need recovery from object storage. A
     /// diskless partition needs none, because it recovers after every restart.
-    pub(super) fn update_restore_marker(&mut self) {
-        let Self { log: Some(log), stored, .. } = self else { return };
+    ///
+    /// # Errors
+    /// Fails if the marker cannot be created, which takes the log offline.
+    pub(super) fn update_restore_marker(&mut self) -> Result<(), ottla_log::Error> {
+        let Self { log: Some(log), stored, .. } = self else { return Ok(()) };
         let is_needed = !stored.settings.is_diskless && (stored.is_new || stored.needs_recovery);
-        let updated = match (stored.has_restore_marker, is_needed) {
-            (Some(false), true) => log.create_restore_marker(),
-            (Some(true), false) => log.remove_restore_marker(),
-            _ => return,
-        };
-        match updated {
-            Ok(()) => stored.has_restore_marker = Some(is_needed),
-            Err(error) => tracing::warn!(%error, "cannot update a log's restore marker"),
+        if !is_needed {
+            self.remove_restore_marker();
+        } else if stored.has_restore_marker == Some(false) {
+            log.create_restore_marker()?;
+            stored.has_restore_marker = Some(true);
+        }
+        Ok(())
+    }
+
+    /// Removes the restore marker. A leftover marker only causes another comparison with object
+    /// storage.
+    fn remove_restore_marker(&mut self) {
+        if let (Some(log), Some(true)) = (&self.log, self.stored.has_restore_marker) {
+            match log.remove_restore_marker() {
+                Ok(()) => self.stored.has_restore_marker = Some(false),
+                Err(error) => tracing::warn!(%error, "cannot remove a log's restore marker"),
+            }
         }
     }
 
@@ -240,7 +293,11 @@ impl LeaderLogHandle {
             return Err(Error::Cancelled);
         }
         state.stored.needs_recovery = false;
-        state.update_restore_marker();
+        state.remove_restore_marker();
+        // A rebuild can lower the log start offset, and a restart would apply the old checkpoint.
+        if state.log.as_ref().is_some_and(|log| log.log_start_offset() < state.checkpointed_start) {
+            partition.cluster.notify_log_start_raised();
+        }
         partition.publish_role(&state);
         partition.report_recovery(&mut state);
         partition.wake_follower_fetches(&state);

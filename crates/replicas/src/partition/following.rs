@@ -136,6 +136,7 @@ impl Partition {
                 }
                 let has_padding = log.has_padding();
                 state.lag = lag;
+                self.mark_if_emptied(state, fetched.log_start_offset);
                 Ok(((after > before).then_some(after), state.is_flush_due(), has_padding))
             })?;
         let topic = self.topic();
@@ -200,6 +201,7 @@ impl Partition {
             } else if end > leader_end {
                 log.truncate_to(leader_end, now_ms)?;
             }
+            self.mark_if_emptied(state, leader_start);
             Ok(())
         })
     }

@@ -260,6 +260,7 @@ impl Partition {
             let mut state = self.state.lock();
             if self.cluster.has_store() {
                 state.load_restore_marker()?;
+                self.mark_if_emptied_as_leader(&mut state);
             }
             let known = &state.leadership.assignment;
             if known.leader_epoch.is_valid() && assignment.partition_epoch < known.partition_epoch {
@@ -301,8 +302,8 @@ impl Partition {
                 }
             }
             state.enable_prefix_guarantee_if_needed();
-            state.update_restore_marker();
             self.publish_role(&state);
+            state.update_restore_marker()?;
             self.report_recovery(&mut state);
             let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
             (state.advance_high_watermark(&self.cluster)?, waits_for_flush)

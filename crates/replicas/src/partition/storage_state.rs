@@ -19,6 +19,7 @@
 //! first slowed down and then rejected.
 
 use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_log::EmptiedMarker;
 
 use super::settings::SnapshotSettings;
 use crate::object_storage::UploadHandle;
@@ -56,6 +57,10 @@ pub(super) struct ObjectStorageState {
     pub is_new: bool,
     /// Whether the log has a restore marker. Stays `None` on a broker without object storage.
     pub has_restore_marker: Option<bool>,
+    /// The last marker that was considered for writing, so that repeated checks need no disk access.
+    pub checked_emptied_marker: Option<EmptiedMarker>,
+    /// True if the topic has been diskless at any time since the log was opened.
+    pub has_been_diskless: bool,
     /// True while object storage may contain acknowledged records that are missing from the log.
     pub needs_recovery: bool,
     /// True after a failover may have replaced committed records, until the cleaner has seen the

@@ -256,7 +256,8 @@ impl ReplicaManager {
         }
         let Some(UnclaimedLog { directory, log }) = claimed.or_else(|| {
             let assigned = image.directory_of(self.settings.broker_id);
-            self.create(&name, topic.id, assigned, settings, target.now_ms)
+            let is_restoring = self.needs_restore_marker(target.image, &topic.name, image);
+            self.create(&name, topic.id, assigned, settings, is_restoring, target.now_ms)
         }) else {
             return ReplicaState::Offline;
         };
@@ -285,6 +286,21 @@ impl ReplicaManager {
         ReplicaState::Online(partition)
     }
 
+    /// Returns true if a new log may have to be filled from object storage, because this broker has
+    /// won an unclean election or may yet win one. A diskless partition always recovers.
+    fn needs_restore_marker(
+        &self,
+        image: &MetadataImage,
+        topic: &str,
+        partition: &PartitionImage,
+    ) -> bool {
+        let is_recovering_here = partition.leader == self.settings.broker_id
+            && partition.leader_recovery == LeaderRecovery::Recovering;
+        self.cluster.has_store()
+            && (is_recovering_here || !partition.has_leader())
+            && !self.settings.snapshot_settings(image, topic, true).is_diskless
+    }
+
     /// Creates a log in the first candidate directory where creation succeeds.
     fn create(
         &self,
@@ -292,6 +308,7 @@ impl ReplicaManager {
         topic_id: Uuid,
         assigned: Option<Uuid>,
         settings: &TopicSettings,
+        is_restoring: bool,
         now_ms: i64,
     ) -> Option<UnclaimedLog> {
         let candidates = self.candidate_directories(name, assigned);
@@ -311,7 +328,13 @@ impl ReplicaManager {
             {
                 return Some(UnclaimedLog { directory, log });
             }
-            match log_directory.create_log(name, Some(topic_id), config, now_ms) {
+            let created = if is_restoring {
+                let unique = self.unique_suffix();
+                log_directory.create_restoring_log(name, topic_id, config, &unique, now_ms)
+            } else {
+                log_directory.create_log(name, Some(topic_id), config, now_ms)
+            };
+            match created {
                 Ok(log) => {
                     self.jobs.creation.succeeded(name);
                     return Some(UnclaimedLog { directory, log });

@@ -5,6 +5,8 @@
 //! - `journal`: acknowledgments, and enabling and disabling diskless mode
 //! - `failover`: failover and fencing
 //! - `failures`: missing objects, deferred deletions and the job monitor
+//! - `empty_logs`: failover to an emptied or replaced log
+mod empty_logs;
 mod failover;
 mod failures;
 mod journal;
