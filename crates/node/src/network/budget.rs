@@ -54,6 +54,11 @@ impl MemoryBudget {
         Self { permits: Some((semaphore, total)), waiting: Arc::default() }
     }
 
+    /// Returns true if reservations never have to wait.
+    pub fn is_unlimited(&self) -> bool {
+        self.permits.is_none()
+    }
+
     /// Returns true while any connection is waiting for memory.
     pub fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0

@@ -4,8 +4,10 @@
 //! All complete frames from a read are handled first, and their responses are sent in a single
 //! write. If a request has to wait, the preceding responses are written first. While produce
 //! requests wait for a disk or for replicas, further produce requests are accepted. Other requests
-//! are held back, because they may depend on the pending results. An idle connection holds no
-//! buffers.
+//! are held back, because they may depend on the pending results.
+//!
+//! An idle connection holds no buffers. A task is as large as its largest state, so every future
+//! except the wait for the next request is boxed.
 
 use std::future::Future;
 use std::io;
@@ -26,8 +28,7 @@ use tokio::time::{Instant, timeout};
 use super::budget::{MemoryBudget, Reservation};
 use super::halves::{Incoming, Outgoing};
 use super::pipeline::{InFlight, Pipeline};
-use super::read_buffer::{READ_BYTES, ReadBuffer, ReadEvent, poll_once};
-use super::response_times::ResponseTimes;
+use super::read_buffer::{READ_BYTES, ReadBuffer, ReadEvent, ReadSize, poll_once};
 use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
 use super::socket::Socket;
@@ -50,7 +51,7 @@ const FETCHES: [[u8; 2]; 2] =
     [ApiKey::Fetch.number().to_be_bytes(), ApiKey::ShareFetch.number().to_be_bytes()];
 
 /// Limits and the stop signal, shared by all connections on a listener.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct ConnectionLimits {
     pub request_bytes_max: usize,
     pub idle_timeout: Duration,
@@ -112,8 +113,9 @@ pub(super) async fn serve(
     mut stream: Socket,
     broker: Arc<Broker>,
     connection: Arc<Connection>,
-    limits: ConnectionLimits,
+    limits: Arc<ConnectionLimits>,
 ) -> CloseReason {
+    let _connected = ConnectionGuard { broker: &broker, id: connection.id };
     let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
     let (reader, writer) = stream.split();
     ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, None)
@@ -125,9 +127,10 @@ pub(super) async fn serve(
 pub(super) async fn serve_secured(
     opened: AuthenticatedConnection,
     broker: Arc<Broker>,
-    limits: ConnectionLimits,
+    limits: Arc<ConnectionLimits>,
 ) -> CloseReason {
     let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
+    let _connected = ConnectionGuard { broker: &broker, id: connection.id };
 
     match channel {
         Channel::Plain(mut stream) => {
@@ -157,6 +160,19 @@ pub(super) fn close_reason(error: &io::Error) -> CloseReason {
     }
 }
 
+/// Notifies the broker when a connection closes, even after a panic.
+struct ConnectionGuard<'a> {
+    broker: &'a Broker,
+    id: u64,
+}
+
+impl Drop for ConnectionGuard<'_> {
+    fn drop(&mut self) {
+        self.broker.disconnected(self.id);
+        self.broker.client_metrics.disconnected(self.id);
+    }
+}
+
 /// An open connection.
 struct ConnectionHandler<'a, I, O> {
     reader: I,
@@ -164,7 +180,7 @@ struct ConnectionHandler<'a, I, O> {
     connection: &'a Arc<Connection>,
     read_buffer: ReadBuffer,
     pipeline: Pipeline<'a, O>,
-    limits: ConnectionLimits,
+    limits: Arc<ConnectionLimits>,
     /// The client's SASL session, if the listener requires one.
     sasl: Option<Box<SaslAuthenticator>>,
     /// The part of [`TIME_SLICE`] that has been used.
@@ -175,14 +191,13 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     fn new(
         reader: I,
         writer: O,
-        broker: &'a Arc<Broker>,
+        broker: &'a Broker,
         connection: &'a Arc<Connection>,
         read_buffer: ReadBuffer,
-        limits: ConnectionLimits,
+        limits: Arc<ConnectionLimits>,
         sasl: Option<Box<SaslAuthenticator>>,
     ) -> Self {
-        let write_buffer =
-            WriteBuffer::new(limits.idle_timeout, ResponseTimes::new(Arc::clone(broker)));
+        let write_buffer = WriteBuffer::new(limits.idle_timeout);
         let pipeline = Pipeline::new(broker, writer, write_buffer);
         Self {
             reader,
@@ -200,7 +215,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
     async fn serve(&mut self) -> CloseReason {
         let error = match self.run().await {
             Disconnect::Failed(error) => error,
-            Disconnect::Close(end) => match self.pipeline.finish().await {
+            Disconnect::Close(end) => match Box::pin(self.pipeline.finish()).await {
                 Ok(()) => return end,
                 Err(error) => error,
             },
@@ -210,14 +225,17 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
 
     async fn run(&mut self) -> Disconnect {
         loop {
-            if let Err(disconnect) = self.exchange().await {
+            if let Err(disconnect) = Box::pin(self.handle_requests()).await {
+                return disconnect;
+            }
+            if let Err(disconnect) = self.read().await {
                 return disconnect;
             }
         }
     }
 
-    /// Handles every request that has arrived, and waits for more bytes.
-    async fn exchange(&mut self) -> Result<(), Disconnect> {
+    /// Handles every request that has arrived.
+    async fn handle_requests(&mut self) -> Result<(), Disconnect> {
         let arrived_at = self.broker.monotonic_time();
         while let Some(length) = self.read_buffer.frame_length() {
             self.wait_until_unmuted().await?;
@@ -234,16 +252,14 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         if *self.limits.stopping.borrow() {
             return Err(Disconnect::Close(CloseReason::Closed));
         }
-        self.wait_until_unmuted().await?;
-        self.read().await
+        self.wait_until_unmuted().await
     }
 
     /// Waits while the client is throttled (KIP-219). Responses are written before and during the
     /// wait.
     async fn wait_until_unmuted(&mut self) -> Result<(), Disconnect> {
         while let Some(left) = self.connection.mute.remaining(|| self.broker.monotonic_time()) {
-            // Boxed so that this future does not add to the size of every idle connection.
-            Box::pin(self.wait_muted(left)).await?;
+            self.wait_muted(left).await?;
         }
         Ok(())
     }
@@ -268,7 +284,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
                 self.read_buffer.read(&mut self.reader).await?
             } else {
                 let reader = pin!(self.read_buffer.read(&mut self.reader));
-                self.pipeline.write_while(reader).await??
+                Box::pin(self.pipeline.write_while(reader)).await??
             };
             let last_sent_at = self.pipeline.take_last_sent_at();
             match next {
@@ -300,6 +316,12 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         if self.sasl.as_ref().is_some_and(|sasl| sasl.intercepts(number)) {
             return Box::pin(self.reauthenticate(frame)).await;
         }
+        // Requests that are read ahead have no reservation, so they could exceed a memory limit.
+        let read_size = match api {
+            Some(PRODUCE) if self.limits.budget.is_unlimited() => ReadSize::for_requests(length),
+            _ => ReadSize::Normal,
+        };
+        self.read_buffer.set_read_size(read_size);
         if !self.pipeline.is_drained() {
             match api {
                 Some(PRODUCE) => self.pipeline.wait_for_capacity().await?,
@@ -422,4 +444,18 @@ pub(super) fn oversized(length: i32, limit: RequestLimit) -> Disconnect {
         _ => format!("a request of {length} bytes was announced; {key} is {bytes_max}"),
     };
     Disconnect::Close(CloseReason::InvalidRequest(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn idle_connection_has_a_small_future() {
+        fn future_size<A, B, C, D, F>(_: impl Fn(A, B, C, D) -> F) -> usize {
+            size_of::<F>()
+        }
+        let bytes = future_size(serve);
+        assert!(bytes <= 1024, "{bytes} bytes");
+    }
 }

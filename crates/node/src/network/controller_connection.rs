@@ -24,7 +24,7 @@ impl Service for Arc<ControllerApis> {
         self,
         stream: Socket,
         connection: Arc<Connection>,
-        limits: ConnectionLimits,
+        limits: Arc<ConnectionLimits>,
     ) -> CloseReason {
         let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
         let channel = Channel::Plain(stream);
@@ -38,7 +38,7 @@ impl Service for Arc<ControllerApis> {
     async fn serve_secured(
         self,
         opened: AuthenticatedConnection,
-        limits: ConnectionLimits,
+        limits: Arc<ConnectionLimits>,
     ) -> CloseReason {
         let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
         let id = connection.id;
@@ -64,7 +64,7 @@ impl Service for Arc<ControllerApis> {
 struct ControllerConnection<'a> {
     apis: &'a ControllerApis,
     connection: Arc<Connection>,
-    limits: ConnectionLimits,
+    limits: Arc<ConnectionLimits>,
     read_buffer: ReadBuffer,
     sasl: Option<Box<SaslAuthenticator>>,
 }

@@ -118,14 +118,14 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
         self,
         stream: Socket,
         connection: Arc<Connection>,
-        limits: ConnectionLimits,
+        limits: Arc<ConnectionLimits>,
     ) -> impl Future<Output = CloseReason> + Send;
 
     /// Serves a connection that uses TLS, SASL or both until it closes.
     fn serve_secured(
         self,
         opened: AuthenticatedConnection,
-        limits: ConnectionLimits,
+        limits: Arc<ConnectionLimits>,
     ) -> impl Future<Output = CloseReason> + Send;
 
     /// Handles a single request, such as ApiVersions before authentication, and returns the
@@ -145,23 +145,22 @@ impl Service for Arc<Broker> {
         Some(self.as_ref())
     }
 
-    async fn serve(
+    // An `async fn` would store a second copy of the arguments in every connection's task.
+    fn serve(
         self,
         stream: Socket,
         connection: Arc<Connection>,
-        limits: ConnectionLimits,
-    ) -> CloseReason {
-        let _connected = ConnectionGuard { broker: Arc::clone(&self), id: connection.id };
-        connection::serve(stream, self, connection, limits).await
+        limits: Arc<ConnectionLimits>,
+    ) -> impl Future<Output = CloseReason> + Send {
+        connection::serve(stream, self, connection, limits)
     }
 
-    async fn serve_secured(
+    fn serve_secured(
         self,
         opened: AuthenticatedConnection,
-        limits: ConnectionLimits,
-    ) -> CloseReason {
-        let _connected = ConnectionGuard { broker: Arc::clone(&self), id: opened.connection.id };
-        connection::serve_secured(opened, self, limits).await
+        limits: Arc<ConnectionLimits>,
+    ) -> impl Future<Output = CloseReason> + Send {
+        connection::serve_secured(opened, self, limits)
     }
 
     async fn handle_one(
@@ -170,19 +169,6 @@ impl Service for Arc<Broker> {
         frame: Bytes,
     ) -> Result<Bytes, String> {
         call_broker(self, connection, frame, ApiKey::ApiVersions).await
-    }
-}
-
-/// Notifies the broker when a connection closes, even after a panic.
-struct ConnectionGuard {
-    broker: Arc<Broker>,
-    id: u64,
-}
-
-impl Drop for ConnectionGuard {
-    fn drop(&mut self) {
-        self.broker.disconnected(self.id);
-        self.broker.client_metrics.disconnected(self.id);
     }
 }
 
@@ -216,13 +202,13 @@ impl Network {
         options: &NetworkOptions,
     ) -> Self {
         let (stop, stopping) = watch::channel(false);
-        let connection_limits = ConnectionLimits {
+        let connection_limits = Arc::new(ConnectionLimits {
             request_bytes_max: options.request_bytes_max,
             idle_timeout: options.idle_timeout,
             first_reserved: super::descriptors::raise_limit(),
             budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
             stopping,
-        };
+        });
         let mut accepting = JoinSet::new();
         // Separate pools, so that clients cannot prevent other brokers from authenticating.
         let client_slots = Arc::<HandshakeSlots>::default();
@@ -237,7 +223,7 @@ impl Network {
                 guard,
                 service.clone(),
                 Arc::clone(limits),
-                connection_limits.clone(),
+                Arc::clone(&connection_limits),
             ));
         }
         Self { accepting, stop }
@@ -291,7 +277,7 @@ async fn accept<S: Service>(
     guard: ListenerSecurity,
     service: S,
     limits: Arc<Limits>,
-    connection_limits: ConnectionLimits,
+    connection_limits: Arc<ConnectionLimits>,
 ) {
     let BoundListener { endpoint, is_controller, mut listener, .. } = bound;
     let mut stopping = connection_limits.stopping.clone();
@@ -354,7 +340,7 @@ async fn accept<S: Service>(
             software: Default::default(),
         });
         let service = service.clone();
-        let connection_limits = connection_limits.clone();
+        let connection_limits = Arc::clone(&connection_limits);
         if guard.security.protocol == SecurityProtocol::Plaintext {
             connections.spawn(async move {
                 let _permit = permit;
@@ -408,7 +394,7 @@ impl ListenerSecurity {
         service: impl Service,
         stream: Socket,
         connection: Arc<Connection>,
-        limits: ConnectionLimits,
+        limits: Arc<ConnectionLimits>,
     ) {
         let local = stream.local_addr();
         let security = Arc::clone(&self.security);

@@ -21,12 +21,15 @@
 //! - `response_times`: response queue and send time metrics
 //! - `descriptors`: divides file descriptors between connections and logs
 //! - `budget`: limits the total size of requests in memory
+//! - `fixture`: test fixtures
 mod budget;
 mod connection;
 mod connection_rates;
 mod controller_connection;
 mod descriptors;
 pub mod endpoint;
+#[cfg(test)]
+mod fixture;
 mod halves;
 mod handshake_slots;
 mod host;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::budget::Reservation;
 use super::connection::{CloseReason, Disconnect};
 use super::halves::Outgoing;
+use super::response_times::ResponseTimes;
 use super::write_buffer::WriteBuffer;
 
 /// Maximum number of in-flight requests per connection.
@@ -28,6 +29,7 @@ pub(super) struct Pipeline<'a, O> {
     broker: &'a Broker,
     stream: O,
     write_buffer: WriteBuffer,
+    response_times: ResponseTimes<'a>,
     /// In request order. Later responses wait for the first.
     pending: VecDeque<PendingResponse>,
     /// Total size of the pending requests.
@@ -55,8 +57,15 @@ pub(super) struct InFlight {
 
 impl<'a, O: Outgoing> Pipeline<'a, O> {
     pub(super) fn new(broker: &'a Broker, stream: O, write_buffer: WriteBuffer) -> Self {
-        let pending = VecDeque::new();
-        Pipeline { broker, stream, write_buffer, pending, pending_bytes: 0, last_sent_at: None }
+        Pipeline {
+            broker,
+            stream,
+            write_buffer,
+            response_times: ResponseTimes::new(broker),
+            pending: VecDeque::new(),
+            pending_bytes: 0,
+            last_sent_at: None,
+        }
     }
 
     /// Returns the number of bytes ready to be written.
@@ -106,7 +115,10 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
 
     fn push(&mut self, api: i16, outcome: RequestOutcome) -> Result<(), Disconnect> {
         match outcome {
-            RequestOutcome::Reply { size, chunks } => self.write_buffer.push(api, size, chunks),
+            RequestOutcome::Reply { size, chunks } => {
+                self.response_times.ready(api);
+                self.write_buffer.push(size, chunks);
+            }
             RequestOutcome::NoResponse => {}
             RequestOutcome::Close(reason) => {
                 // Later requests get no response.
@@ -123,7 +135,14 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     /// The connection is closed, or a request requires closing it.
     pub(super) async fn write(&mut self) -> Result<(), Disconnect> {
         self.collect()?;
-        Ok(self.write_buffer.write(&self.stream).await?)
+        Ok(self.flush().await?)
+    }
+
+    async fn flush(&mut self) -> io::Result<()> {
+        let started_at = self.response_times.begin();
+        self.write_buffer.write(&self.stream).await?;
+        self.response_times.done(started_at);
+        Ok(())
     }
 
     /// Moves ready responses to the write buffer, up to the first one that is not ready.
@@ -228,7 +247,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     pub(super) async fn finish(&mut self) -> io::Result<()> {
         match self.drain().await {
             Err(Disconnect::Failed(error)) => Err(error),
-            Ok(()) | Err(Disconnect::Close(_)) => self.write_buffer.write(&self.stream).await,
+            Ok(()) | Err(Disconnect::Close(_)) => self.flush().await,
         }
     }
 }

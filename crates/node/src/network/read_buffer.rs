@@ -9,6 +9,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::thread::LocalKey;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -21,6 +22,9 @@ use super::halves::Incoming;
 
 /// Read size when no large request is expected.
 pub(super) const READ_BYTES: usize = 16 * 1024;
+
+/// Read size for a producer that pipelines batches. It holds five batches of the default size.
+const READ_AHEAD_BYTES: usize = 128 * 1024;
 
 /// Maximum size of one allocation for a request whose length is known but whose bytes have not
 /// arrived.
@@ -35,6 +39,41 @@ thread_local! {
     /// A spare read buffer, usually from the most recent connection. It is likely still in the CPU
     /// cache, and allocations of this size are slow.
     static SPARE: Cell<Option<BytesMut>> = const { Cell::new(None) };
+    static READ_AHEAD_SPARE: Cell<Option<BytesMut>> = const { Cell::new(None) };
+}
+
+/// The amount to read before the length of the next request is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReadSize {
+    Normal,
+    /// Enough for several batches, so that they share one read and their responses share one write.
+    ReadAhead,
+}
+
+impl ReadSize {
+    /// Returns the size that suits a series of requests of `length` bytes. Small requests already
+    /// share a normal read, and the start of a large request has to be copied to a larger buffer.
+    pub(super) fn for_requests(length: usize) -> Self {
+        if (READ_BYTES / 4..READ_AHEAD_BYTES).contains(&length) {
+            Self::ReadAhead
+        } else {
+            Self::Normal
+        }
+    }
+
+    fn bytes(self) -> usize {
+        match self {
+            Self::Normal => READ_BYTES,
+            Self::ReadAhead => READ_AHEAD_BYTES,
+        }
+    }
+
+    fn spare(self) -> &'static LocalKey<Cell<Option<BytesMut>>> {
+        match self {
+            Self::Normal => &SPARE,
+            Self::ReadAhead => &READ_AHEAD_SPARE,
+        }
+    }
 }
 
 /// Result of waiting for bytes.
@@ -51,8 +90,9 @@ pub(super) enum ReadEvent {
 /// Received bytes that have not been handled yet.
 pub(super) struct ReadBuffer {
     buffer: BytesMut,
-    /// The buffer is larger than `READ_BYTES`.
-    has_grown: bool,
+    read_size: ReadSize,
+    /// The size of the buffer's allocation, or `None` if it may have grown.
+    allocated_size: Option<ReadSize>,
     idle_timeout: Duration,
     /// Start of the current idle period; `None` until the connection starts waiting.
     idle_since: Option<Instant>,
@@ -69,7 +109,8 @@ impl ReadBuffer {
         let mut signal = stopping.clone();
         Self {
             buffer: BytesMut::new(),
-            has_grown: false,
+            read_size: ReadSize::Normal,
+            allocated_size: None,
             idle_timeout,
             idle_since: None,
             timer: Box::pin(tokio::time::sleep(idle_timeout)),
@@ -79,6 +120,11 @@ impl ReadBuffer {
             }),
             is_armed: false,
         }
+    }
+
+    /// Sets the size of later reads.
+    pub(super) fn set_read_size(&mut self, read_size: ReadSize) {
+        self.read_size = read_size;
     }
 
     /// Returns true when the first `needed` bytes have arrived.
@@ -108,8 +154,7 @@ impl ReadBuffer {
         let mut window_start = (Instant::now(), self.buffer.len());
         while !self.has(needed) {
             // The rest of a large request is read in place; its memory was taken from the budget.
-            self.buffer.reserve((needed - self.buffer.len()).min(RESERVE_BYTES_MAX));
-            self.has_grown = true;
+            self.reserve((needed - self.buffer.len()).min(RESERVE_BYTES_MAX));
             if let Ok(read) = timeout(MIN_RATE_WINDOW, self.read(stream)).await {
                 match read? {
                     ReadEvent::Bytes => {}
@@ -169,9 +214,7 @@ impl ReadBuffer {
             if let Some(next) = self.ready(stream).await? {
                 return Ok(next);
             }
-            if self.buffer.capacity() == self.buffer.len() {
-                self.make_room();
-            }
+            self.make_room();
             // `Pending` means that the readiness event was spurious.
             let buffer = &mut self.buffer;
             let read = poll_fn(|context| Poll::Ready(stream.poll_read(context, buffer))).await;
@@ -183,18 +226,35 @@ impl ReadBuffer {
     }
 
     fn make_room(&mut self) {
-        if self.buffer.is_empty() {
-            self.buffer = SPARE.take().unwrap_or_default();
+        if self.buffer.capacity() == 0 {
+            self.release_buffer();
+            let spare = self.read_size.spare().take();
+            self.buffer = spare.unwrap_or_else(|| BytesMut::with_capacity(self.read_size.bytes()));
+            self.allocated_size = Some(self.read_size);
+        } else if self.buffer.capacity() == self.buffer.len() {
+            self.reserve(READ_BYTES);
         }
-        self.has_grown |= !self.buffer.is_empty();
-        self.buffer.reserve(READ_BYTES);
+    }
+
+    /// Makes room for at least `additional` bytes.
+    fn reserve(&mut self, additional: usize) {
+        if self.buffer.capacity() - self.buffer.len() >= additional {
+            return;
+        }
+        let additional = additional.max(self.read_size.bytes().saturating_sub(self.buffer.len()));
+        if !self.buffer.try_reclaim(additional) {
+            self.buffer.reserve(additional);
+            self.allocated_size = None;
+        }
     }
 
     /// Makes the empty buffer this thread's spare, unless a request still references it.
     fn release_buffer(&mut self) {
         let mut buffer = std::mem::take(&mut self.buffer);
-        if !std::mem::take(&mut self.has_grown) && buffer.try_reclaim(READ_BYTES) {
-            SPARE.set(Some(buffer));
+        if let Some(size) = self.allocated_size.take()
+            && buffer.try_reclaim(size.bytes())
+        {
+            size.spare().set(Some(buffer));
         }
     }
 
@@ -253,14 +313,93 @@ pub(super) async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Out
 mod tests {
     use std::pin::pin;
 
+    use super::super::fixture::pair;
     use super::*;
+    use ottla_world::Random;
+    use ottla_world::memory::SeededRandom;
     use tokio::io::AsyncWriteExt;
-    use tokio::net::{TcpListener, TcpStream};
 
-    async fn pair() -> (TcpStream, TcpStream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let peer = TcpStream::connect(listener.local_addr().expect("bound")).await;
-        (listener.accept().await.expect("a connection").0, peer.expect("a connection"))
+    const LIMIT: RequestLimit = RequestLimit { key: "limit", bytes_max: 1 << 20 };
+
+    /// Bytes that have already arrived. Counts the reads.
+    struct Arrived {
+        bytes: BytesMut,
+        read_bytes_max: usize,
+        reads: usize,
+    }
+
+    impl Arrived {
+        fn new(frames: &[Vec<u8>]) -> Self {
+            let mut bytes = BytesMut::new();
+            for frame in frames {
+                bytes.extend_from_slice(&(frame.len() as u32).to_be_bytes());
+                bytes.extend_from_slice(frame);
+            }
+            Self { bytes, read_bytes_max: usize::MAX, reads: 0 }
+        }
+    }
+
+    impl Incoming for Arrived {
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_read(
+            &mut self,
+            _: &mut Context<'_>,
+            buffer: &mut BytesMut,
+        ) -> Poll<io::Result<usize>> {
+            let room = buffer.capacity() - buffer.len();
+            let count = self.bytes.len().min(room).min(self.read_bytes_max);
+            buffer.extend_from_slice(&self.bytes.split_to(count));
+            self.reads += 1;
+            Poll::Ready(Ok(count))
+        }
+    }
+
+    #[tokio::test]
+    async fn pipelined_batches_share_a_read() {
+        let (_stop, stopping) = watch::channel(false);
+        let mut read_buffer = ReadBuffer::new(Duration::from_secs(60), stopping);
+        let frames = vec![vec![7; 16_500]; 5];
+        let mut stream = Arrived::new(&frames);
+        read_buffer.set_read_size(ReadSize::for_requests(frames[0].len()));
+        for frame in frames {
+            assert!(read_buffer.next_frame(&mut stream, LIMIT).await.unwrap() == frame);
+        }
+        assert_eq!(stream.reads, 1);
+    }
+
+    #[tokio::test]
+    async fn changes_of_read_size_preserve_the_frames_and_the_sizes_of_the_spares() {
+        let (_stop, stopping) = watch::channel(false);
+        for seed in 0..100 {
+            let random = SeededRandom::new(seed);
+            let length = || random.below(1 << random.below(19)) as usize;
+            let frames: Vec<_> = (0..30).map(|byte| vec![byte; length()]).collect();
+            let mut read_buffer = ReadBuffer::new(Duration::from_secs(60), stopping.clone());
+            let mut held = Vec::new();
+            for burst in frames.chunks(3) {
+                let mut stream = Arrived::new(burst);
+                for sent in burst {
+                    stream.read_bytes_max = 1000 + length();
+                    let frame = read_buffer.next_frame(&mut stream, LIMIT).await.unwrap();
+                    assert!(frame == *sent, "seed {seed}");
+                    read_buffer.set_read_size(ReadSize::for_requests(frame.len()));
+                    if random.below(5) == 0 {
+                        held.push((frame, sent));
+                    }
+                }
+                read_buffer.begin_waiting();
+                for size in [ReadSize::Normal, ReadSize::ReadAhead] {
+                    if let Some(spare) = size.spare().take() {
+                        assert_eq!(spare.capacity(), size.bytes(), "seed {seed}");
+                        size.spare().set(Some(spare));
+                    }
+                }
+            }
+            assert!(held.iter().all(|(frame, sent)| frame == *sent), "seed {seed}");
+        }
     }
 
     #[tokio::test]

@@ -1,25 +1,17 @@
 //! Measures response queue time and response send time for the request metrics.
 
-use std::sync::Arc;
-
 use ottla_broker::Broker;
 use ottla_broker::metrics::requests::Phase;
 use ottla_time::MonotonicTime;
 
 /// The API key and completion time of each unsent response.
-pub(super) struct ResponseTimes {
-    broker: Arc<Broker>,
+pub(super) struct ResponseTimes<'a> {
+    broker: &'a Broker,
     waiting: Vec<(i16, MonotonicTime)>,
 }
 
-impl std::fmt::Debug for ResponseTimes {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("ResponseTimes").field("waiting", &self.waiting).finish()
-    }
-}
-
-impl ResponseTimes {
-    pub(super) fn new(broker: Arc<Broker>) -> Self {
+impl<'a> ResponseTimes<'a> {
+    pub(super) fn new(broker: &'a Broker) -> Self {
         Self { broker, waiting: Vec::new() }
     }
 

@@ -43,7 +43,7 @@ pub(super) async fn serve<S: Service>(
     connection: Arc<Connection>,
     security: Arc<ListenerAuthentication>,
     slots: Arc<HandshakeSlots>,
-    limits: ConnectionLimits,
+    limits: Arc<ConnectionLimits>,
 ) -> CloseReason {
     let mut stopping = limits.stopping.clone();
     let opening = async {

@@ -1,5 +1,5 @@
-//! A connection's write buffer. Encoded bytes are coalesced into one write, and file slices are
-//! sent with `sendfile`.
+//! A connection's write buffer. Encoded bytes and small file slices are coalesced into one write,
+//! and large file slices are sent with `sendfile`.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -11,10 +11,12 @@ use ottla_log::FileSlice;
 use tokio::time::timeout;
 
 use super::halves::{Outgoing, flush};
-use super::response_times::ResponseTimes;
 
 /// Slices smaller than this are read into the write buffer: a second system call costs more.
 const SENDFILE_BYTES_MIN: usize = 16 * 1024;
+
+/// No further slice is read into memory once this many bytes are ready for the next write.
+const GATHER_BYTES_MAX: usize = 256 * 1024;
 
 /// Chunks up to this size are coalesced by copying.
 const COPY_BYTES_MAX: usize = 4 * 1024;
@@ -34,7 +36,6 @@ pub(super) struct WriteBuffer {
     len: usize,
     /// How long a write may stall because the peer is not reading.
     wait_max: Duration,
-    response_times: ResponseTimes,
 }
 
 #[derive(Debug)]
@@ -45,8 +46,8 @@ enum QueuedChunk {
 
 impl WriteBuffer {
     /// Creates an empty buffer. A write fails if the peer reads nothing for `wait_max`.
-    pub(super) fn new(wait_max: Duration, response_times: ResponseTimes) -> Self {
-        Self { queue: VecDeque::new(), tail: BytesMut::new(), len: 0, wait_max, response_times }
+    pub(super) fn new(wait_max: Duration) -> Self {
+        Self { queue: VecDeque::new(), tail: BytesMut::new(), len: 0, wait_max }
     }
 
     /// Returns the number of buffered bytes.
@@ -55,8 +56,7 @@ impl WriteBuffer {
     }
 
     /// Queues a response with its length prefix.
-    pub(super) fn push(&mut self, api: i16, size: u32, chunks: Vec<ResponseChunk>) {
-        self.response_times.ready(api);
+    pub(super) fn push(&mut self, size: u32, chunks: Vec<ResponseChunk>) {
         self.tail.reserve(4 + (size as usize).min(COPY_BYTES_MAX));
         self.tail.put_u32(size);
         self.len += 4 + size as usize;
@@ -69,6 +69,7 @@ impl WriteBuffer {
                     self.seal_tail();
                     self.queue.push_back(QueuedChunk::Bytes(bytes));
                 }
+                ResponseChunk::File(slice) if slice.is_empty() => {}
                 ResponseChunk::File(slice) => {
                     self.seal_tail();
                     self.queue.push_back(QueuedChunk::File(slice));
@@ -80,24 +81,26 @@ impl WriteBuffer {
     /// Writes all buffered responses.
     ///
     /// # Errors
-    /// The connection is closed, or the peer stops reading (`TimedOut`).
+    /// The connection is closed, the peer stops reading (`TimedOut`), or a file was truncated
+    /// (`UnexpectedEof`).
     pub(super) async fn write(&mut self, stream: &impl Outgoing) -> io::Result<()> {
-        let started_at = self.response_times.begin();
         self.write_tail(stream)?;
         self.seal_tail();
-        while let Some(chunk) = self.queue.front() {
-            match chunk {
-                QueuedChunk::Bytes(_) => self.write_bytes(stream).await?,
-                QueuedChunk::File(_) => {
-                    if let Some(QueuedChunk::File(slice)) = self.queue.pop_front() {
-                        self.send_file(stream, slice).await?;
-                    }
+        loop {
+            self.read_small_slices()?;
+            match self.queue.front() {
+                None => break,
+                Some(QueuedChunk::Bytes(_)) => self.write_bytes(stream).await?,
+                Some(QueuedChunk::File(slice)) => {
+                    let file = slice.file().expect("a large slice has a file");
+                    let range = slice.position()..slice.position() + slice.len() as u64;
+                    stream.send_file(file.as_ref(), range, self.wait_max).await?;
+                    self.queue.pop_front();
                 }
             }
         }
         flush(stream, self.wait_max).await?;
         self.len = 0;
-        self.response_times.done(started_at);
         Ok(())
     }
 
@@ -122,6 +125,30 @@ impl WriteBuffer {
         if !self.tail.is_empty() {
             self.queue.push_back(QueuedChunk::Bytes(std::mem::take(&mut self.tail).freeze()));
         }
+    }
+
+    /// Reads the slices at the front of the queue that do not use `sendfile`, so that a fetch
+    /// response with a batch for each of several partitions takes a single write.
+    fn read_small_slices(&mut self) -> io::Result<()> {
+        let mut ready_bytes = 0;
+        for chunk in self.queue.iter_mut().take(SLICES_MAX) {
+            match chunk {
+                QueuedChunk::Bytes(bytes) => ready_bytes += bytes.len(),
+                QueuedChunk::File(slice) => {
+                    if ready_bytes >= GATHER_BYTES_MAX || uses_sendfile(slice) {
+                        break;
+                    }
+                    let bytes = slice.read().map_err(io::Error::other)?;
+                    // The response already states the slice's length.
+                    if bytes.len() < slice.len() {
+                        return Err(io::ErrorKind::UnexpectedEof.into());
+                    }
+                    ready_bytes += bytes.len();
+                    *chunk = QueuedChunk::Bytes(bytes);
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn write_bytes(&mut self, stream: &impl Outgoing) -> io::Result<()> {
@@ -158,17 +185,114 @@ impl WriteBuffer {
         }
         Ok(())
     }
+}
 
-    async fn send_file(&mut self, stream: &impl Outgoing, slice: FileSlice) -> io::Result<()> {
-        let file = match slice.file() {
-            Some(file) if slice.len() >= SENDFILE_BYTES_MIN && file.as_fd().is_some() => file,
-            _ => {
-                let bytes = slice.read().map_err(io::Error::other)?;
-                self.queue.push_front(QueuedChunk::Bytes(bytes));
-                return Ok(());
+fn uses_sendfile(slice: &FileSlice) -> bool {
+    slice.len() >= SENDFILE_BYTES_MIN && slice.file().is_some_and(|file| file.as_fd().is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+    use std::sync::Arc;
+
+    use ottla_ids::LeaderEpoch;
+    use ottla_log::{Log, OpenLogOptions};
+    use ottla_replicas::fixture::batch;
+    use ottla_world::memory::SeededRandom;
+    use ottla_world::{Random, RealDisk};
+    use tokio::io::AsyncReadExt;
+
+    use super::super::fixture::pair;
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    /// A log on the real disk, so that its slices can use `sendfile`.
+    struct TestLog {
+        directory: PathBuf,
+        records: FileSlice,
+    }
+
+    impl TestLog {
+        fn new(topic: &str) -> Self {
+            let directory =
+                std::env::temp_dir().join(format!("ottla-{topic}-{}", std::process::id()));
+            let options = OpenLogOptions::new(directory.clone(), Arc::default(), 0);
+            let mut log = Log::open(Arc::new(RealDisk), options).unwrap();
+            let value: String = (0..50_000).map(|number| number.to_string()).collect();
+            log.append_as_follower(batch(&[&value]), LeaderEpoch(0), 0).unwrap();
+            Self { directory, records: log.slices(0..1).unwrap().remove(0) }
+        }
+
+        /// Buffers a response that consists of slices with the given lengths.
+        fn response(&self, lengths: &[usize]) -> WriteBuffer {
+            let chunk =
+                |length: &usize| ResponseChunk::File(self.records.clone().truncated(*length));
+            let mut buffer = WriteBuffer::new(TIMEOUT);
+            buffer.push(lengths.iter().sum::<usize>() as u32, lengths.iter().map(chunk).collect());
+            buffer
+        }
+    }
+
+    impl Drop for TestLog {
+        fn drop(&mut self) {
+            let _ = std::fs::remove_dir_all(&self.directory);
+        }
+    }
+
+    #[tokio::test]
+    async fn peer_receives_the_chunks_in_order() {
+        let log = TestLog::new("ordered-chunks");
+        let (mut stream, mut peer) = pair().await;
+        // A small socket buffer causes partial writes.
+        socket2::SockRef::from(&stream).set_send_buffer_size(64 * 1024).unwrap();
+        let (_, writer) = stream.split();
+        let mut buffer = WriteBuffer::new(TIMEOUT);
+        for seed in 0..30 {
+            let random = SeededRandom::new(seed);
+            let mut chunks = Vec::new();
+            let mut body = Vec::new();
+            for _ in 0..random.below(100) {
+                let start = random.below(1000) as usize;
+                let length = random.below(1 << random.below(18)) as usize;
+                let slice = log.records.clone().after(start).truncated(length);
+                let bytes = slice.read().unwrap();
+                body.extend_from_slice(&bytes);
+                chunks.push(match random.below(3) {
+                    0 => ResponseChunk::Bytes(bytes),
+                    _ => ResponseChunk::File(slice),
+                });
             }
+            buffer.push(body.len() as u32, chunks);
+            let mut received = vec![0; 4 + body.len()];
+            tokio::try_join!(buffer.write(&writer), peer.read_exact(&mut received))
+                .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+            assert!(received[4..] == body, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn small_slices_are_gathered_up_to_a_large_slice_or_the_size_limit() {
+        let log = TestLog::new("gathered-slices");
+        let unread_slices = |lengths: &[usize]| {
+            let mut buffer = log.response(lengths);
+            buffer.read_small_slices().unwrap();
+            buffer.queue.iter().filter(|chunk| matches!(chunk, QueuedChunk::File(_))).count()
         };
-        let range = slice.position()..slice.position() + slice.len() as u64;
-        stream.send_file(file.as_ref(), range, self.wait_max).await
+        assert_eq!(unread_slices(&[15_000; 5]), 0);
+        assert_eq!(unread_slices(&[100, SENDFILE_BYTES_MIN, 100]), 2);
+        assert_eq!(unread_slices(&[15_000; 25]), 25 - GATHER_BYTES_MAX.div_ceil(15_000));
+    }
+
+    #[tokio::test]
+    async fn truncated_file_fails_the_write() {
+        let log = TestLog::new("truncated-slice");
+        log.records.file().unwrap().set_len(50).unwrap();
+        for length in [100, SENDFILE_BYTES_MIN] {
+            let (mut stream, _peer) = pair().await;
+            let error = log.response(&[length]).write(&stream.split().1).await.unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+        }
     }
 }
