@@ -541,7 +541,7 @@ impl TaskManager {
 pub(crate) fn to_input_record(record: ConsumerRecord) -> InputRecord {
     let headers = record.headers.into_iter();
     InputRecord {
-        topic: Arc::clone(&record.topic),
+        topic: record.topic,
         partition: record.partition,
         offset: record.offset,
         timestamp: record.timestamp,

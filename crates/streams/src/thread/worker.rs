@@ -499,8 +499,15 @@ impl<'a> Worker<'a> {
     /// Commits everything the tasks have processed. Offsets that fail to commit are included in the
     /// next commit.
     pub async fn commit(&mut self) -> Result<CommitOutcome> {
+        let outcome = self.flush_and_commit().await;
+        // As in Kafka Streams, the interval starts when the commit ends. Otherwise slow commits
+        // would leave little time for processing, and the caches would combine few updates.
+        self.committed_at = Instant::now();
+        outcome
+    }
+
+    async fn flush_and_commit(&mut self) -> Result<CommitOutcome> {
         let started_at = Instant::now();
-        self.committed_at = started_at;
         let offsets = self.shared.commit().await?;
         if !offsets.is_empty() {
             match self.consumer.commit_existing(&offsets).await {
