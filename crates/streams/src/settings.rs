@@ -24,7 +24,7 @@ pub const KEY_PREFIXES: [&str; 7] = [
 ];
 
 /// Kafka's internal setting for the interval between checks for closed windows.
-const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
+pub(crate) const EMIT_INTERVAL: &str = "__emit.interval.ms.kstreams.windowed.aggregation__";
 
 /// Validated application settings.
 #[derive(Clone, Debug)]
@@ -380,5 +380,17 @@ mod tests {
             assert_eq!(error.kind(), ErrorKind::Config, "{error}");
             assert!(error.message().contains(key), "{error}");
         }
+    }
+
+    #[test]
+    fn emit_interval_is_applied_without_a_warning() {
+        let config = StreamsConfig::new([
+            ("application.id", "app"),
+            ("bootstrap.servers", "localhost:9092"),
+            (EMIT_INTERVAL, "5"),
+        ]);
+        let settings = Settings::read(&config).expect("valid");
+        assert_eq!(settings.emit_interval, 5);
+        assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
     }
 }

@@ -8,6 +8,8 @@ use ottla_settings::Effect;
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::config::keys::{KEYS, find};
 
+use crate::settings::EMIT_INTERVAL;
+
 /// Settings that the brokers control in a streams group, each with the equivalent group setting, if
 /// any.
 const BROKER_CONTROLLED_SETTINGS: [(&str, Option<&str>); 11] = [
@@ -69,6 +71,7 @@ impl ClientWarnings {
             .unknown
             .iter()
             .flatten()
+            .filter(|key| *key != EMIT_INTERVAL)
             .filter(|key| !StreamsConfig::is_known_key(key) && config.get(key).is_some())
             .map(|key| {
                 let hint = nearest(key, KEYS.iter().chain(all()).map(|known| known.name))
