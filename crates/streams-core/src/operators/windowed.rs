@@ -205,7 +205,7 @@ impl WindowAggregate {
         };
         let new = self.fold.add(Some(key), record.value.as_ref(), old.as_ref())?;
         let timestamp_kept = if new.is_some() { timestamp } else { -1 };
-        context.windows(id).put_at(key, store_key, new.as_ref(), timestamp_kept)?;
+        context.windows(id).put_at(store_key, new.as_ref(), timestamp_kept)?;
         if !self.emitter.is_direct(context)? {
             return Ok(());
         }

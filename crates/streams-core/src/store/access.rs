@@ -5,9 +5,9 @@ use std::ops::Bound;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::builder::StoreShape;
-use super::cache::{DirtyRow, PendingWrite};
+use super::cache::{Cache, DirtyRow};
 use super::instance::{FlushListener, StoreInstance};
-use super::layout::{EntryKey, EntryRef, KeyLayout};
+use super::layout::{EntryRef, KeyLayout};
 use super::row_value::{RowValue, Stamped};
 use super::rows::{Bounds, is_empty, overlay};
 use crate::error::Result;
@@ -53,11 +53,14 @@ impl ProcessorContext<'_> {
         // Queries do not populate the cache. Standby updates bypass the cache, so the entries would
         // go stale.
         let is_processing = self.state.record.is_some();
+        let free_bytes = self.state.settings.cache_size.saturating_sub(self.state.cached_bytes());
         let slot = self.slot(store);
-        let Some(bytes) = slot.stored(&Bytes::copy_from_slice(key))? else { return Ok(None) };
+        let Some(bytes) = slot.stored(key)? else { return Ok(None) };
         let stamped = slot.read_value(&bytes)?;
         let cache = slot.cache.as_mut().filter(|_| is_processing);
-        if let (Some(cache), StoreShape::KeyValue { .. }) = (cache, slot.shape) {
+        if let (Some(cache), StoreShape::KeyValue { .. }) = (cache, slot.shape)
+            && (Cache::entry_size(key, bytes.len(), None) <= free_bytes || cache.accepts_read(key))
+        {
             let (value, timestamp) = &stamped;
             let row = match slot.value.exact_size(value) {
                 Some(_) => RowValue::Value {
@@ -73,11 +76,10 @@ impl ProcessorContext<'_> {
         Ok(Some(stamped))
     }
 
-    /// Writes a row to the cache, or directly to an uncached store. `store_key` is the encoded `key`.
+    /// Writes a row to the cache, or directly to an uncached store.
     pub(super) fn write(
         &mut self,
         store: usize,
-        key: &Value,
         store_key: &[u8],
         value: Option<RowValue>,
     ) -> Result<()> {
@@ -87,7 +89,7 @@ impl ProcessorContext<'_> {
             (None, StoreShape::Session { .. }) => Operation::Remove,
             _ => Operation::Put,
         };
-        let written = self.write_row(store, key, store_key, value);
+        let written = self.write_row(store, store_key, value);
         self.record_latency(store, operation, started_at);
         written
     }
@@ -111,13 +113,7 @@ impl ProcessorContext<'_> {
         if is_accepted { Ok(()) } else { Err(dropped_record_error(topic)) }
     }
 
-    fn write_row(
-        &mut self,
-        store: usize,
-        key: &Value,
-        store_key: &[u8],
-        value: Option<RowValue>,
-    ) -> Result<()> {
+    fn write_row(&mut self, store: usize, store_key: &[u8], value: Option<RowValue>) -> Result<()> {
         if let Some(value) = &value {
             self.check_row(store, store_key, value)?;
         }
@@ -135,18 +131,16 @@ impl ProcessorContext<'_> {
                     }
                     Some(context) => context.without_source(),
                 };
-                let is_needed = slot.listener.is_some() && slot.key.exact_size(key).is_some();
-                let key = is_needed.then(|| key.clone());
                 // An extended session is deleted and then put under a new key. Skip eviction so
                 // that both are flushed together.
                 let is_growing =
                     value.is_none() && matches!(slot.shape, StoreShape::Session { .. });
-                cache.put(store_key, value, Some(PendingWrite { context, key }));
+                cache.put(store_key, value, Some(context));
                 if is_growing { Ok(()) } else { self.evict_to_limit(store) }
             }
             None => {
                 let value = value.map(|value| self.row_bytes(store, value)).transpose()?;
-                self.write_through(store, &Bytes::copy_from_slice(store_key), value)
+                self.write_through(store, store_key, value)
             }
         }
     }
@@ -168,7 +162,7 @@ impl ProcessorContext<'_> {
     }
 
     /// Writes a row to the underlying store and the changelog.
-    fn write_through(&mut self, store: usize, key: &Bytes, value: Option<Bytes>) -> Result<()> {
+    fn write_through(&mut self, store: usize, key: &[u8], value: Option<Bytes>) -> Result<()> {
         self.store_row(store, key, value.clone());
         if let StoreShape::KeyValue { capacity: Some(capacity), .. } = self.slot(store).shape
             && let Some(oldest) = self.slot(store).rows.touch(key, capacity)
@@ -179,7 +173,7 @@ impl ProcessorContext<'_> {
     }
 
     /// Writes a row to the underlying store, or drops it if its window has expired.
-    pub(super) fn store_row(&mut self, store: usize, key: &Bytes, value: Option<Bytes>) {
+    pub(super) fn store_row(&mut self, store: usize, key: &[u8], value: Option<Bytes>) {
         if !self.slot(store).store(key, value) {
             self.state.dropped += 1;
         }
@@ -187,12 +181,7 @@ impl ProcessorContext<'_> {
 
     /// Writes a row to the changelog. Windowed keys use Kafka's format, and the row's timestamp
     /// becomes the record timestamp.
-    pub(super) fn log_row(
-        &mut self,
-        store: usize,
-        key: &Bytes,
-        value: Option<Bytes>,
-    ) -> Result<()> {
+    pub(super) fn log_row(&mut self, store: usize, key: &[u8], value: Option<Bytes>) -> Result<()> {
         let slot = &self.state.stores[store];
         if slot.changelog.is_none() {
             return Ok(());
@@ -215,10 +204,12 @@ impl ProcessorContext<'_> {
                 self.state.output_arena.take()
             }
             StoreShape::Session { layout, .. } => {
-                let (key, window) = decode_session(layout, key);
-                [&key[..], &window.end.to_be_bytes(), &window.start.to_be_bytes()].concat().into()
+                let window = session_window(layout, key);
+                [layout.read(key).key, &window.end.to_be_bytes(), &window.start.to_be_bytes()]
+                    .concat()
+                    .into()
             }
-            _ => key.clone(),
+            _ => self.state.output_arena.copy(key),
         };
         self.log_at(store, key, value, timestamp)
     }
@@ -290,9 +281,8 @@ impl ProcessorContext<'_> {
         let deleted: Vec<_> =
             rows.iter().filter(|row| row.value.is_none()).map(|row| row.key.clone()).collect();
         for mut row in rows {
-            let (context, key) = row.write.take().map(|write| (write.context, write.key)).unzip();
-            let context = std::mem::replace(&mut self.state.record, context);
-            let outcome = self.flush_row(store, row, key.flatten());
+            let context = std::mem::replace(&mut self.state.record, row.write.take());
+            let outcome = self.flush_row(store, row);
             self.state.record = context;
             outcome?;
         }
@@ -302,8 +292,8 @@ impl ProcessorContext<'_> {
         Ok(())
     }
 
-    /// Writes a flushed row and forwards it. `key` is the deserialized key, if available.
-    fn flush_row(&mut self, store: usize, row: DirtyRow, key: Option<Value>) -> Result<()> {
+    /// Writes a flushed row and forwards it.
+    fn flush_row(&mut self, store: usize, row: DirtyRow) -> Result<()> {
         if let StoreShape::Window { layout, size, .. } = self.slot(store).shape {
             Window::of_size(layout.read(&row.key).time, size).validate_time_window()?;
         }
@@ -318,7 +308,7 @@ impl ProcessorContext<'_> {
         }
         self.write_through(store, &row.key, bytes)?;
         let old = old.filter(|_| listener.sends_old).map(RowValue::Bytes);
-        let record = self.flushed_record(store, &row.key, key, row.value, old)?;
+        let record = self.flushed_record(store, &row.key, row.value, old)?;
         self.forward_from(listener.node, record)
     }
 
@@ -326,8 +316,7 @@ impl ProcessorContext<'_> {
     fn flushed_record(
         &mut self,
         store: usize,
-        store_key: &Bytes,
-        key: Option<Value>,
+        store_key: &[u8],
         new: Option<RowValue>,
         old: Option<RowValue>,
     ) -> Result<Record> {
@@ -342,7 +331,7 @@ impl ProcessorContext<'_> {
                 Some(Window::of_size(layout.read(store_key).time, size))
             }
             StoreShape::Session { layout, .. } => {
-                let (_, window) = decode_session(layout, store_key);
+                let window = session_window(layout, store_key);
                 window_end = Some(window.end);
                 if stores_headers {
                     headers = Headers::default();
@@ -351,7 +340,7 @@ impl ProcessorContext<'_> {
             }
             _ => None,
         };
-        let key = key.map_or_else(|| slot.decode_key(store_key), Ok)?;
+        let key = slot.decode_key(store_key)?;
         let key = match window {
             Some(window) => Value::new(WindowedKey { key, window }),
             None => key,
@@ -427,11 +416,9 @@ impl StoreInstance {
     }
 
     /// Deserializes the record key from an encoded store key.
-    fn decode_key(&self, store_key: &Bytes) -> Result<Value> {
-        match self.windows() {
-            Some((layout, _)) => self.deserialize_key(&layout.decode(store_key).key),
-            None => self.deserialize_key(store_key),
-        }
+    fn decode_key(&self, store_key: &[u8]) -> Result<Value> {
+        let key = self.windows().map_or(store_key, |(layout, _)| layout.read(store_key).key);
+        self.deserialize_key(&Bytes::copy_from_slice(key))
     }
 
     /// Deserializes a stored value, with its timestamp if the store is timestamped.
@@ -450,12 +437,17 @@ impl StoreInstance {
     }
 }
 
-/// Decodes the key and window of a session entry. In-memory stores invert the start so that later
-/// starts sort first.
+/// Decodes the key and window of a session entry.
 pub(super) fn decode_session(layout: KeyLayout, key: &Bytes) -> (Bytes, Window) {
-    let EntryKey { key, time: end, second } = layout.decode(key);
+    (layout.decode(key).key, session_window(layout, key))
+}
+
+/// Decodes the window of a session entry. In-memory stores invert the start so that later starts
+/// sort first.
+fn session_window(layout: KeyLayout, key: &[u8]) -> Window {
+    let EntryRef { time: end, second, .. } = layout.read(key);
     let start = if layout == KeyLayout::Memory { i64::MAX.wrapping_sub(second) } else { second };
-    (key, Window { start, end })
+    Window { start, end }
 }
 
 pub(super) fn split_timestamp(bytes: &Bytes) -> (i64, Bytes) {

@@ -16,8 +16,8 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
 use super::row_value::RowValue;
+use super::rows::StoreKey;
 use crate::record::RecordContext;
-use crate::value::Value;
 
 /// Per-entry overhead in bytes that Kafka charges for list pointers.
 const LINK_BYTES: usize = 24;
@@ -58,11 +58,11 @@ pub(crate) struct Cache {
 
 #[derive(Default)]
 struct Entry {
-    key: Bytes,
+    key: StoreKey,
     hash: u64,
     value: Option<RowValue>,
-    /// The pending write. `None` if the entry is clean.
-    write: Option<PendingWrite>,
+    /// Context of the record that caused the pending write. `None` if the entry is clean.
+    write: Option<RecordContext>,
     size: usize,
     /// Logical time of the last access.
     last_used: u64,
@@ -137,19 +137,19 @@ impl EvictionHistory {
         (hash as usize & (self.0.len() - 1), (hash >> 32) as u32)
     }
 
-    /// Records an evicted entry. Grows the table to at least twice `rows`, the number of cached
+    /// Records an uncached key. Grows the table to at least twice `rows`, the number of cached
     /// entries.
-    fn record(&mut self, entry: &Entry, rows: usize, clock: u64) {
+    fn record(&mut self, hash: u64, last_used: u64, rows: usize, clock: u64) {
         let sets = (2 * rows).div_ceil(SET_SLOTS).next_power_of_two();
         if self.0.len() < sets {
             self.0 = vec![[(0, 0); SET_SLOTS]; sets];
         }
-        let (set, fingerprint) = self.locate(entry.hash);
+        let (set, fingerprint) = self.locate(hash);
         let set = &mut self.0[set];
         let age = |(_, used): &(u32, u32)| (clock as u32).wrapping_sub(*used);
         let known = set.iter().position(|(known, _)| *known == fingerprint);
         let oldest = (0..SET_SLOTS).max_by_key(|index| age(&set[*index]));
-        set[known.or(oldest).unwrap_or_default()] = (fingerprint, entry.last_used as u32);
+        set[known.or(oldest).unwrap_or_default()] = (fingerprint, last_used as u32);
     }
 
     /// Returns the number of accesses since an evicted key was last used, or `None` if it is not
@@ -164,19 +164,11 @@ impl EvictionHistory {
     }
 }
 
-/// A pending write.
-pub(crate) struct PendingWrite {
-    /// Context of the record that caused the write.
-    pub context: RecordContext,
-    /// The deserialized key, if it was kept to avoid deserializing it on flush.
-    pub key: Option<Value>,
-}
-
 /// A dirty row to be written to the underlying store.
 pub(crate) struct DirtyRow {
-    pub key: Bytes,
+    pub key: StoreKey,
     pub value: Option<RowValue>,
-    pub write: Option<PendingWrite>,
+    pub write: Option<RecordContext>,
 }
 
 impl Cache {
@@ -195,11 +187,29 @@ impl Cache {
         Some(self.entries[index].value.clone())
     }
 
+    /// Decides whether a row that was read after a miss should displace an entry of a full cache.
+    ///
+    /// A row that would only pass through probation is rejected. The access is remembered, so the
+    /// row is accepted if it is read again soon. A cache with dirty entries accepts every row,
+    /// because its reads are usually followed by writes.
+    pub fn accepts_read(&mut self, key: &[u8]) -> bool {
+        let hash = self.hasher.hash_one(key);
+        if self.dirty.first != NIL || self.deserves_protection(self.uncached_age(hash)) {
+            return true;
+        }
+        self.clock += 1;
+        self.evicted.record(hash, self.clock, self.indexes.len(), self.clock);
+        false
+    }
+
+    /// Returns the size that an entry counts toward the cache's limit.
+    pub fn entry_size(key: &[u8], value_size: usize, write: Option<&RecordContext>) -> usize {
+        key.len() + LINK_BYTES + 1 + value_size + write.map_or(20, RecordContext::size)
+    }
+
     /// Caches a row. The entry is dirty if `write` is set, and clean otherwise.
-    pub fn put(&mut self, key: &[u8], value: Option<RowValue>, write: Option<PendingWrite>) {
-        let context_size = write.as_ref().map_or(20, |write| write.context.size());
-        let size =
-            key.len() + LINK_BYTES + 1 + value.as_ref().map_or(0, RowValue::len) + context_size;
+    pub fn put(&mut self, key: &[u8], value: Option<RowValue>, write: Option<RecordContext>) {
+        let size = Self::entry_size(key, value.as_ref().map_or(0, RowValue::len), write.as_ref());
         let hash = self.hasher.hash_one(key);
         let index = match self.find(hash, key) {
             Some(index) => {
@@ -225,7 +235,6 @@ impl Cache {
 
     /// Adds an entry without a value.
     fn add(&mut self, key: &[u8], hash: u64) -> usize {
-        let key = Bytes::copy_from_slice(key);
         let index = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry::default());
             self.entries.len() - 1
@@ -233,18 +242,22 @@ impl Cache {
         self.clock += 1;
         self.latest = Some(index);
         let entry = &mut self.entries[index];
-        entry.key = key.clone();
+        entry.key = StoreKey::from_slice(key);
         entry.hash = hash;
         entry.last_used = self.clock;
         if let Some(ordered) = self.ordered.get_mut() {
-            ordered.insert(key, index);
+            ordered.insert(Bytes::copy_from_slice(key), index);
         }
         self.indexes.insert_unique(hash, index, |index| self.entries[*index].hash);
+        self.admit(index, self.uncached_age(hash));
+        index
+    }
+
+    /// Returns the number of accesses since an uncached key was last used.
+    fn uncached_age(&self, hash: u64) -> u64 {
         // Unknown keys get a finite age, so they can displace settled entries that have gone cold,
         // for example when a new window starts.
-        let age = self.evicted.age(hash, self.clock);
-        self.admit(index, age.unwrap_or(2 * self.indexes.len() as u64));
-        index
+        self.evicted.age(hash, self.clock).unwrap_or(2 * self.indexes.len() as u64)
     }
 
     /// Records an access to an entry.
@@ -265,9 +278,7 @@ impl Cache {
     /// Places an entry whose previous access was `age` accesses ago. It is settled if there is room
     /// or the oldest settled entry has been idle for longer. Otherwise it goes on probation.
     fn admit(&mut self, index: usize, age: u64) {
-        let oldest = self.entries.get(self.protected.first);
-        let is_younger = oldest.is_some_and(|oldest| age < self.clock - oldest.last_used);
-        if !is_younger && self.is_protected_full() {
+        if !self.deserves_protection(age) {
             self.put_on_probation(index);
             return;
         }
@@ -277,6 +288,12 @@ impl Cache {
             self.unlink(oldest);
             self.put_on_probation(oldest);
         }
+    }
+
+    fn deserves_protection(&self, age: u64) -> bool {
+        let oldest = self.entries.get(self.protected.first);
+        !self.is_protected_full()
+            || oldest.is_some_and(|oldest| age < self.clock - oldest.last_used)
     }
 
     /// Returns true if the settled segment exceeds its share of the cache.
@@ -307,7 +324,7 @@ impl Cache {
     }
 
     /// Marks an entry clean and returns its pending write.
-    fn mark_clean(&mut self, index: usize) -> Option<PendingWrite> {
+    fn mark_clean(&mut self, index: usize) -> Option<RecordContext> {
         let write = self.entries[index].write.take()?;
         self.dirty.remove(&mut self.entries, DIRTY, index);
         Some(write)
@@ -326,7 +343,7 @@ impl Cache {
         self.latest = self.latest.filter(|latest| *latest != index);
         let Entry { key, hash, size, .. } = std::mem::take(&mut self.entries[index]);
         if let Some(ordered) = self.ordered.get_mut() {
-            ordered.remove(&key);
+            ordered.remove(&key[..]);
         }
         if let Ok(found) = self.indexes.find_entry(hash, |found| *found == index) {
             found.remove();
@@ -342,7 +359,7 @@ impl Cache {
             let index = self.dirty.first;
             let write = self.mark_clean(index);
             let Entry { key, value, .. } = &self.entries[index];
-            rows.push(DirtyRow { key: key.clone(), value: value.clone(), write });
+            rows.push(DirtyRow { key: StoreKey::from_slice(key), value: value.clone(), write });
         }
         rows
     }
@@ -372,10 +389,15 @@ impl Cache {
         let mut rows = Vec::new();
         if let Some(write) = self.mark_clean(index) {
             let Entry { key, value, .. } = &self.entries[index];
-            rows.push(DirtyRow { key: key.clone(), value: value.clone(), write: Some(write) });
+            rows.push(DirtyRow {
+                key: StoreKey::from_slice(key),
+                value: value.clone(),
+                write: Some(write),
+            });
             rows.append(&mut self.take_dirty());
         }
-        self.evicted.record(&self.entries[index], self.indexes.len(), self.clock);
+        let Entry { hash, last_used, .. } = self.entries[index];
+        self.evicted.record(hash, last_used, self.indexes.len(), self.clock);
         self.remove(index);
         Some(rows)
     }
@@ -386,7 +408,8 @@ impl Cache {
         range: impl RangeBounds<Bytes>,
     ) -> impl DoubleEndedIterator<Item = (&Bytes, Option<&RowValue>)> {
         let copied = || {
-            self.indexes.iter().map(|index| (self.entries[*index].key.clone(), *index)).collect()
+            let key = |index: usize| Bytes::copy_from_slice(&self.entries[index].key);
+            self.indexes.iter().map(|index| (key(*index), *index)).collect()
         };
         let rows = self.ordered.get_or_init(copied).range(range);
         rows.map(|(key, index)| (key, self.entries[*index].value.as_ref()))
@@ -401,8 +424,8 @@ mod tests {
         Bytes::copy_from_slice(&number.to_be_bytes())
     }
 
-    fn number(key: &Bytes) -> u32 {
-        u32::from_be_bytes(key[..].try_into().expect("four bytes"))
+    fn number(key: &[u8]) -> u32 {
+        u32::from_be_bytes(key.try_into().expect("four bytes"))
     }
 
     fn value(number: u32) -> Option<RowValue> {
@@ -410,7 +433,7 @@ mod tests {
     }
 
     fn write(cache: &mut Cache, number: u32) {
-        let write = PendingWrite { context: RecordContext::for_punctuation(0), key: None };
+        let write = RecordContext::for_punctuation(0);
         cache.put(&key(number), value(number), Some(write));
     }
 
@@ -510,5 +533,21 @@ mod tests {
             }
             assert_eq!(numbers(&cache.take_dirty()), written, "seed {seed}");
         }
+    }
+
+    #[test]
+    fn full_cache_accepts_only_repeated_reads() {
+        let mut cache = Cache::default();
+        for number in 0..100 {
+            visit(&mut cache, number, 100);
+        }
+        while !cache.is_protected_full() {
+            cache.evict();
+        }
+        assert!(!cache.accepts_read(&key(100)));
+        assert!(cache.accepts_read(&key(100)));
+        assert!(!cache.accepts_read(&key(101)));
+        write(&mut cache, 0);
+        assert!(cache.accepts_read(&key(102)));
     }
 }

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::sync::OnceLock;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
-use super::rows::{Bounds, RowChange};
+use super::rows::{Bounds, RowChange, StoreKey};
 
 /// The latest change to each row.
 #[derive(Default)]
 pub(super) struct Changes {
     hasher: RandomState,
-    rows: Vec<RowChange>,
+    rows: Vec<(StoreKey, Option<Bytes>)>,
     /// Hash table from key to index in `rows`.
     indexes: HashTable<usize>,
     /// The same indexes in key order. Built on the first range scan, since many stores never need
@@ -35,32 +35,33 @@ impl Changes {
     }
 
     /// Buffers a write or deletion. Returns the change that it replaces.
-    pub fn set(&mut self, key: &Bytes, value: Option<Bytes>) -> Option<Option<Bytes>> {
-        let hash = self.hasher.hash_one(&key[..]);
-        let is_same = |index: &usize| self.rows[*index].0 == *key;
+    pub fn set(&mut self, key: &[u8], value: Option<Bytes>) -> Option<Option<Bytes>> {
+        let hash = self.hasher.hash_one(key);
+        let is_same = |index: &usize| self.rows[*index].0[..] == *key;
         if let Some(index) = self.indexes.find(hash, is_same) {
             return Some(std::mem::replace(&mut self.rows[*index].1, value));
         }
         let index = self.rows.len();
         let hasher = &self.hasher;
         if let Some(ordered) = self.ordered.get_mut() {
-            ordered.insert(key.clone(), index);
+            ordered.insert(Bytes::copy_from_slice(key), index);
         }
-        self.rows.push((key.clone(), value));
+        self.rows.push((StoreKey::from_slice(key), value));
         self.indexes.insert_unique(hash, index, |index| hasher.hash_one(&self.rows[*index].0[..]));
         None
     }
 
     /// Returns the changes in a range, in key order.
     pub fn range(&self, bounds: Bounds) -> impl Iterator<Item = (&Bytes, Option<Bytes>)> {
-        let by_key = || (0..).zip(&self.rows).map(|(index, (key, _))| (key.clone(), index));
+        let by_key =
+            || (0..).zip(&self.rows).map(|(index, (key, _))| (Bytes::copy_from_slice(key), index));
         let rows = self.ordered.get_or_init(|| by_key().collect()).range(bounds);
         rows.map(|(key, index)| (key, self.rows[*index].1.clone()))
     }
 
     /// Returns the key at index `number`, modulo the number of changes.
-    pub fn some_key(&self, number: usize) -> Option<&Bytes> {
-        self.rows.get(number % self.rows.len().max(1)).map(|(key, _)| key)
+    pub fn some_key(&self, number: usize) -> Option<&[u8]> {
+        self.rows.get(number % self.rows.len().max(1)).map(|(key, _)| &key[..])
     }
 
     /// Removes and returns the changes whose keys sort before `key`.
@@ -78,12 +79,17 @@ impl Changes {
 
     /// Removes and returns all changes, in key order.
     pub fn take(&mut self) -> Vec<RowChange> {
-        // The next batch is likely to be of similar size.
-        let next = Vec::with_capacity(self.rows.len());
-        let mut rows = std::mem::replace(&mut self.rows, next);
         self.indexes.clear();
         self.ordered.take();
-        rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        rows
+        let mut keys = BytesMut::with_capacity(self.rows.iter().map(|(key, _)| key.len()).sum());
+        let mut changes = Vec::with_capacity(self.rows.len());
+        for (key, value) in self.rows.drain(..) {
+            keys.extend_from_slice(&key);
+            changes.push((keys.split().freeze(), value));
+        }
+        // The next batch is likely to be of similar size.
+        self.rows.shrink_to(changes.len());
+        changes.sort_unstable_by(|(one, _), (other, _)| one[..].cmp(&other[..]));
+        changes
     }
 }

@@ -1,6 +1,6 @@
 //! A store's runtime state within a task: its rows, cache, serdes and changelog.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use super::builder::{StoreShape, StoreSpec};
 use super::cache::Cache;
 use super::join_buffer::BufferedRecord;
 use super::layout::KeyLayout;
-use super::rows::{RowChange, Rows};
+use super::probe_cache::ProbeCache;
+use super::rows::{RowChange, Rows, StoredRows};
 use crate::error::Result;
 use crate::gate::GateRef;
 use crate::record::RecordMetadata;
@@ -56,6 +57,9 @@ pub(crate) struct StoreInstance {
     pub cache: Option<Cache>,
     pub listener: Option<FlushListener>,
     pub rows: Rows,
+    /// A superset of the non-empty segments in `rows`. Built on the first lookup by key.
+    segments: Option<BTreeSet<i64>>,
+    pub(super) probes: ProbeCache,
     /// For each input partition, the offset of the last record that updated the store.
     pub position: Position,
     pub buffer: SuppressBuffer,
@@ -83,10 +87,19 @@ impl StoreInstance {
             cache: is_cached.then(Cache::default),
             listener: None,
             rows: Rows::new(),
+            segments: None,
+            probes: ProbeCache::default(),
             position: Position::new(),
             buffer: SuppressBuffer::default(),
             join_buffer: BTreeMap::new(),
         }
+    }
+
+    /// Attaches on-disk storage, which may already contain rows.
+    pub fn attach_disk(&mut self, disk: Box<dyn StoredRows>) {
+        self.rows.attach_disk(disk);
+        self.segments = None;
+        self.probes = ProbeCache::default();
     }
 
     /// Advances the store's position to the record that caused a write.
@@ -149,7 +162,7 @@ impl StoreInstance {
     }
 
     /// Reads a row from the underlying store. Expired windows are treated as absent.
-    pub fn stored(&mut self, key: &Bytes) -> Result<Option<Bytes>> {
+    pub fn stored(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
         if self.oldest().is_some_and(|(layout, oldest)| layout.read(key).time < oldest) {
             return Ok(None);
         }
@@ -170,10 +183,11 @@ impl StoreInstance {
     }
 
     /// Writes a row to the underlying store. Returns false if its window has expired.
-    pub fn store(&mut self, key: &Bytes, value: Option<Bytes>) -> bool {
+    pub fn store(&mut self, key: &[u8], value: Option<Bytes>) -> bool {
         let value = value.map(|value| self.to_stored(value));
         if let Some((layout, retention)) = self.windows() {
-            let time = layout.read(key).time;
+            let entry = layout.read(key);
+            let time = entry.time;
             self.rows.observed_time = self.rows.observed_time.max(time);
             let oldest = layout.segment(self.rows.observed_time - retention);
             let is_expired = match layout {
@@ -186,6 +200,12 @@ impl StoreInstance {
             let first = if layout == KeyLayout::Memory { oldest + 1 } else { oldest };
             if first > 0 {
                 self.rows.drop_before(&first.to_be_bytes());
+            }
+            self.probes.invalidate(entry.key);
+            if let Some(segments) = &mut self.segments
+                && segments.insert(layout.segment(time))
+            {
+                segments.retain(|segment| *segment >= first);
             }
             if time < 0 && layout == KeyLayout::Memory {
                 // Kafka Streams would delete an entry with a negative time on the next access.
@@ -207,11 +227,32 @@ impl StoreInstance {
         self.rows.take_changes(EXPIRED_MIN)
     }
 
-    /// Returns the segment ID of the first stored or cached row at or after `start`.
-    pub fn segment_from(&self, start: Bytes) -> Result<Option<i64>> {
-        let stored = self.rows.first((Bound::Included(start.clone()), Bound::Unbounded))?;
+    /// Returns the ID of the first segment that may have stored or cached rows, starting with the
+    /// segment whose key prefix is `start`.
+    pub fn segment_from(&mut self, start: Bytes) -> Result<Option<i64>> {
+        let segments = match &self.segments {
+            Some(segments) => segments,
+            None => self.segments.insert(self.find_segments()?),
+        };
+        let stored = segments.range(KeyLayout::segment_of(&start)..).next().copied();
         let cached = self.cache.as_ref().and_then(|cache| cache.range(start..).next());
-        let found = [stored.as_ref().map(|(key, _)| key), cached.map(|(key, _)| key)];
-        Ok(found.into_iter().flatten().min().map(KeyLayout::segment_of))
+        let cached = cached.map(|(key, _)| KeyLayout::segment_of(key));
+        Ok(stored.into_iter().chain(cached).filter(|segment| *segment >= 0).min())
+    }
+
+    /// Finds the non-empty segments in the underlying store, with one seek for each.
+    fn find_segments(&self) -> Result<BTreeSet<i64>> {
+        let mut segments = BTreeSet::new();
+        let mut start = Bound::Unbounded;
+        while let Some((key, _)) = self.rows.first((start, Bound::Unbounded))? {
+            let segment = KeyLayout::segment_of(&key);
+            segments.insert(segment);
+            match KeyLayout::after_segment(segment) {
+                // Negative IDs sort last, and lookups never include negative times.
+                Some(next) if segment >= 0 => start = Bound::Included(next),
+                _ => break,
+            }
+        }
+        Ok(segments)
     }
 }

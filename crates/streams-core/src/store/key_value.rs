@@ -43,7 +43,7 @@ impl KeyValueStore<'_, '_> {
         let store_key = self.encode_key(key)?;
         let slot = self.context.slot(self.id);
         let value = value.map(|value| slot.row_value(value, timestamp)).transpose()?;
-        self.context.write(self.id, key, &store_key, value)?;
+        self.context.write(self.id, &store_key, value)?;
         self.context.state.key_buffer = store_key;
         Ok(())
     }

@@ -16,6 +16,9 @@ mod join_buffer;
 mod key_value;
 mod layout;
 mod outer;
+mod probe_cache;
+#[cfg(test)]
+mod probe_tests;
 mod restore;
 mod row_value;
 mod rows;

@@ -16,7 +16,6 @@ impl StoreInstance {
     pub(crate) fn restore(&mut self, record: &InputRecord) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
         // Copy, because long-lived slices would keep the whole fetch buffer alive.
-        let key = &Bytes::copy_from_slice(key);
         let value = record.value.as_ref().map(|value| {
             if self.is_timestamped {
                 stamped(record.timestamp, value)
@@ -55,8 +54,12 @@ impl StoreInstance {
                 }
             }
             StoreShape::Outer => self.rows.set(key, value),
-            StoreShape::Suppress => self.restore_update(key, value, &record.headers)?,
-            StoreShape::JoinBuffer { .. } => self.restore_held(key, value)?,
+            StoreShape::Suppress => {
+                self.restore_update(&Bytes::copy_from_slice(key), value, &record.headers)?
+            }
+            StoreShape::JoinBuffer { .. } => {
+                self.restore_held(&Bytes::copy_from_slice(key), value)?
+            }
         }
         Ok(())
     }

@@ -5,10 +5,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::changes::Changes;
 use super::versioned::SweepCursor;
 use crate::error::Result;
+
+/// An encoded store key. Typical keys are stored inline, which saves an allocation per row and a
+/// CPU cache miss per lookup.
+pub(super) type StoreKey = SmallVec<[u8; 48]>;
 
 /// The bounds of a key range.
 pub type Bounds = (Bound<Bytes>, Bound<Bytes>);
@@ -73,23 +78,25 @@ impl Rows {
         }
     }
 
-    pub fn get(&self, key: &Bytes) -> Result<Option<Bytes>> {
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         let Some(disk) = &self.disk else { return Ok(self.memory.get(key).cloned()) };
         match self.changed.get(key) {
             Some(value) => Ok(value.clone()),
-            None if self.start.as_ref().is_none_or(|start| key >= start) => disk.get(key),
+            None if self.start.as_ref().is_none_or(|start| key >= &start[..]) => {
+                disk.get(&Bytes::copy_from_slice(key))
+            }
             None => Ok(None),
         }
     }
 
     /// Sets or deletes a row.
-    pub fn set(&mut self, key: &Bytes, value: Option<Bytes>) {
+    pub fn set(&mut self, key: &[u8], value: Option<Bytes>) {
         match (&self.disk, value) {
             (None, None) => {
                 self.memory.remove(key);
             }
             (None, Some(value)) => {
-                self.memory.insert(key.clone(), value);
+                self.memory.insert(Bytes::copy_from_slice(key), value);
             }
             (Some(_), value) => {
                 self.changed_bytes += change_bytes(key, value.as_ref());
@@ -155,11 +162,11 @@ impl Rows {
     }
 
     /// Returns an arbitrary changed key. The choice varies as the observed time advances.
-    pub fn some_changed_key(&self) -> Option<&Bytes> {
+    pub fn some_changed_key(&self) -> Option<Bytes> {
         let number = usize::try_from(self.observed_time).unwrap_or_default();
         match &self.disk {
-            Some(_) => self.changed.some_key(number),
-            None => self.memory.keys().nth(number % self.memory.len().max(1)),
+            Some(_) => self.changed.some_key(number).map(Bytes::copy_from_slice),
+            None => self.memory.keys().nth(number % self.memory.len().max(1)).cloned(),
         }
     }
 
@@ -194,14 +201,12 @@ impl Rows {
 
     /// Records an access in an LRU store. If the store exceeds `capacity`, evicts the least
     /// recently used row and returns its key.
-    pub fn touch(&mut self, key: &Bytes, capacity: usize) -> Option<Bytes> {
+    pub fn touch(&mut self, key: &[u8], capacity: usize) -> Option<Bytes> {
         self.clock += 1;
         if let Some(last) = self.used.remove(key) {
             self.recent.remove(&last);
         }
-        if !self.memory.contains_key(key) {
-            return None;
-        }
+        let (key, _) = self.memory.get_key_value(key)?;
         self.used.insert(key.clone(), self.clock);
         self.recent.insert(self.clock, key.clone());
         if self.memory.len() <= capacity {
@@ -215,7 +220,7 @@ impl Rows {
 }
 
 /// Returns the approximate memory used by a buffered change.
-fn change_bytes(key: &Bytes, value: Option<&Bytes>) -> usize {
+fn change_bytes(key: &[u8], value: Option<&Bytes>) -> usize {
     CHANGE_BYTES + key.len() + value.map_or(0, Bytes::len)
 }
 

@@ -40,7 +40,7 @@ impl SessionStore<'_, '_> {
         let entry = self.entry(key, window.validate_session()?)?;
         let slot = self.context.slot(self.id);
         let value = aggregate.map(|value| slot.row_value(value, 0)).transpose()?;
-        self.context.write(self.id, key, &entry, value)
+        self.context.write(self.id, &entry, value)
     }
 
     /// Deletes a session.

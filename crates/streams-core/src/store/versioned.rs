@@ -90,7 +90,7 @@ impl Rows {
             Some(SweepCursor { store_key, is_covered }) => (Some(store_key), is_covered),
             // Start at an arbitrary key, or an application that restarts often would never sweep
             // the last keys.
-            None => (self.some_changed_key().cloned(), false),
+            None => (self.some_changed_key(), false),
         };
         let Some(mut last) = from else { return Ok(()) };
         let mut obsolete = Vec::new();

@@ -11,7 +11,7 @@ use super::layout::{EntryKey, KeyLayout};
 use super::row_value::RowValue;
 use super::rows::Bounds;
 use crate::error::{Error, Result};
-use crate::task::ProcessorContext;
+use crate::task::{Operation, ProcessorContext};
 use crate::value::{Row, Value};
 use crate::windows::{Window, WindowedKey};
 
@@ -49,7 +49,7 @@ impl WindowStore<'_, '_> {
     ) -> Result<()> {
         check_writable(self.is_read_only)?;
         let store_key = self.encode_key(key, window_start)?;
-        self.put_at(key, store_key, value, timestamp)
+        self.put_at(store_key, value, timestamp)
     }
 
     /// Returns the row for `key` in the window that starts at `window_start`, if any.
@@ -75,7 +75,6 @@ impl WindowStore<'_, '_> {
     /// Like `put`, with an already encoded store key.
     pub(crate) fn put_at(
         &mut self,
-        key: &Value,
         mut store_key: BytesMut,
         value: Option<&Value>,
         timestamp: i64,
@@ -98,7 +97,7 @@ impl WindowStore<'_, '_> {
                 return self.context.log_row(self.id, &store_key, None);
             }
         }
-        self.context.write(self.id, key, &store_key, value)?;
+        self.context.write(self.id, &store_key, value)?;
         self.context.state.key_buffer = store_key;
         Ok(())
     }
@@ -114,16 +113,45 @@ impl WindowStore<'_, '_> {
 
     /// Returns the windows for `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&mut self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
-        let layout = self.shape()?.layout;
+        let WindowShape { layout, duplicates, .. } = self.shape()?;
+        let key = self.context.slot(self.id).key_bytes(key)?;
+        let from = from.max(0);
+        let entries = if duplicates && matches!(layout, KeyLayout::KeyFirst { .. }) && from <= to {
+            self.probe(&key, from, to)?
+        } else {
+            self.scan_key(&key, from, to)?
+        };
         let slot = self.context.slot(self.id);
-        let key = slot.key_bytes(key)?;
-        let entries = self.context.fetch_key(self.id, layout, &key, from.max(0), to)?;
-        let slot = self.context.slot(self.id);
-        let row = |(entry, value): (EntryKey, RowValue)| {
+        let row = |(time, value): (i64, RowValue)| {
             let (value, timestamp) = slot.decode_row(&value)?;
-            Ok((entry.time, Row { value, timestamp }))
+            Ok((time, Row { value, timestamp }))
         };
         entries.into_iter().map(row).collect()
+    }
+
+    /// Like `scan_key`, but uses the probe cache.
+    fn probe(&mut self, key: &Bytes, from: i64, to: i64) -> Result<Vec<(i64, RowValue)>> {
+        let started_at = self.context.start_timer();
+        let slot = self.context.slot(self.id);
+        let unexpired_from = slot.oldest().map_or(from, |(_, oldest)| oldest.max(from));
+        if let Some(entries) = slot.probes.get(key, unexpired_from, to) {
+            self.context.record_latency(self.id, Operation::Fetch, started_at);
+            return Ok(entries);
+        }
+        // A join's range moves forward with each record, so read ahead. The extra range is usually
+        // in the future and therefore empty.
+        let scan_to = to.saturating_add((to - from) / 2);
+        let mut entries = self.scan_key(key, from, scan_to)?;
+        self.context.slot(self.id).probes.insert(key, from, scan_to, &entries);
+        entries.retain(|(time, _)| *time <= to);
+        Ok(entries)
+    }
+
+    /// Returns the start times and values of a key's windows that start in `from..=to`.
+    fn scan_key(&mut self, key: &Bytes, from: i64, to: i64) -> Result<Vec<(i64, RowValue)>> {
+        let layout = self.shape()?.layout;
+        let entries = self.context.fetch_key(self.id, layout, key, from, to)?;
+        Ok(entries.into_iter().map(|(entry, value)| (entry.time, value)).collect())
     }
 
     /// Like `fetch_range`, with the latest window first.

@@ -108,7 +108,7 @@ impl Task {
     pub fn keep_on_disk(&mut self, store: &str, rows: Box<dyn StoredRows>) {
         let now = self.state.wall_clock;
         if let Some(slot) = self.state.stores.iter_mut().find(|slot| *slot.name == *store) {
-            slot.rows.attach_disk(rows);
+            slot.attach_disk(rows);
             if slot.is_global {
                 slot.cache = None;
             }

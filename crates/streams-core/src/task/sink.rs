@@ -204,6 +204,12 @@ impl Arena {
         if is_written? { Ok(bytes) } else { serde.serialize(topic, content) }
     }
 
+    /// Copies bytes into the arena.
+    pub fn copy(&mut self, bytes: &[u8]) -> Bytes {
+        self.buffer().extend_from_slice(bytes);
+        self.take()
+    }
+
     /// Returns an empty buffer to write to.
     pub fn buffer(&mut self) -> &mut BytesMut {
         if self.0.capacity() < Self::FREE_BYTES_MIN {
