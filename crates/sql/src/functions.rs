@@ -7,7 +7,7 @@
 //! - [`aggregate`]: the interface for aggregate functions
 //! - `aggregates`, `moments`, `distinct`, `ranked`: the built-in aggregate functions
 //! - `descriptions`: a one-sentence description of each function
-//! - `regex_cache`: compiled regular expressions
+//! - `pattern_cache`: compiled regular expressions and date patterns
 //! - `rows`: where table functions are allowed
 //! - `text`, `numbers`, `times`, `collections`, `documents`, `urls`: the other functions, by
 //!   category
@@ -23,8 +23,8 @@ mod masks;
 mod moments;
 mod numbers;
 mod overloads;
+mod pattern_cache;
 mod ranked;
-mod regex_cache;
 mod rows;
 pub mod signature;
 mod text;

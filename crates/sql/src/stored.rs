@@ -151,13 +151,17 @@ pub(crate) fn value_len(value: &Datum) -> usize {
 /// Returns the exact encoded size of a value that round-trips unchanged. Returns `None` for types
 /// whose encoding may differ or that may keep an entire fetch buffer alive.
 pub(crate) fn exact_len(value: &Datum) -> Option<usize> {
+    has_exact_len(value, 1).then(|| value_len(value))
+}
+
+/// Returns true if [`exact_len`] is defined for a value at nesting level `depth`, counting from 1.
+pub(crate) fn has_exact_len(value: &Datum, depth: u32) -> bool {
     match value {
-        Datum::Decimal(_)
-        | Datum::Bytes(_)
-        | Datum::Array(_)
-        | Datum::Map(_)
-        | Datum::Struct(_) => None,
-        simple => Some(value_len(simple)),
+        _ if depth > DEPTH_MAX => false,
+        Datum::Decimal(_) | Datum::Bytes(_) | Datum::Map(_) => false,
+        Datum::Array(elements) => elements.iter().all(|element| has_exact_len(element, depth + 1)),
+        Datum::Struct(fields) => fields.iter().all(|(_, field)| has_exact_len(field, depth + 1)),
+        _ => true,
     }
 }
 
@@ -328,8 +332,7 @@ mod tests {
     use ottla_streams_core::serde::Serde;
     use ottla_streams_core::value::Value;
 
-    use super::{RowSerde, SourceRowSerde, value_len, write_row};
-    use crate::datum::{Datum, Row};
+    use super::*;
     use crate::row::RowValue;
     use ottla_java::decimal::Decimal;
 
@@ -382,5 +385,18 @@ mod tests {
         for length in 0..bytes.len() {
             assert!(RowSerde.deserialize("", &bytes.slice(..length)).is_err());
         }
+    }
+
+    #[test]
+    fn nested_values_have_an_exact_size_only_if_they_round_trip() {
+        let mut value = Datum::Struct([("A".into(), Datum::string("é"))].into());
+        for _ in 0..=DEPTH_MAX {
+            let mut bytes = Vec::new();
+            write(&value, &mut bytes);
+            let round_trips = read_value(&mut &bytes[..]).as_ref() == Some(&value);
+            assert_eq!(exact_len(&value), round_trips.then_some(bytes.len()));
+            value = Datum::array([Datum::Bigint(1), value]);
+        }
+        assert_eq!(exact_len(&Datum::array([Datum::Bytes(Bytes::new())])), None);
     }
 }

@@ -1,7 +1,6 @@
 //! The `DELIMITED` format: delimiter-separated values, quoted as in Apache Commons CSV.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 use std::iter::Peekable;
 use std::str::Chars;
 
@@ -265,7 +264,7 @@ impl Codec for DelimitedCodec {
                 Datum::Null => {}
                 Datum::String(text) => self.write_text(text, number == 0, line),
                 Datum::Bigint(integer) if *integer >= 0 && !self.delimiter.is_ascii_digit() => {
-                    write!(line, "{integer}").map_err(|error| error.to_string())?;
+                    line.put_slice(itoa::Buffer::new().format(*integer).as_bytes());
                 }
                 other => self.write_text(&format_value(other), number == 0, line),
             }

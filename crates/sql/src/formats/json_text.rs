@@ -1,5 +1,7 @@
 //! The `JSON` format.
 
+mod flat;
+mod scanner;
 mod writer;
 
 use std::borrow::Cow;
@@ -32,13 +34,16 @@ pub(super) type Scales = BTreeMap<*const Json, i32>;
 pub struct JsonCodec {
     columns: Vec<(String, SqlType)>,
     is_unwrapped: bool,
+    /// True if the fast path for flat objects applies to the columns.
+    is_flat: bool,
 }
 
 impl JsonCodec {
     /// Creates a codec for the given columns.
     pub fn new(columns: Vec<(String, SqlType)>, is_unwrapped: bool) -> Self {
         let is_unwrapped = is_unwrapped && columns.len() == 1;
-        Self { columns, is_unwrapped }
+        let is_flat = !is_unwrapped && flat::supports(&columns);
+        Self { columns, is_unwrapped, is_flat }
     }
 
     /// Converts a row to JSON.
@@ -76,6 +81,11 @@ impl JsonCodec {
         text: &[u8],
         is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
+        if self.is_flat
+            && let Some(row) = flat::read_row(&self.columns, text, is_used)
+        {
+            return Ok(row);
+        }
         let reader = Reader { scales: &Scales::new(), budget: Budget::for_json(text)? };
         self.read_columns(&Json::parse_exact(text)?, reader, is_used)
     }

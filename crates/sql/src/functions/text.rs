@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use md5::{Digest, Md5};
 
-use super::regex_cache::regex;
+use super::pattern_cache::regex;
 use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;
 

@@ -1,7 +1,10 @@
 //! Date, time and timestamp functions.
 
+use std::rc::Rc;
+
 use jiff::tz::TimeZone;
 
+use super::pattern_cache::date_pattern;
 use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
 use crate::datum::Datum;
 use crate::parser::query::unit_milliseconds;
@@ -81,8 +84,7 @@ fn format_time(
     let pattern = string_arg(arguments, 1);
     let zone = zone_arg(arguments, default_zone)?;
     // Queries from earlier releases may use patterns that Java rejects.
-    let text =
-        Pattern::unchecked(pattern).map(|compiled| time::format(&compiled, milliseconds, &zone));
+    let text = date_pattern(pattern).map(|compiled| time::format(&compiled, milliseconds, &zone));
     text.map(Datum::string).map_err(|error| {
         format!("Failed to format {kind} {} with formatter '{pattern}': {error}", arguments[0])
     })
@@ -131,7 +133,8 @@ fn parse_time(
     let text = string_arg(arguments, 0);
     let pattern = string_arg(arguments, 1);
     let zone = zone_arg(arguments, default_zone)?;
-    let compiled = if is_simple { Pattern::simple(pattern) } else { Pattern::unchecked(pattern) };
+    let compiled =
+        if is_simple { Pattern::simple(pattern).map(Rc::new) } else { date_pattern(pattern) };
     compiled.and_then(|compiled| time::parse(&compiled, text, &zone)).map_err(|error| {
         format!("Failed to parse {kind} '{text}' with formatter '{pattern}': {error}")
     })

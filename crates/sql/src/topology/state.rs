@@ -18,7 +18,7 @@ use ottla_streams_core::value::Value;
 
 use crate::datum::Datum;
 use crate::row::RowValue;
-use crate::stored::{self, exact_len, read_row, read_value, value_len};
+use crate::stored::{self, has_exact_len, read_row, read_value, value_len};
 
 /// The format byte.
 const FORMAT: u8 = 1;
@@ -71,7 +71,7 @@ impl Serde for StateSerde {
 
     fn exact_size(&self, value: &Value) -> Option<usize> {
         let states = RowValue::columns(Some(value))?.iter();
-        let lengths = states.map(|state| exact_len(state).map(|_| state_len(state)));
+        let lengths = states.map(|state| has_exact_len(state, 1).then(|| state_len(state)));
         lengths.sum::<Option<usize>>().map(|length| 1 + length)
     }
 

@@ -5,6 +5,7 @@ use std::fmt::{self, Write as _};
 
 use bytes::BytesMut;
 
+use super::scanner::unescaped_len;
 use crate::datum::Datum;
 use crate::json::Json;
 
@@ -13,9 +14,11 @@ pub(super) fn write_value(value: &Datum, out: &mut BytesMut) -> fmt::Result {
     match value {
         Datum::Null | Datum::Boolean(_) | Datum::Decimal(_) => write!(out, "{value}"),
         Datum::Integer(number) | Datum::Date(number) | Datum::Time(number) => {
-            write!(out, "{number}")
+            out.write_str(itoa::Buffer::new().format(*number))
         }
-        Datum::Bigint(number) | Datum::Timestamp(number) => write!(out, "{number}"),
+        Datum::Bigint(number) | Datum::Timestamp(number) => {
+            out.write_str(itoa::Buffer::new().format(*number))
+        }
         Datum::Double(number) => write!(out, "{}", Json::Double(*number)),
         Datum::String(text) => write_string(text, out),
         // Base64 needs no escaping.
@@ -59,8 +62,7 @@ fn write_array(elements: &[Datum], out: &mut BytesMut) -> fmt::Result {
 }
 
 fn write_string(text: &str, out: &mut BytesMut) -> fmt::Result {
-    let needs_escaping = text.bytes().any(|byte| matches!(byte, b'"' | b'\\' | ..b' '));
-    if needs_escaping {
+    if unescaped_len(text.as_bytes()) < text.len() {
         return write!(out, "{:#}", Json::from(text));
     }
     out.write_str("\"")?;
