@@ -129,6 +129,9 @@ fn serve(
         format!("ksql.streams.state.dir={}", testbed.state(id).display()),
         "ksql.streams.auto.offset.reset=earliest".to_owned(),
         "ksql.streams.commit.interval.ms=500".to_owned(),
+        // Match the handwritten topology's cache. The server's default is 5% smaller, and the
+        // windowed count combines updates only while all of its keys fit.
+        "ksql.streams.cache.max.bytes.buffering=10485760".to_owned(),
     ];
     fs::write(file("properties"), settings.join("\n"))?;
     let mut command = Command::new(&suite.tools.binary);
