@@ -214,6 +214,9 @@ impl Accumulator {
                 drained.leaderless.push(key);
                 continue;
             };
+            if queue.waits_for_previous_leader(leader) {
+                continue;
+            }
             if !(drain_context.may_send)(leader) {
                 drained.busy.push(leader);
                 continue;
@@ -233,7 +236,7 @@ impl Accumulator {
             match queue.take(self.sealed_count, drain_context.identity) {
                 Ok(batch) => {
                     self.sealed_count += 1;
-                    queue.sequences.on_sent(leader);
+                    queue.sequences.on_sent(leader, batch.created_at, now);
                     queue.add_in_flight(&batch, self.config.delivery_timeout);
                     update_compression_ratio(&mut self.ratios, &batch);
                     batches.push(batch);

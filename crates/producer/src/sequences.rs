@@ -6,11 +6,15 @@
 
 use ottla_wire::records::{decrement_sequence, increment_sequence};
 
+use super::batch::Millis;
 use super::config::IDEMPOTENT_IN_FLIGHT_MAX;
 
 /// Maximum forward distance at which a sequence number is considered later. Beyond that, it is
 /// considered earlier because of wraparound.
 const AHEAD_MAX: i32 = 1 << 30;
+
+/// After this long without records, the leader may have restarted or changed unnoticed.
+const IDLE_MAX: Millis = 1000;
 
 /// Producer ID and epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +40,8 @@ pub(super) struct Sequences {
     acknowledged: Option<i32>,
     /// The broker to which the last batch was sent.
     leader: Option<i32>,
-    /// Whether a batch was acknowledged since the last failed attempt or leader change.
+    last_sent_at: Millis,
+    /// Whether a batch was acknowledged since the last failed attempt, leader change or idle period.
     is_known_to_leader: bool,
 }
 
@@ -57,12 +62,20 @@ impl Sequences {
         }
     }
 
-    /// Records the destination of a batch. A new leader does not know this producer if the
-    /// producer's records were deleted before it replicated them.
-    pub(super) fn on_sent(&mut self, leader: i32) {
-        if self.leader.replace(leader) != Some(leader) {
+    /// Returns true if the last batch with sequence numbers was sent to another broker.
+    pub(super) fn is_new_leader(&self, leader: i32) -> bool {
+        self.identity.is_some() && self.leader != Some(leader)
+    }
+
+    /// Records the sending of a batch whose first record arrived at `created_at`. A new leader does
+    /// not know this producer if the producer's records were deleted before it replicated them.
+    pub(super) fn on_sent(&mut self, leader: i32, created_at: Millis, now: Millis) {
+        let was_idle = created_at.saturating_sub(self.last_sent_at) > IDLE_MAX;
+        if was_idle || self.is_new_leader(leader) {
             self.is_known_to_leader = false;
         }
+        self.leader = Some(leader);
+        self.last_sent_at = now;
     }
 
     /// Records a failed attempt. The leader may have restarted, and then forgets the producers

@@ -151,6 +151,13 @@ impl PartitionQueue {
         Some(front.created_at.saturating_add(config.linger))
     }
 
+    /// Returns true if a new batch for `leader` could overtake one that is in flight to another broker.
+    pub(super) fn waits_for_previous_leader(&self, leader: i32) -> bool {
+        self.sequences.is_new_leader(leader)
+            && self.retries.is_empty()
+            && !self.in_flight.is_empty()
+    }
+
     /// Returns true if another batch would evict an in-flight batch from the broker's
     /// duplicate-detection cache. The broker would then reject a retry of the evicted batch as out
     /// of order. A request can be outstanding for that long if its broker hangs while another

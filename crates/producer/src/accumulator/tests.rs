@@ -419,3 +419,39 @@ fn batches_are_not_pipelined_to_a_leader_that_may_not_know_the_producer() {
         assert_eq!(only(accumulator.drain(0, &context)).base_sequence, Some(2));
     }
 }
+
+#[test]
+fn new_leader_receives_no_batch_until_the_previous_leader_has_responded() {
+    let mut accumulator = Accumulator::new(config());
+    begin(&mut accumulator, Some(IDENTITY));
+    add(&mut accumulator, 0, 0);
+    let first = only(drain(&mut accumulator, 0, Some(IDENTITY)));
+
+    add(&mut accumulator, 0, 0);
+    let context = drain_context(&|_| Some(1), Some(IDENTITY));
+    assert!(accumulator.drain(0, &context).by_leader.is_empty());
+    accumulator.complete(&first);
+    only(accumulator.drain(0, &context));
+
+    add(&mut accumulator, 0, 0);
+    assert!(
+        accumulator.drain(0, &context).by_leader.is_empty(),
+        "only the previous leader has acknowledged a batch"
+    );
+}
+
+#[test]
+fn pipelining_resumes_after_an_idle_period_once_a_batch_is_acknowledged() {
+    let mut accumulator = Accumulator::new(config());
+    begin(&mut accumulator, Some(IDENTITY));
+    add(&mut accumulator, 0, 5000);
+    let first = only(drain(&mut accumulator, 5000, Some(IDENTITY)));
+    add(&mut accumulator, 0, 5000);
+    assert!(drain(&mut accumulator, 5000, Some(IDENTITY)).by_leader.is_empty());
+
+    // A slow response is not an idle period.
+    accumulator.complete(&first);
+    only(drain(&mut accumulator, 9000, Some(IDENTITY)));
+    add(&mut accumulator, 0, 9000);
+    only(drain(&mut accumulator, 9000, Some(IDENTITY)));
+}
