@@ -298,6 +298,8 @@ impl Fetcher {
         if !is_leader && (has_diverged || code == ErrorCode::OffsetOutOfRange) {
             // A follower may lag behind, so only the leader can invalidate a position.
             code = ErrorCode::NotLeaderOrFollower;
+            // The leader may redirect the consumer to the same follower immediately.
+            state.resumes_at = Some(Instant::now() + config.client.retry_backoff);
         }
         if code.is_error() {
             return self.handle_partition_error(key, code, positions, config);

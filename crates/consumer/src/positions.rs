@@ -47,7 +47,7 @@ pub(super) struct PartitionState {
     pub(super) topic_id: Option<Uuid>,
     /// When the leader first rejected the position's leader epoch as unknown.
     pub(super) epoch_rejected_since: Option<Instant>,
-    /// The end of the backoff after that rejection.
+    /// The end of the backoff after a broker rejected the position.
     pub(super) resumes_at: Option<Instant>,
     /// The position version, which changes on every assignment or seek. Responses for an older
     /// version are dropped.
