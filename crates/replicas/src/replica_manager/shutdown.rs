@@ -1,4 +1,4 @@
-//! Closes all logs at shutdown, using `num.recovery.threads.per.data.dir` threads per directory.
+//! Closes all logs at shutdown, using several threads per directory.
 //! Closing a log waits for a sync, and disks can handle several syncs concurrently.
 
 use ottla_ids::BrokerEpoch;
@@ -11,6 +11,9 @@ use parking_lot::Mutex;
 use super::deletion::UnclaimedLog;
 use super::maintenance::{Checkpoint, own_log_start};
 use super::{ReplicaManager, ReplicaState};
+
+/// Closing threads mostly wait for the disk, so there are more of them than recovery threads.
+const DEFAULT_CLOSING_THREADS: usize = 16;
 
 /// A log waiting to be closed.
 struct ClosingLog {
@@ -127,12 +130,16 @@ impl ReplicaManager {
             && self.moves.has_leftover_in(directory)
     }
 
-    /// Returns the current value of `num.recovery.threads.per.data.dir`.
+    /// Returns the number of threads per directory.
     fn closing_threads(&self) -> usize {
+        const SETTING: &str = "num.recovery.threads.per.data.dir";
         let image = self.image.lock().clone().unwrap_or_else(|| MetadataImage::empty().into());
         let values = self.settings.values(&image);
-        let threads = values.number("num.recovery.threads.per.data.dir").unwrap_or(1);
-        usize::try_from(threads).unwrap_or(1).max(1)
+        if values.is_configured(SETTING) || values.is_dynamic(SETTING) {
+            values.size(SETTING).max(1)
+        } else {
+            DEFAULT_CLOSING_THREADS
+        }
     }
 }
 

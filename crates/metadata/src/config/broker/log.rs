@@ -488,7 +488,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         UpdateMode::ClusterWide,
         Effect::Full,
         "The number of threads per log directory that recover logs at startup and close them \
-         at shutdown.",
+         at shutdown. If it is not set, shutdown uses 16 threads.",
     ),
     key(
         "num.replica.alter.log.dirs.threads",
