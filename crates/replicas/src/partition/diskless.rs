@@ -294,10 +294,6 @@ impl LeaderLogHandle {
         }
         state.stored.needs_recovery = false;
         state.remove_restore_marker();
-        // A rebuild can lower the log start offset, and a restart would apply the old checkpoint.
-        if state.log.as_ref().is_some_and(|log| log.log_start_offset() < state.checkpointed_start) {
-            partition.cluster.notify_log_start_raised();
-        }
         partition.publish_role(&state);
         partition.report_recovery(&mut state);
         partition.wake_follower_fetches(&state);
@@ -328,8 +324,13 @@ impl LockedLog for LeaderLogHandle {
         let PartitionState { log, stored, .. } = &mut *state;
         let log = log.as_mut().filter(|log| !log.is_offline() || log.is_disk_full())?;
         let high_watermark = log.high_watermark();
+        let log_start = log.log_start_offset();
         let outcome = work(log);
         stored.is_rebuilt |= log.high_watermark() < high_watermark;
+        // A rebuild can lower the log start offset, and a restart would apply the old checkpoint.
+        if log.log_start_offset() < log_start {
+            self.partition.cluster.notify_log_start_raised();
+        }
         Some(outcome)
     }
 }

@@ -158,6 +158,7 @@ impl Partition {
                 return Err(ErrorCode::KafkaStorageError);
             }
         }
+        self.mark_if_emptied_as_leader(&mut state);
         state.stored.request_upload(0);
         let low_watermark = self.smallest_log_start(&state);
         drop(state);

@@ -137,3 +137,11 @@ async fn log_goes_offline_if_its_restore_marker_cannot_be_written() {
     next.switch_off();
     assert_ne!(next.partition.with_log(|log| log.is_offline()), Some(false));
 }
+
+#[tokio::test(start_paused = true)]
+async fn deletion_of_all_records_is_marked_before_it_is_acknowledged() {
+    let host = Host::new(&[]);
+    host.produce(3).await;
+    host.partition.delete_records(-1).unwrap();
+    assert!(host.fixture.disk.remove_file("/data/t-0/ottla-emptied".as_ref()).is_ok());
+}
