@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 pub use event::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Source, Value, Write};
 
-use crate::scenario::Scenario;
+use crate::scenario::{Action, AdminOperation, Scenario};
 use crate::{Violation, trace};
 use model::Model;
 
@@ -38,6 +38,11 @@ impl History {
         let mut model = Model::new(&scenario.topics);
         for topic in scenario.always_diskless_topics() {
             model.topic_mut(&topic.name).is_always_diskless = true;
+        }
+        for step in &scenario.steps {
+            if let Action::Admin(AdminOperation::SetTiering { topic, .. }) = step.action {
+                model.topic_mut(&scenario.topics[topic].name).is_ever_tiered = true;
+            }
         }
         let state = State { model, violation: None };
         Self { state: Arc::new(Mutex::new(state)) }

@@ -32,6 +32,7 @@ pub(super) struct Topic {
     pub is_compacted: bool,
     pub is_recreated: bool,
     pub is_always_diskless: bool,
+    pub is_ever_tiered: bool,
     may_expire: bool,
     /// Since when every broker has known the current incarnation.
     known_since: Option<Duration>,
@@ -82,6 +83,7 @@ impl Model {
                 is_compacted: spec.is_compacted,
                 is_recreated: false,
                 is_always_diskless: false,
+                is_ever_tiered: spec.enables("remote.storage.enable"),
                 may_expire: spec.has_retention,
                 known_since: Some(Duration::ZERO),
             };

@@ -322,6 +322,8 @@ fn consumer_may_skip_only_expired_records() {
 fn unconfirmed_deletion_may_remove_only_records_in_its_range() {
     let mut history = Fixture::new();
     history.produce(0, 1).produce(1, 2).produce(2, 3).request_deletion(2);
+    history.scan(0, &[(0, 1), (2, 3)]).violates("no unseen write");
+    history.model.topic_mut(TOPIC).is_ever_tiered = true;
     history.scan(0, &[(0, 1), (2, 3)]).passes();
     history.scan(0, &[(0, 1), (1, 2)]).violates("no unseen write");
 }

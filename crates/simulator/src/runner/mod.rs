@@ -6,6 +6,7 @@ mod outcome;
 mod report;
 mod shrink;
 
+use std::io::{self, Write};
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -74,7 +75,7 @@ impl Runner<'_> {
             if let Some(failure) = outcome.failure {
                 output += &self.explain(case, failure)?;
             }
-            println!("{output}");
+            writeln!(io::stdout(), "{output}")?;
         }
         Ok(())
     }

@@ -150,8 +150,11 @@ pub(super) fn complete_scan(
     let is_compacted = model.topic(partition).is_compacted;
     let found: BTreeSet<_> = log.scanned().map(|read| read.offset).collect();
     let is_superseded = model.superseded_in_scan(partition);
-    // A failed DeleteRecords request may have removed any part of its range.
-    let start = scan.offsets.start.max(model.deletion_requested_before(partition));
+    let mut start = scan.offsets.start;
+    if model.topic(partition).is_ever_tiered {
+        // A failed DeleteRecords request may have removed only the local part of its range.
+        start = start.max(model.deletion_requested_before(partition));
+    }
     for (offset, value) in log.records_from(start) {
         if found.contains(&offset) || is_superseded(offset, value) || !model.is_committed(value) {
             continue;
