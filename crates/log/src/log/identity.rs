@@ -22,7 +22,7 @@ impl Log {
     }
 
     /// Writes `partition.metadata`, or fails if the log has a different topic ID. The next flush
-    /// makes the file durable.
+    /// makes the file durable. If the disk is full, the file is written before appends resume.
     pub fn assign_topic_id(&mut self, topic_id: Uuid) -> Result<()> {
         if let Some(known) = self.topic_id {
             if known == topic_id {
@@ -35,17 +35,21 @@ impl Log {
             );
             return Err(Error::corrupt(&self.directory.join(FILE_NAME), detail));
         }
-        self.mutate(Requirement::FreeSpace, |log| {
+        let written = self.mutate(Requirement::FreeSpace, |log| {
             let path = log.directory.join(FILE_NAME);
             replace_file_unsynced(log.disk.as_ref(), &path, contents(topic_id).as_bytes())
                 .map_err(Error::io("write", &path))?;
-            log.topic_id = Some(topic_id);
             log.unsynced.paths.push(path);
-            // WAL replay finds the log by its topic ID, so commits must wait for the next flush.
-            log.is_directory_durable = false;
-            log.update_inventory();
             Ok(())
-        })
+        });
+        if self.is_disk_full() {
+            self.mark_metadata_for_rewrite();
+        }
+        self.topic_id = Some(topic_id);
+        // WAL replay finds the log by its topic ID, so commits must wait for the next flush.
+        self.is_directory_durable = false;
+        self.update_inventory();
+        written
     }
 
     /// Adds the log to its directory's inventory as soon as it has records and a topic ID.

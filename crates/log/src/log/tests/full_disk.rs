@@ -261,3 +261,17 @@ fn log_opens_on_full_disk_after_a_crash_and_resumes() {
         append(&mut log, batch(&[NOW]));
     }
 }
+
+#[test]
+fn topic_id_that_is_assigned_on_a_full_disk_is_written_before_appends_resume() {
+    let disk = MemoryDisk::new(1);
+    let mut log = segments_of(&disk, 10_000, 1);
+    let topic_id = "AAAAAAAAAAcAAAAAAAAABw".parse::<Uuid>().unwrap();
+    fill(&disk, 0);
+    assert!(log.assign_topic_id(topic_id).unwrap_err().is_disk_full());
+    disk.set_faults(Faults::default());
+    assert!(log.try_resume(NOW).unwrap());
+    drop(log);
+    disk.crash();
+    assert_eq!(open(&disk).topic_id(), Some(topic_id));
+}
