@@ -60,7 +60,10 @@ impl Log {
         let mut producers = self.producers.decode_snapshot(end, producer_snapshot)?;
         producers.expire(now_ms);
         if self.log_end > end {
-            self.producers.add_unknown(producers);
+            // A log that starts later may have missed batches that make the snapshot obsolete.
+            if self.retained_start_offset() <= end {
+                self.producers.add_unknown(producers);
+            }
             return self.mutate(Requirement::DirectoryEntries, |log| log.adopt_epochs(epochs));
         }
         self.mutate(Requirement::IntactRecords, |log| {

@@ -1,5 +1,4 @@
 //! A log's producer state, updated by every appended batch.
-use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -116,12 +115,12 @@ impl Producers {
                 .all(|(id, theirs)| self.producers.get(id).map(facts) == Some(facts(theirs)))
     }
 
-    /// Adds the producers from an earlier state that are missing from this state.
+    /// Adds the producers from an earlier state that are missing from this state. Skips those
+    /// with an open transaction: this log has none of its records, and may have missed its marker.
     pub(crate) fn add_unknown(&mut self, earlier: Producers) {
         for (producer_id, producer) in earlier.producers {
-            if let Entry::Vacant(unknown) = self.producers.entry(producer_id) {
-                self.ongoing.extend(producer.transaction_start.map(|first| (first, producer_id)));
-                unknown.insert(producer);
+            if producer.transaction_start.is_none() {
+                self.producers.entry(producer_id).or_insert(producer);
             }
         }
     }

@@ -224,3 +224,18 @@ fn late_batch_does_not_delay_rolling() {
     let guard = log.verify(verifying(2, 1), NOW);
     assert_eq!(try_append(&mut log, 2, 1, guard), Err(ErrorCode::OutOfOrderSequenceNumber));
 }
+
+#[test]
+fn adopted_history_does_not_reopen_a_transaction_whose_marker_was_deleted() {
+    let mut stored = log_with(|_| {});
+    append(&mut stored, transactional(1, 0));
+    let snapshot = stored.producers_at(2, None).unwrap().read(NOW).unwrap();
+
+    let mut log = log_with(|_| {});
+    log.truncate_fully_and_start_at(3, NOW).unwrap();
+    append(&mut log, batch(&[NOW]));
+    log.adopt_history(2, stored.leader_epochs(), &snapshot, NOW).unwrap();
+    log.update_high_watermark(4).unwrap();
+    assert_eq!(log.last_stable_offset(), 4);
+    assert!(log.active_producers().is_empty());
+}
