@@ -183,6 +183,9 @@ impl Partition {
                 return Ok(PromoteOutcome::Lagging);
             }
         }
+        if self.cluster.has_store() {
+            self.copy_markers(log, future)?;
+        }
         let high_watermark = log.high_watermark();
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();
@@ -217,6 +220,17 @@ impl Partition {
             retire(old, old_slot.directory());
         }
         Ok(PromoteOutcome::Done)
+    }
+
+    /// Copies the markers that a recovery from object storage depends on.
+    fn copy_markers(&self, log: &Log, future: &mut FutureReplica) -> Result<(), CopyError> {
+        if log.has_restore_marker().map_err(|error| self.unreadable(error))? {
+            future.with_log(Log::create_restore_marker)?;
+        }
+        if let Some(marker) = log.read_emptied_marker().map_err(|error| self.unreadable(error))? {
+            future.with_log(|copy| copy.write_emptied_marker(marker))?;
+        }
+        Ok(())
     }
 
     fn unreadable(&self, error: Error) -> CopyError {

@@ -279,7 +279,8 @@ impl Partition {
             match leadership {
                 leadership if !leads => {
                     let has_served = is_unbroken && !leadership.is_serving_blocked();
-                    stored.leadership_ended(leader, has_served);
+                    let is_in_sync = leadership.assignment.isr.contains(&self.identity.broker_id);
+                    stored.leadership_ended(leader, has_served, is_in_sync);
                     leadership.role = Role::Follower;
                 }
                 Leadership { role: Role::Leader(leader_state), assignment, .. }

@@ -53,7 +53,7 @@ pub(super) struct Election {
 pub(super) struct ObjectStorageState {
     pub settings: SnapshotSettings,
     /// True for a log that this process has created or found with a restore marker, until the
-    /// partition has a leader.
+    /// partition has a leader. With snapshots, it stays true until the replica leads or is in sync.
     pub is_new: bool,
     /// Whether the log has a restore marker. Stays `None` on a broker without object storage.
     pub has_restore_marker: Option<bool>,
@@ -110,9 +110,13 @@ impl ObjectStorageState {
 
     /// Records that `leader` is now another broker, or -1. `has_served` is true only if this
     /// broker's log was complete until now.
-    pub fn leadership_ended(&mut self, leader: NodeId, has_served: bool) {
+    pub fn leadership_ended(&mut self, leader: NodeId, has_served: bool, is_in_sync: bool) {
         if leader.is_valid() {
-            self.is_new = false;
+            // The leader may fail before this log has copied anything.
+            self.is_new = (self.is_new || self.needs_recovery)
+                && !is_in_sync
+                && self.settings.snapshots_enabled
+                && !self.settings.is_diskless;
             self.needs_recovery = false;
         }
         if leader.is_valid() || !has_served {

@@ -296,9 +296,15 @@ impl ReplicaManager {
     ) -> bool {
         let is_recovering_here = partition.leader == self.settings.broker_id
             && partition.leader_recovery == LeaderRecovery::Recovering;
-        self.cluster.has_store()
-            && (is_recovering_here || !partition.has_leader())
-            && !self.settings.snapshot_settings(image, topic, true).is_diskless
+        let is_complete = !is_recovering_here
+            && partition.has_leader()
+            && partition.isr.contains(&self.settings.broker_id);
+        if is_complete || !self.cluster.has_store() {
+            return false;
+        }
+        let settings = self.settings.snapshot_settings(image, topic, true);
+        !settings.is_diskless
+            && (is_recovering_here || !partition.has_leader() || settings.snapshots_enabled)
     }
 
     /// Creates a log in the first candidate directory where creation succeeds.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::tiering::{DISKLESS_ENABLE, SNAPSHOT_ENABLE};
+use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_world::Disk;
 use ottla_world::memory::{Faults, MemoryDisk};
 use tokio::time::sleep;
@@ -143,5 +144,23 @@ async fn deletion_of_all_records_is_marked_before_it_is_acknowledged() {
     let host = Host::new(&[]);
     host.produce(3).await;
     host.partition.delete_records(-1).unwrap();
-    assert!(host.fixture.disk.remove_file("/data/t-0/ottla-emptied".as_ref()).is_ok());
+    assert!(host.fixture.disk.exists("/data/t-0/ottla-emptied".as_ref()).unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_follower_recovers_the_snapshot_if_it_is_elected_before_it_is_in_sync() {
+    let host = lost_host().await;
+    let disk = MemoryDisk::new(2);
+    let mut follower = host.replacement(&disk);
+    follower.apply([MetadataRecord::PartitionChange(PartitionChangeRecord {
+        topic_id: host.id,
+        partition_id: 0,
+        leader: 2,
+        isr: Some(vec![2]),
+        ..PartitionChangeRecord::default()
+    })]);
+    follower.partitions().stop_remote_storage().await;
+    drop(follower);
+    disk.kill();
+    assert_eq!(host.successor(disk, &[]).served_offsets().await, (0, 3));
 }

@@ -14,6 +14,7 @@ use ottla_world::memory::{ManualClock, MemoryDisk};
 use ottla_world::worker::simulation;
 use ottla_world::{Disk, OpenMode};
 
+use crate::fixture::remote::Bucket;
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
 use crate::partition::CopyOutcome;
 use crate::replica_manager::Copiers;
@@ -319,4 +320,18 @@ fn copy_to(fixture: &Fixture, directory: &str) {
     let records = ottla_world::disk::read_file(&fixture.disk, &from, 10_000).expect("a segment");
     let to = Path::new(directory).join(segment);
     ottla_world::disk::replace_file(&fixture.disk, &to, &records).expect("written");
+}
+
+#[tokio::test]
+async fn moved_log_keeps_its_object_storage_markers() {
+    let fixture = fixture();
+    Bucket::default().attach_all(fixture.partitions(), 1, &[]);
+    let partition = fixture.partition("t", 0);
+    partition.delete_records(-1).unwrap();
+    partition.with_log(|log| log.create_restore_marker().unwrap());
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    copy(&fixture);
+    for marker in ["/b/t-0/ottla-restoring", "/b/t-0/ottla-emptied"] {
+        assert!(fixture.disk.exists(Path::new(marker)).unwrap(), "{marker}");
+    }
 }
