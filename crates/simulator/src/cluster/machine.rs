@@ -147,6 +147,11 @@ impl Machine {
         self.unregistrations.push(task);
     }
 
+    /// Returns true if a client has ever asked to unregister this broker.
+    pub fn has_unregistration_request(&self) -> bool {
+        !self.unregistrations.is_empty()
+    }
+
     pub fn erase(&self, directory: &str) {
         assert!(self.process.is_none(), "a disk is replaced only while the node is down");
         storage::erase(&self.disk, &self.spec, directory);
@@ -219,7 +224,7 @@ impl Machine {
         let is_unregistered =
             |node: RunningNode| node.inspector.image().broker(NodeId(node.id)).is_none();
         if self.spec.is_broker
-            && !self.unregistrations.is_empty()
+            && self.has_unregistration_request()
             && self.running().is_some_and(is_unregistered)
         {
             self.stop(Duration::ZERO);
@@ -266,7 +271,7 @@ impl Machine {
 
     /// A request to unregister the broker can still take effect after its client has timed out.
     fn was_unregistered_during_startup(&self, error: &str) -> bool {
-        !self.unregistrations.is_empty()
+        self.has_unregistration_request()
             && [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered]
                 .iter()
                 .any(|code| error.contains(code.name()))

@@ -64,7 +64,10 @@ impl Budget {
             if partitions
                 .all(|partition| !partition.replicas.contains(&id) || partition.isr.contains(&id))
             {
-                self.unclean.remove(&id.0);
+                // A delayed request can still unregister the broker, which ends its eligibility.
+                if !machine.has_unregistration_request() {
+                    self.unclean.remove(&id.0);
+                }
                 self.incomplete.take_if(|node| *node == id.0);
             }
         }
