@@ -5,7 +5,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::thread::LocalKey;
 
 use fancy_regex::{Regex, RegexBuilder};
 
@@ -18,18 +17,18 @@ const PATTERN_BYTES_MAX: usize = 4096;
 /// Patterns that need a larger automaton are not cached.
 const AUTOMATON_BYTES_MAX: usize = 1 << 20;
 
-type Cache<T> = RefCell<BTreeMap<String, Rc<T>>>;
+type Cache<T> = BTreeMap<String, Rc<T>>;
 
 thread_local! {
-    static REGEXES: Cache<Regex> = const { RefCell::new(BTreeMap::new()) };
-    static DATE_PATTERNS: Cache<Pattern> = const { RefCell::new(BTreeMap::new()) };
+    static REGEXES: RefCell<Cache<Regex>> = const { RefCell::new(BTreeMap::new()) };
+    static DATE_PATTERNS: RefCell<Cache<Pattern>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Returns a compiled regular expression. Fails for an invalid pattern, as Java does.
 pub(super) fn regex(pattern: &str) -> Result<Rc<Regex>, String> {
     let compile =
         || RegexBuilder::new(pattern).delegate_size_limit(AUTOMATON_BYTES_MAX).build().ok();
-    if let Some(regex) = cached(&REGEXES, pattern, compile) {
+    if let Some(regex) = REGEXES.with_borrow_mut(|cache| cached(cache, pattern, compile)) {
         return Ok(regex);
     }
     Regex::new(pattern)
@@ -39,7 +38,8 @@ pub(super) fn regex(pattern: &str) -> Result<Rc<Regex>, String> {
 
 /// Returns a date pattern compiled by [`Pattern::unchecked`].
 pub(super) fn date_pattern(pattern: &str) -> Result<Rc<Pattern>, String> {
-    match cached(&DATE_PATTERNS, pattern, || Pattern::unchecked(pattern).ok()) {
+    let compile = || Pattern::unchecked(pattern).ok();
+    match DATE_PATTERNS.with_borrow_mut(|cache| cached(cache, pattern, compile)) {
         Some(compiled) => Ok(compiled),
         None => Pattern::unchecked(pattern).map(Rc::new),
     }
@@ -47,24 +47,22 @@ pub(super) fn date_pattern(pattern: &str) -> Result<Rc<Pattern>, String> {
 
 /// Looks up a pattern, adding it if necessary. Returns `None` if it is invalid or too large.
 fn cached<T>(
-    cache: &'static LocalKey<Cache<T>>,
+    cache: &mut Cache<T>,
     pattern: &str,
     compile: impl FnOnce() -> Option<T>,
 ) -> Option<Rc<T>> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return None;
     }
-    cache.with_borrow_mut(|cache| {
-        if let Some(compiled) = cache.get(pattern) {
-            return Some(Rc::clone(compiled));
-        }
-        let compiled = Rc::new(compile()?);
-        if cache.len() == ENTRIES_MAX {
-            cache.clear();
-        }
-        cache.insert(pattern.to_owned(), Rc::clone(&compiled));
-        Some(compiled)
-    })
+    if let Some(compiled) = cache.get(pattern) {
+        return Some(Rc::clone(compiled));
+    }
+    let compiled = Rc::new(compile()?);
+    if cache.len() == ENTRIES_MAX {
+        cache.clear();
+    }
+    cache.insert(pattern.to_owned(), Rc::clone(&compiled));
+    Some(compiled)
 }
 
 #[cfg(test)]
