@@ -107,12 +107,9 @@ impl Partition {
                 None => ErrorCode::NotLeaderOrFollower,
             });
         }
-        let report = |error: &ottla_log::Error| self.report(error);
-        let mut fetched = state.find(request, fetch, report).inspect_err(|error| {
-            if *error == ErrorCode::KafkaStorageError {
-                self.waiters.changed();
-            }
-        })?;
+        // A failed read must not wake the waiters, or a waiting request would keep waking itself.
+        // They are woken if the error takes the partition offline.
+        let mut fetched = state.find(request, fetch, |error| self.report(error))?;
         if let Some(replica) = fetch.replica
             && fetched.diverging.is_none()
         {
@@ -218,5 +215,47 @@ impl PartitionState {
                 Err(ErrorCode::KafkaStorageError)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ottla_world::memory::Faults;
+
+    use super::*;
+    use crate::fixture::{Fixture, append, batch};
+    use crate::waiters::{Waiter, WakeCondition};
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_read_does_not_wake_waiting_requests() {
+        let mut fixture = Fixture::new();
+        fixture.create("a", 1, &[]);
+        let partition = fixture.partition("a", 0);
+        for value in ["x", "y", "z"] {
+            partition.append(batch(&[value]), append(1)).unwrap();
+        }
+        let waiter = Waiter::for_bytes(1);
+        let _registration = partition.waiters().register(&waiter, WakeCondition::Bytes);
+        fixture.disk.set_faults(Faults { read_error_one_in: 1, ..Faults::default() });
+
+        let request = PartitionRequest {
+            fetch_offset: 1,
+            log_start_offset: -1,
+            bytes_max: 1000,
+            current_leader_epoch: None,
+            last_fetched_epoch: None,
+        };
+        let fetch = Fetch {
+            replica: None,
+            replica_epoch: BrokerEpoch::NONE,
+            only_from_leader: true,
+            isolation: Isolation::HighWatermark,
+            bytes_left: 1000,
+            min_one_batch: true,
+        };
+        assert_eq!(partition.fetch(&request, &fetch).unwrap_err(), ErrorCode::KafkaStorageError);
+        assert!(tokio::time::timeout(Duration::from_secs(1), waiter.woken()).await.is_err());
     }
 }
