@@ -37,6 +37,8 @@ struct RequestedPartition {
     version: u64,
     /// True if the broker is known to be the leader in the requested leader epoch.
     is_leader: bool,
+    /// True if the broker must check the position instead of redirecting to a follower.
+    needs_validation: bool,
 }
 
 /// The outcome of a fetch request.
@@ -133,7 +135,12 @@ impl Fetcher {
             let known_epoch =
                 image.partition(&key.topic, key.partition).map(|partition| partition.leader_epoch);
             let is_leader = preferred.is_none() && known_epoch == Some(fetch.leader_epoch);
-            let requested = RequestedPartition { fetch, version: state.version, is_leader };
+            let requested = RequestedPartition {
+                fetch,
+                version: state.version,
+                is_leader,
+                needs_validation: state.needs_validation,
+            };
             by_node.entry(node).or_default().insert(key.clone(), requested);
         }
         for (node, requested) in by_node {
@@ -173,6 +180,14 @@ impl Fetcher {
             } else {
                 Err(code.into())
             };
+        }
+        // An incremental response omits a partition that has a valid position and no new records.
+        for (key, requested) in &result.requested {
+            if requested.needs_validation
+                && let Some(state) = positions.get_mut(key)
+            {
+                state.needs_validation = false;
+            }
         }
         let mut first_error = Ok(());
         let mut ends = Vec::new();
@@ -287,7 +302,7 @@ impl Fetcher {
         positions: &mut Positions,
         config: &ConsumerConfig,
     ) -> Result<(), Error> {
-        let RequestedPartition { fetch, version, is_leader } = requested;
+        let RequestedPartition { fetch, version, is_leader, .. } = requested;
         let Some(state) = positions.get_mut(&key).filter(|state| state.version == version) else {
             return Ok(());
         };
@@ -298,7 +313,7 @@ impl Fetcher {
         if !is_leader && (has_diverged || code == ErrorCode::OffsetOutOfRange) {
             // A follower may lag behind, so only the leader can invalidate a position.
             code = ErrorCode::NotLeaderOrFollower;
-            // The leader may redirect the consumer to the same follower immediately.
+            state.needs_validation = true;
             state.resumes_at = Some(Instant::now() + config.client.retry_backoff);
         }
         if code.is_error() {
@@ -386,7 +401,11 @@ impl Fetcher {
         let expected = requested.iter().map(|(key, one)| (key.clone(), one.fetch)).collect();
         let session_request = self.sessions.entry(node).or_default().request(expected);
         let versions = fetch_request::versions(&session_request);
-        let request = fetch_request::build(&session_request, config);
+        let mut request = fetch_request::build(&session_request, config);
+        if requested.values().any(|partition| partition.needs_validation) {
+            // A leader redirects a consumer with a rack before it checks for a diverging epoch.
+            request.rack_id.clear();
+        }
         let cluster = self.cluster.clone();
         let events = self.events.clone();
         tokio::spawn(async move {

@@ -49,6 +49,8 @@ pub(super) struct PartitionState {
     pub(super) epoch_rejected_since: Option<Instant>,
     /// The end of the backoff after a broker rejected the position.
     pub(super) resumes_at: Option<Instant>,
+    /// Whether a follower rejected the position, so that the leader has to serve the next fetch.
+    pub(super) needs_validation: bool,
     /// The position version, which changes on every assignment or seek. Responses for an older
     /// version are dropped.
     pub(super) version: u64,
@@ -112,6 +114,7 @@ impl Positions {
                 topic_id: None,
                 epoch_rejected_since: None,
                 resumes_at: None,
+                needs_validation: false,
                 version: self.last_version,
             });
         }

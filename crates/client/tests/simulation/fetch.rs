@@ -113,6 +113,13 @@ fn partition_error(index: i32, code: ErrorCode) -> PartitionData {
     }
 }
 
+fn divergence(index: i32, epoch: i32, end_offset: i64) -> PartitionData {
+    let mut data = partition_error(index, ErrorCode::None);
+    data.diverging_epoch.epoch = epoch;
+    data.diverging_epoch.end_offset = end_offset;
+    data
+}
+
 /// Reads at most `batches` batches. A leader redirects to `read_replica` instead of sending
 /// records.
 fn read(
@@ -141,15 +148,19 @@ fn read(
         && requested.fetch_offset > end
     {
         // A lagging follower reports the end of its log as the end of the epoch.
-        let mut data = partition_error(index, ErrorCode::None);
-        data.diverging_epoch.epoch = own_epoch;
-        data.diverging_epoch.end_offset = end;
-        return data;
+        return divergence(index, own_epoch, end);
     }
     if code.is_error() {
         return partition_error(index, code);
     }
     let redirect = read_replica.filter(|id| *id != node && partition.leader == Some(node));
+    if let Some(epoch_end) = partition.truncated_at
+        && redirect.is_none()
+        && requested.last_fetched_epoch >= 0
+        && requested.fetch_offset > epoch_end
+    {
+        return divergence(index, requested.last_fetched_epoch, epoch_end);
+    }
     let batches = if redirect.is_some() { 0 } else { batches };
     let known = partition.log.iter().take_while(|one| one.end() <= end);
     let ahead = known.filter(|one| one.end() > requested.fetch_offset);

@@ -23,6 +23,8 @@ pub struct Partition {
     pub isolated_leader: Option<(i32, i32, i64)>,
     /// Whether a fetch beyond a replica's log end returns a diverging epoch instead of an error.
     pub reports_divergence: bool,
+    /// The offset at which an unclean election ended the epoch of the records read so far.
+    pub truncated_at: Option<i64>,
     pub log: Vec<AppendedBatch>,
     pub log_start: i64,
     /// Offset up to which members have read everything.

@@ -17,6 +17,14 @@ const METADATA_MAX_AGE: Duration = Duration::from_secs(60);
 
 /// Reads from the follower, applies `change`, and returns how long the next record takes to arrive.
 async fn time_to_next_record(change: fn(&SimulatedCluster)) -> Duration {
+    let (offset, elapsed) = next_record_after(change).await;
+    assert_eq!(offset, 2);
+    elapsed
+}
+
+/// Reads two records from the follower, and applies `change`. Returns the offset of the next record
+/// and the time until it arrives.
+async fn next_record_after(change: fn(&SimulatedCluster)) -> (i64, Duration) {
     let simulated = SimulatedCluster::new(SimRng::new(1), 2, 1, FaultRates::default());
     with_partition(&simulated, |partition| {
         partition.leader = Some(LEADER);
@@ -44,8 +52,8 @@ async fn time_to_next_record(change: fn(&SimulatedCluster)) -> Duration {
     with_partition(&simulated, |partition| partition.append_records(1));
     let changed_at = Instant::now();
     let next = timeout(2 * METADATA_MAX_AGE, consumer.recv()).await;
-    assert_eq!(next.expect("the consumer goes back to the leader").expect("readable").offset, 2);
-    changed_at.elapsed()
+    let record = next.expect("the consumer goes back to the leader").expect("readable");
+    (record.offset, changed_at.elapsed())
 }
 
 fn with_partition(simulated: &SimulatedCluster, change: impl FnOnce(&mut Partition)) {
@@ -89,5 +97,14 @@ fn consumer_does_not_rewind_to_the_log_end_of_a_follower() {
             partition.reports_divergence = true;
         });
     }));
+    assert!(elapsed < Duration::from_secs(2), "{elapsed:?}");
+}
+
+#[test]
+fn consumer_detects_a_truncation_although_the_leader_redirects_it() {
+    let (offset, elapsed) = in_virtual_time(next_record_after(|simulated| {
+        with_partition(simulated, |partition| partition.truncated_at = Some(1));
+    }));
+    assert_eq!(offset, 1);
     assert!(elapsed < Duration::from_secs(2), "{elapsed:?}");
 }
