@@ -34,7 +34,8 @@ const LOGGED: &[(&str, &str)] = &[
 const OBSERVED: &[&str] = &[
     "broker fenced",
     "leader elected from the ELR",
-    "unclean election",
+    "leader elected outside the ISR and ELR",
+    "election that loses committed records",
     "reassignment completed",
     "voters changed",
     "producer fenced by a successor",

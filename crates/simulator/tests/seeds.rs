@@ -25,10 +25,21 @@ fn a_seed_has_the_same_hash_with_and_without_logging() {
 }
 
 #[test]
-fn options_that_would_test_nothing_are_rejected() {
-    for option in ["--seeds=0", "--minutes=-1", "--minutes=nan", "--steps=999"] {
+fn options_that_would_test_nothing_or_be_ignored_are_rejected() {
+    for options in [
+        "--seeds=0",
+        "--minutes=-1",
+        "--minutes=nan",
+        "--steps=999",
+        "--steps=0 --seeds=2",
+        "--in-process --check-determinism",
+    ] {
         let mut simulator = Command::new(env!("CARGO_BIN_EXE_ottla-simulator"));
-        let output = simulator.args(["--seed=1", option]).output().expect("the simulator starts");
-        assert!(!output.status.success() && output.stdout.is_empty(), "{option}");
+        let output = simulator
+            .arg("--seed=1")
+            .args(options.split(' '))
+            .output()
+            .expect("the simulator starts");
+        assert!(!output.status.success() && output.stdout.is_empty(), "{options}");
     }
 }

@@ -35,7 +35,7 @@ fn count_branches(old: &PartitionImage, new: &PartitionImage) {
         if old.elr.contains(&new.leader) {
             coverage::hit("leader elected from the ELR");
         } else if !old.isr.contains(&new.leader) {
-            coverage::hit("unclean election");
+            coverage::hit("leader elected outside the ISR and ELR");
         }
     }
     let has_new_replica = old.adding.iter().any(|replica| new.isr.contains(replica));

@@ -14,7 +14,7 @@ use ottla_replicas::{ReplicaRole, ReplicaStatus};
 use super::ledger::Ledger;
 use super::snapshot::ReplicaSnapshot;
 use super::{require, watermark};
-use crate::Violation;
+use crate::{Violation, coverage};
 
 #[derive(Default)]
 pub(super) struct PartitionHistory {
@@ -62,6 +62,11 @@ impl PartitionHistory {
             self.record_leader(node, status.leader_epoch)?;
         }
         if status.role == ReplicaRole::Leader {
+            let is_new_leader = !self.committed_ends.contains_key(&status.leader_epoch);
+            let previous_end = self.committed_ends.range(..status.leader_epoch).next_back();
+            if is_new_leader && previous_end.is_some_and(|(_, end)| status.offsets.log_end < *end) {
+                coverage::hit("election that loses committed records");
+            }
             let end = self.committed_ends.entry(status.leader_epoch).or_default();
             *end = status.offsets.high_watermark.max(*end);
         }

@@ -57,7 +57,7 @@ impl Case {
         let program =
             if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { env::current_exe()? };
         let output = Command::new(program)
-            .arg("--in-process")
+            .args(["--in-process", "--watchdog"])
             .args(self.arguments().split_whitespace())
             .args(log.map(|filter| format!("--log={filter}")))
             .stderr(Stdio::inherit())
@@ -71,8 +71,8 @@ impl Case {
         }))
     }
 
-    /// Prints the outcome and exits. The calling thread becomes the watchdog.
-    pub fn run_in_process(&self, log: Option<&Targets>) -> ! {
+    /// Prints the outcome and exits. With `has_watchdog`, the calling thread reports a hang.
+    pub fn run_in_process(&self, log: Option<&Targets>, has_watchdog: bool) -> ! {
         let logger = Logger { printed: log.cloned().unwrap_or_default() };
         tracing::subscriber::set_global_default(logger).expect("no logger is installed yet");
         let prints_backtrace = log.is_some();
@@ -93,7 +93,12 @@ impl Case {
             exit_with(&Outcome::capture(simulation.run().err()));
         };
         thread::Builder::new().stack_size(STACK_BYTES).spawn(run).expect("a thread can be started");
-        exit_with(&Outcome::aborted(wait_for_hang()))
+        if has_watchdog {
+            exit_with(&Outcome::aborted(wait_for_hang()));
+        }
+        loop {
+            thread::park();
+        }
     }
 }
 

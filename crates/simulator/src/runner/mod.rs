@@ -45,7 +45,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         None => SeededRandom::new(UNIX_EPOCH.elapsed()?.as_nanos() as u64).below(1 << 40),
     };
     if options.in_process {
-        Case::new(first_seed, options.steps.as_deref())?.run_in_process(options.log.as_ref());
+        Case::new(first_seed, options.steps.as_deref())?
+            .run_in_process(options.log.as_ref(), options.watchdog);
     }
     if !cfg!(target_os = "linux") {
         eprintln!("warning: seeds repeat exactly only on Linux");

@@ -34,10 +34,15 @@ pub struct Options {
     pub no_shrink: bool,
     /// Run only these steps of the seed, as numbered in a failure report
     #[arg(long, value_name = "I,J", value_delimiter = ',', num_args = 0.., requires = "seed")]
+    #[arg(conflicts_with_all = ["seeds", "minutes"])]
     pub steps: Option<Vec<usize>>,
     /// Run one seed in this process and print its outcome as JSON; useful in a debugger
     #[arg(long, requires = "seed")]
+    #[arg(conflicts_with_all = ["seeds", "minutes", "jobs", "check_determinism"])]
     pub in_process: bool,
+    /// Report a tick that does not end; child processes use this, but a debugger would trigger it
+    #[arg(long, hide = true, requires = "in_process")]
+    pub watchdog: bool,
 }
 
 impl Options {

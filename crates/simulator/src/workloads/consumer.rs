@@ -1,12 +1,17 @@
 //! The workloads of a consumer with assigned partitions and of a group member.
 
+use std::time::Duration;
+
 use anyhow::Result;
 
 use super::actor::{Actor, IsDone, REQUEST_TIMEOUT};
 use super::reader::{Reader, next_offsets};
 use crate::history::{Commit, Event, GroupId, Outcome};
 use crate::scenario::GroupProtocol;
-use crate::trace;
+use crate::{Violation, trace};
+
+/// Exceeds the time for which a consumer waits for a leader that recognizes its leader epoch.
+const STALL_MAX: Duration = Duration::from_secs(40);
 
 /// Reads all partitions from their log start offsets.
 pub(super) async fn run_assigned(
@@ -21,6 +26,14 @@ pub(super) async fn run_assigned(
     reader.consumer.assign(&partitions).await?;
     while !is_done() {
         reader.poll().await?;
+    }
+    // The cluster has healed, so the consumer must continue even if its position was truncated.
+    if actor.is_stopping() {
+        let ends = reader.consumer.end_offsets(&partitions).await?;
+        if let Some(partition) = reader.read_to(&ends, STALL_MAX).await? {
+            let detail = format!("{} is stuck in {partition}", actor.name);
+            actor.history().report(Violation::new("consumer catches up", detail));
+        }
     }
     for (partition, offset) in reader.consumer.beginning_offsets(&partitions).await? {
         actor.history().record(Event::LogStartObserved { session, partition, offset });

@@ -11,6 +11,7 @@ use ottla_client::{
     Consumer, ConsumerConfig, ConsumerRecord, Error, RebalanceListener, TopicPartition,
 };
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::actor::{API_TIMEOUT, Actor, POLL_TIMEOUT, REQUEST_TIMEOUT};
 use super::payload;
@@ -95,6 +96,25 @@ impl<'a> Reader<'a> {
             }));
         }
         Ok(records)
+    }
+
+    /// Reads up to the given offsets. Returns a partition that has not reached its offset if no
+    /// record arrives for `stall_max`.
+    pub async fn read_to(
+        &mut self,
+        ends: &[(TopicPartition, i64)],
+        stall_max: Duration,
+    ) -> Result<Option<TopicPartition>> {
+        let mut progressed_at = Instant::now();
+        while let Some(partition) = self.first_behind(ends).await {
+            if progressed_at.elapsed() >= stall_max {
+                return Ok(Some(partition));
+            }
+            if !self.poll().await?.is_empty() {
+                progressed_at = Instant::now();
+            }
+        }
+        Ok(None)
     }
 
     /// Returns a partition that is not assigned, or whose position is before the given offset.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::{join_all, try_join_all};
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec, TransactionsFilter};
@@ -111,12 +111,8 @@ async fn scan(actor: &Actor, partitions: &[TopicPartition]) -> Result<()> {
     let mut reader = Reader::new(actor, !actor.history().is_loss_permitted());
     reader.consumer.assign(partitions).await?;
     let ends = reader.consumer.end_offsets(partitions).await?;
-    let mut progressed_at = Instant::now();
-    while let Some(partition) = reader.first_behind(&ends).await {
-        ensure!(progressed_at.elapsed() < API_TIMEOUT, "the consumer is stuck in {partition}");
-        if !reader.poll().await?.is_empty() {
-            progressed_at = Instant::now();
-        }
+    if let Some(partition) = reader.read_to(&ends, API_TIMEOUT).await? {
+        bail!("the consumer is stuck in {partition}");
     }
     // Retention may have advanced the log start offsets during the scan.
     let starts = reader.consumer.beginning_offsets(partitions).await?;
