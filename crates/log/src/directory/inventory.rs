@@ -9,7 +9,7 @@
 //! is not synced until the next high watermark checkpoint: it survives a process crash, and a power
 //! failure can lose it only along with other recent writes. An existing log is added again when it
 //! is opened. Nothing is inferred from a missing inventory, so the file is removed if it cannot be
-//! kept complete.
+//! kept complete, and is written again as soon as the disk allows it.
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
@@ -44,6 +44,8 @@ struct State {
     lines: Option<usize>,
     /// True if the file may have entries that are not on disk yet.
     is_unsynced: bool,
+    /// True if the file was removed after an error, and has not been written again.
+    is_abandoned: bool,
 }
 
 impl Inventory {
@@ -63,6 +65,7 @@ impl Inventory {
             // A line appended after a torn line would be unreadable.
             lines: text.ends_with('\n').then(|| entries.lines().count()),
             is_unsynced: true,
+            is_abandoned: false,
         });
         Self { disk, path, was_found: entries.is_some(), state: Mutex::new(state) }
     }
@@ -93,6 +96,9 @@ impl Inventory {
         if state.topic_ids.insert(partition.clone(), topic_id) == Some(topic_id) {
             return;
         }
+        if state.is_abandoned {
+            return self.rewrite(&mut state);
+        }
         let Some(lines) = state.lines else { return };
         state.is_unsynced = true;
         match self.append(&line(partition, topic_id)) {
@@ -114,6 +120,9 @@ impl Inventory {
     /// Makes the entries durable, without blocking the logs that add further entries.
     pub(super) fn sync(&self) {
         let mut state = self.state.lock();
+        if state.is_abandoned {
+            return self.rewrite(&mut state);
+        }
         if !std::mem::take(&mut state.is_unsynced) || state.lines.is_none() {
             return;
         }
@@ -133,7 +142,10 @@ impl Inventory {
         let mut text = HEADER.to_owned();
         text.extend(state.topic_ids.iter().map(|(partition, id)| line(partition, *id)));
         match replace_file(self.disk.as_ref(), &self.path, text.as_bytes()) {
-            Ok(()) => state.lines = Some(state.topic_ids.len()),
+            Ok(()) => {
+                state.lines = Some(state.topic_ids.len());
+                state.is_abandoned = false;
+            }
             Err(error) => self.abandon(state, &error),
         }
     }
@@ -141,7 +153,9 @@ impl Inventory {
     fn abandon(&self, state: &mut State, error: &io::Error) {
         state.lines = None;
         let path = self.path.display();
-        tracing::warn!(%path, %error, "cannot write the inventory of logs: the next start will treat every missing log as lost");
+        if !std::mem::replace(&mut state.is_abandoned, true) {
+            tracing::warn!(%path, %error, "cannot write the inventory of logs, will retry: until then, a restart treats every missing log as lost");
+        }
         if let Err(error) = self.disk.remove_file(&self.path)
             && error.kind() != ErrorKind::NotFound
         {
@@ -232,6 +246,25 @@ mod tests {
         inventory.add(&partition(0), OLD);
         disk.set_faults(Faults::default());
         assert!(!read(&disk).is_complete());
+    }
+
+    #[test]
+    fn inventory_is_written_again_after_a_full_disk() {
+        let retries: [fn(&Inventory); 2] =
+            [Inventory::sync, |inventory| inventory.add(&partition(1), NEW)];
+        for retry in retries {
+            let disk = MemoryDisk::new(1);
+            let inventory = read(&disk);
+            disk.set_faults(Faults { capacity_bytes: 1, ..Faults::default() });
+            inventory.begin();
+            inventory.add(&partition(0), OLD);
+            disk.set_faults(Faults::default());
+            assert!(!read(&disk).is_complete());
+
+            retry(&inventory);
+            disk.crash();
+            assert_eq!(read(&disk).topic_id(&partition(0)), Some(OLD));
+        }
     }
 
     #[test]
