@@ -233,8 +233,9 @@ mod tests {
         let mut fixture = Fixture::new();
         fixture.create("a", 1, &[]);
         let partition = fixture.partition("a", 0);
-        for value in ["x", "y", "z"] {
-            partition.append(batch(&[value]), append(1)).unwrap();
+        // The log locates recent batches without reading the disk.
+        for _ in 0..1000 {
+            partition.append(batch(&["x"]), append(1)).unwrap();
         }
         let waiter = Waiter::for_bytes(1);
         let _registration = partition.waiters().register(&waiter, WakeCondition::Bytes);
@@ -255,7 +256,7 @@ mod tests {
             bytes_left: 1000,
             min_one_batch: true,
         };
-        assert_eq!(partition.fetch(&request, &fetch).unwrap_err(), ErrorCode::KafkaStorageError);
+        assert_eq!(partition.fetch(&request, &fetch).err(), Some(ErrorCode::KafkaStorageError));
         assert!(tokio::time::timeout(Duration::from_secs(1), waiter.woken()).await.is_err());
     }
 }
