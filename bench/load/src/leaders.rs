@@ -1,5 +1,6 @@
 //! Looks up the leaders of a topic's partitions on any node of a cluster.
 
+use crate::pace::back_off;
 use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::now_ns;
 use anyhow::{Context, Result, ensure};
@@ -8,7 +9,6 @@ use ottla_wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_wire::messages::metadata_response::MetadataResponsePartition;
 use serde_json::{Value, json};
 use std::collections::HashMap;
-use std::thread;
 use std::time::{Duration, Instant};
 
 const METADATA_VERSION: i16 = 12;
@@ -99,7 +99,7 @@ pub fn wait(options: &AwaitOptions) -> Result<Value> {
                 started_at.elapsed() < 3 * RESPONSE_TIMEOUT,
                 "not all partitions are ready: {count:?}"
             );
-            thread::sleep(POLL_INTERVAL);
+            back_off(started_at, POLL_INTERVAL);
         }
     }
     Ok(json!({ "seconds": started_at.elapsed().as_secs_f64(), "ready_at_ns": now_ns() }))

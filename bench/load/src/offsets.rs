@@ -2,6 +2,7 @@
 //! after a restart.
 
 use crate::membership::{CoordinatorType, call_with_retry, find_coordinator, for_each};
+use crate::pace::back_off;
 use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::now_ns;
 use anyhow::{Context, Result, bail, ensure};
@@ -12,7 +13,6 @@ use ottla_wire::messages::offset_commit_request::{
 use ottla_wire::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use ottla_wire::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use serde_json::{Value, json};
-use std::thread;
 use std::time::{Duration, Instant};
 
 const COMMIT_VERSION: i16 = 8;
@@ -108,7 +108,7 @@ pub fn wait(options: &AwaitOptions) -> Result<Value> {
         }]),
         ..OffsetFetchRequest::default()
     };
-    let deadline = Instant::now() + RESPONSE_TIMEOUT;
+    let started_at = Instant::now();
     let mut peer = None;
     loop {
         match fetch_committed_offset(&mut peer, &options.bootstrap, &request) {
@@ -120,11 +120,11 @@ pub fn wait(options: &AwaitOptions) -> Result<Value> {
             Err(_) => peer = None,
         }
         ensure!(
-            Instant::now() < deadline,
+            started_at.elapsed() < RESPONSE_TIMEOUT,
             "{} was not loaded within {RESPONSE_TIMEOUT:?}",
             options.group
         );
-        thread::sleep(RETRY_BACKOFF);
+        back_off(started_at, RETRY_BACKOFF);
     }
 }
 

@@ -15,7 +15,7 @@ use std::io::Write;
 use std::iter;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Frames up to this size are read in one go.
 pub const SCRATCH_BYTES: usize = 64 * 1024;
@@ -37,6 +37,11 @@ pub struct Pace {
 pub trait Frames: Send {
     /// Returns the frame with correlation ID `number`, scheduled for `due_ns`.
     fn frame(&mut self, number: u64, due_ns: u64) -> Result<&[u8]>;
+
+    /// Returns whether the run should end early, after the next frame.
+    fn should_stop(&self) -> bool {
+        false
+    }
 }
 
 /// Latencies and counts for a run.
@@ -67,6 +72,13 @@ pub fn histogram() -> Result<Histogram<u64>> {
     Ok(Histogram::new_with_bounds(1, 600_000_000_000, 3)?)
 }
 
+/// Pauses before another attempt to reach a server that is not ready. The pause is 2% of the time
+/// since `started_at`, but at least `minimum`, which bounds both the measurement error and the load
+/// on a slow server.
+pub fn back_off(started_at: Instant, minimum: Duration) {
+    thread::sleep(minimum.max(started_at.elapsed() / 50));
+}
+
 /// Sends each request at its scheduled time, round-robin across the connections. `check` validates
 /// a response without its length prefix, and returns its correlation ID.
 pub fn open_loop(
@@ -79,7 +91,8 @@ pub fn open_loop(
     for connection in &connections {
         streams.push(connection.stream.try_clone()?);
     }
-    let request_count = (pace.seconds * pace.rate as f64) as u64;
+    let planned = (pace.seconds * pace.rate as f64) as u64;
+    let request_count = AtomicU64::new(planned);
     let interval_ns = 1e9 / pace.rate as f64;
     let start_ns = now_ns() + 5_000_000;
     let due_ns = |number: u64| start_ns + (number as f64 * interval_ns) as u64;
@@ -91,24 +104,32 @@ pub fn open_loop(
     let mut response_count = 0;
     thread::scope(|scope| {
         let sender = scope.spawn(|| -> Result<()> {
-            for number in 0..request_count {
+            for number in 0..planned {
                 let due = due_ns(number);
                 let now = now_ns();
                 if now < due {
                     thread::sleep(Duration::from_nanos(due - now));
                 }
+                let is_last = frames.should_stop();
+                if is_last {
+                    request_count.store(number + 1, Ordering::Release);
+                }
                 let index = usize::try_from(number)? % streams.len();
                 streams[index].write_all(frames.frame(number, due)?)?;
                 sent.store(number + 1, Ordering::Release);
+                if is_last {
+                    break;
+                }
             }
             Ok(())
         });
-        while response_count < request_count {
+        let expected = || request_count.load(Ordering::Acquire);
+        while response_count < expected() {
             let indexes = poller.ready(RESPONSE_TIMEOUT)?;
-            if indexes.is_empty()
-                || sender.is_finished() && sent.load(Ordering::Acquire) < request_count
-            {
-                bail!("only {response_count} of {request_count} requests received a response");
+            let has_sender_failed =
+                sender.is_finished() && sent.load(Ordering::Acquire) < expected();
+            if indexes.is_empty() || has_sender_failed {
+                bail!("only {response_count} of {} requests received a response", expected());
             }
             for index in indexes {
                 let connection = &mut connections[index];

@@ -6,7 +6,8 @@ use crate::peer::RESPONSE_TIMEOUT;
 use crate::template::{RecordOptions, Template, batch, now_ns};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use std::io::Write;
+use std::io::{self, Write};
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// Bytes before the error code, excluding the topic name: header, topic count, name length,
@@ -32,6 +33,9 @@ pub struct Options {
     /// Send this many requests at full speed, of which the first tenth are warm-up
     #[arg(long, conflicts_with_all = ["rate", "seconds", "warm_up"])]
     requests: Option<usize>,
+    /// Stop sending at the fixed rate as soon as standard input is closed
+    #[arg(long, requires = "rate")]
+    until_eof: bool,
     #[command(flatten)]
     pace: Pace,
     #[command(flatten)]
@@ -59,11 +63,16 @@ pub fn run(options: &Options) -> Result<Value> {
 struct ProduceFrames<'a> {
     options: &'a Options,
     template: Template,
+    /// A thread that finishes when standard input is closed.
+    input_reader: Option<JoinHandle<io::Result<u64>>>,
 }
 
 impl<'a> ProduceFrames<'a> {
     fn new(options: &'a Options) -> Result<ProduceFrames<'a>> {
-        Ok(ProduceFrames { options, template: Template::new(&options.topic, &options.shape)? })
+        let template = Template::new(&options.topic, &options.shape)?;
+        let read_input = || io::copy(&mut io::stdin(), &mut io::sink());
+        let input_reader = options.until_eof.then(|| thread::spawn(read_input));
+        Ok(ProduceFrames { options, template, input_reader })
     }
 }
 
@@ -71,6 +80,10 @@ impl Frames for ProduceFrames<'_> {
     fn frame(&mut self, number: u64, due_ns: u64) -> Result<&[u8]> {
         let partition = partition_of(self.options, number)?;
         Ok(self.template.patched(number as u32 as i32, partition, due_ns))
+    }
+
+    fn should_stop(&self) -> bool {
+        self.input_reader.as_ref().is_some_and(JoinHandle::is_finished)
     }
 }
 

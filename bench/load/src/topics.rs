@@ -1,23 +1,25 @@
 //! Creates topics and waits until they accept writes.
 
+use crate::pace::back_off;
 use crate::peer::{Peer, RESPONSE_TIMEOUT};
 use crate::template::{Codec, PRODUCE_VERSION, RecordOptions, batch, now_ns};
 use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::delete_topics_request::DeleteTopicState;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_wire::messages::{CreateTopicsRequest, DeleteTopicsRequest, ProduceRequest};
 use ottla_wire::{ErrorCode, Records};
 use serde_json::{Value, json};
-use std::thread;
 use std::time::{Duration, Instant};
 
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
-/// Backoff before retrying a server that is not ready.
+/// Shortest backoff before retrying a server that is not ready.
 const RETRY_BACKOFF: Duration = Duration::from_micros(300);
+const ACK_ALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// Partitions per request, with one batch each.
-const PARTITIONS_PER_REQUEST: i32 = 500;
+const PARTITIONS_PER_REQUEST: usize = 500;
 
 /// Options for `first-ack`.
 #[derive(Debug, clap::Args)]
@@ -65,9 +67,9 @@ pub struct Delete {
 /// Options for `ack-all`.
 #[derive(Debug, clap::Args)]
 pub struct AckAll {
-    /// host:port
-    #[arg(long)]
-    bootstrap: String,
+    /// The partitions' leaders, as comma-separated host:port pairs
+    #[arg(long, required = true, value_delimiter = ',')]
+    bootstrap: Vec<String>,
     #[arg(long)]
     topic: String,
     #[arg(long)]
@@ -78,7 +80,7 @@ pub struct AckAll {
 
 /// Retries until a record is acknowledged, and returns the time of the acknowledgment.
 pub fn first_ack(options: &FirstAck) -> Result<Value> {
-    let deadline = Instant::now() + RESPONSE_TIMEOUT;
+    let started_at = Instant::now();
     let mut created = options.existing;
     let shape = RecordOptions { record_bytes: 100, batch_records: 1, codec: Codec::None, acks: 1 };
     let data = vec![PartitionProduceData {
@@ -87,18 +89,23 @@ pub fn first_ack(options: &FirstAck) -> Result<Value> {
     }];
     let produce = produce_request(&options.topic, data, shape.acks);
     loop {
-        let attempt = try_once(options, &mut created, &produce);
+        let attempt = try_once(options, &mut created, &produce, started_at);
         if matches!(attempt, Ok(true)) {
             return Ok(json!({ "acked_at_ns": now_ns() }));
         }
-        if Instant::now() > deadline {
+        if started_at.elapsed() > RESPONSE_TIMEOUT {
             bail!("nothing was acknowledged within {RESPONSE_TIMEOUT:?}: {attempt:?}");
         }
-        thread::sleep(RETRY_BACKOFF);
+        back_off(started_at, RETRY_BACKOFF);
     }
 }
 
-fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) -> Result<bool> {
+fn try_once(
+    options: &FirstAck,
+    created: &mut bool,
+    produce: &ProduceRequest,
+    started_at: Instant,
+) -> Result<bool> {
     let mut peer = Peer::connect(&options.bootstrap)?;
     if !*created {
         *created = create_topics(&mut peer, std::slice::from_ref(&options.topic), 1, 1, &[])?;
@@ -107,11 +114,11 @@ fn try_once(options: &FirstAck, created: &mut bool, produce: &ProduceRequest) ->
         }
     }
     // The broker may take a moment to learn that it is the leader.
-    for _ in 0..1000 {
+    while started_at.elapsed() < RESPONSE_TIMEOUT {
         if failed_partitions(&mut peer, produce)?.is_empty() {
             return Ok(true);
         }
-        thread::sleep(RETRY_BACKOFF);
+        back_off(started_at, RETRY_BACKOFF);
     }
     Ok(false)
 }
@@ -184,44 +191,52 @@ pub fn delete(options: &Delete) -> Result<Value> {
     Ok(json!({ "seconds": started_at.elapsed().as_secs_f64() }))
 }
 
-/// Produces a batch to every partition, retrying failed partitions until all have accepted it.
+/// Produces a batch to every partition, retrying failed partitions on each node in turn until all
+/// have accepted it.
 pub fn ack_all(options: &AckAll) -> Result<Value> {
     let started_at = Instant::now();
     let records = batch(&options.shape)?;
     let mut waiting: Vec<i32> = (0..options.partitions).collect();
-    let mut peer: Option<Peer> = None;
-    while !waiting.is_empty() {
-        if started_at.elapsed() > 2 * RESPONSE_TIMEOUT {
+    loop {
+        for address in &options.bootstrap {
+            waiting = produce_to_each(address, options, &records, &waiting);
+        }
+        if waiting.is_empty() {
+            let seconds = started_at.elapsed().as_secs_f64();
+            return Ok(json!({ "seconds": seconds, "acked_at_ns": now_ns() }));
+        }
+        if started_at.elapsed() > ACK_ALL_TIMEOUT {
             bail!("{} partitions did not acknowledge", waiting.len());
         }
-        let mut rejected = Vec::new();
-        for chunk in waiting.chunks(usize::try_from(PARTITIONS_PER_REQUEST)?) {
-            let data = chunk.iter().map(|index| PartitionProduceData {
-                index: *index,
-                records: Some(Records::Bytes(records.clone())),
-                ..PartitionProduceData::default()
-            });
-            let request = produce_request(&options.topic, data.collect(), options.shape.acks);
-            let connected = match peer.take() {
-                Some(peer) => Ok(peer),
-                None => Peer::connect(&options.bootstrap),
-            };
-            let result = connected.and_then(|mut connected| {
-                let failed = failed_partitions(&mut connected, &request)?;
-                peer = Some(connected);
-                Ok(failed)
-            });
-            match result {
-                Ok(failed) => rejected.extend(failed),
-                Err(_) => rejected.extend_from_slice(chunk),
-            }
-        }
-        if !rejected.is_empty() {
-            thread::sleep(RETRY_BACKOFF);
-        }
-        waiting = rejected;
+        back_off(started_at, RETRY_BACKOFF);
     }
-    Ok(json!({ "seconds": started_at.elapsed().as_secs_f64(), "acked_at_ns": now_ns() }))
+}
+
+/// Sends a batch to each of the partitions through one node. Returns the partitions that did not
+/// acknowledge it.
+fn produce_to_each(
+    address: &str,
+    options: &AckAll,
+    records: &Bytes,
+    partitions: &[i32],
+) -> Vec<i32> {
+    let mut peer = Peer::connect(address).ok();
+    let mut rejected = Vec::new();
+    for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
+        let data = chunk.iter().map(|index| PartitionProduceData {
+            index: *index,
+            records: Some(Records::Bytes(records.clone())),
+            ..PartitionProduceData::default()
+        });
+        let request = produce_request(&options.topic, data.collect(), options.shape.acks);
+        if let Some(Ok(failed)) = peer.as_mut().map(|peer| failed_partitions(peer, &request)) {
+            rejected.extend(failed);
+        } else {
+            peer = None;
+            rejected.extend_from_slice(chunk);
+        }
+    }
+    rejected
 }
 
 /// Builds a produce request for one topic.

@@ -271,6 +271,15 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
         cluster.create(tools, "first", 1)?;
         let started_at = Instant::now();
         cluster.create(tools, "many", partitions)?;
+        // The metadata lists all replicas as in sync before any of their logs exist.
+        tools.load(&[
+            "ack-all",
+            &format!("--bootstrap={}", cluster.bootstrap(None)),
+            "--topic=many",
+            &format!("--partitions={partitions}"),
+            "--acks=-1",
+        ])?;
+        cluster.await_replicas(tools, "many", partitions)?;
         let created = started_at.elapsed().as_secs_f64();
         let started_at = Instant::now();
         cluster.process(0)?.stop()?;

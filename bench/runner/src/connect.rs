@@ -33,16 +33,19 @@ pub fn files(suite: &mut Suite) -> Result<()> {
         pipeline.append(lines)?;
         let (ready_ms, worker) = pipeline.start(&suite.tools, side, node.bootstrap())?;
         let started_at = Instant::now();
+        let cpu_before = worker.cpu_seconds()?;
+        let lines_before = pipeline.lines_out()?;
         pipeline.await_lines(lines - HELD_BACK_LINES, &worker)?;
+        let copied = (pipeline.lines_out()? - lines_before) as f64;
         let seconds = started_at.elapsed().as_secs_f64();
         let memory = worker.resident_mb()?;
-        let cpu = worker.cpu_seconds()?;
+        let cpu = worker.cpu_seconds()? - cpu_before;
         worker.stop()?;
         Ok(vec![
             ("ready_ms", ready_ms),
-            ("lines_per_s", (lines - HELD_BACK_LINES) as f64 / seconds),
+            ("lines_per_s", copied / seconds),
             ("resident_mb", memory),
-            ("cpu_us_per_line", cpu * 1e6 / lines as f64),
+            ("cpu_us_per_line", cpu * 1e6 / copied),
         ])
     })?;
     let rate = 20_000;

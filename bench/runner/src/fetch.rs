@@ -2,12 +2,15 @@
 
 use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_servers};
 use super::server::{Process, Side};
-use super::suite::{Metrics, Suite, number};
+use super::suite::{Metrics, Suite, number, wait_until};
 use super::tailing;
+use super::tools::ChildProcess;
 use anyhow::Result;
 
 const PARTITIONS: u64 = 16;
 const RECORD_BYTES: u64 = 1024;
+/// A server that has sent this much is serving a consumer, not just metadata and heartbeats.
+const READ_STARTED_BYTES: f64 = 10e6;
 
 /// Runs benchmark F1.
 pub fn cached(suite: &mut Suite) -> Result<()> {
@@ -18,7 +21,10 @@ pub fn cached(suite: &mut Suite) -> Result<()> {
         filled(suite, servers.get(Side::Kafka), bytes)?,
     ];
     suite.warmed_pairs("cached, Kafka's consumer", |suite, side| {
-        read_all(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)], bytes)
+        let process = servers.get(side);
+        let topic = &topics[usize::from(side == Side::Kafka)];
+        process.preload(topic)?;
+        read_all(suite, process, topic, bytes)
     })?;
     for side in Side::BOTH {
         delete_topic(suite, servers.get(side), &topics[usize::from(side == Side::Kafka)])?;
@@ -53,46 +59,52 @@ pub fn filled_with(
 
 /// Reads a topic from the beginning with Kafka's consumer performance tool.
 pub fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Result<Metrics> {
-    read_all_through(suite, process, topic, bytes, process.bootstrap(), &[])
+    TopicReader::start(suite, process, topic, bytes, process.bootstrap(), &[])?.finish()
 }
 
-/// Like `read_all`, through another listener and with extra options for the tool.
-pub fn read_all_through(
-    suite: &Suite,
-    process: &Process,
-    topic: &str,
-    bytes: u64,
-    address: &str,
-    extra: &[&str],
-) -> Result<Metrics> {
-    let messages = (bytes / RECORD_BYTES).to_string();
-    let group = format!("readers-{topic}-{}", process.cpu_seconds()?);
-    let arguments = [
-        "--bootstrap-server",
-        address,
-        "--topic",
-        topic,
-        "--group",
-        &group,
-        "--messages",
-        &messages,
-        "--timeout",
-        "60000",
-    ];
-    let arguments = [&arguments[..], extra].concat();
-    let before = process.cpu_seconds()?;
-    let tool =
-        suite.tools.spawn_kafka_tool("org.apache.kafka.tools.ConsumerPerformance", &arguments)?;
-    let text = tool.output()?;
-    let cpu = process.cpu_seconds()? - before;
-    let row: Vec<&str> = text.lines().last().unwrap_or_default().split(", ").collect();
-    let field = |index: usize| row.get(index).and_then(|text| text.trim().parse::<f64>().ok());
-    // Columns: start, end, MB, MB/s, messages, messages/s, rebalance ms, fetch ms, fetch MB/s, ...
-    let (Some(megabytes), Some(fetch_rate)) = (field(2), field(8)) else {
-        anyhow::bail!("cannot parse the report: {text}");
-    };
-    let read_gb = megabytes * 1024.0 * 1024.0 / 1e9;
-    Ok(vec![("cpu_s_per_gb", cpu / read_gb), ("mb_per_s", fetch_rate * 1.048_576)])
+/// A running instance of Kafka's consumer performance tool.
+pub struct TopicReader<'a> {
+    server: &'a Process,
+    tool: ChildProcess,
+    cpu_before: f64,
+}
+
+impl<'a> TopicReader<'a> {
+    /// Starts reading through the listener at `address`, with extra options for the tool.
+    pub fn start(
+        suite: &Suite,
+        server: &'a Process,
+        topic: &str,
+        bytes: u64,
+        address: &str,
+        extra: &[&str],
+    ) -> Result<TopicReader<'a>> {
+        let cpu_before = server.cpu_seconds()?;
+        let arguments: [&str; 5] = [
+            &format!("--bootstrap-server={address}"),
+            &format!("--topic={topic}"),
+            &format!("--group=readers-{topic}-{cpu_before}"),
+            &format!("--messages={}", bytes / RECORD_BYTES),
+            "--timeout=60000",
+        ];
+        let class = "org.apache.kafka.tools.ConsumerPerformance";
+        let tool = suite.tools.spawn_kafka_tool(class, &[&arguments[..], extra].concat())?;
+        Ok(TopicReader { server, tool, cpu_before })
+    }
+
+    /// Waits until the tool has read the whole topic.
+    pub fn finish(self) -> Result<Metrics> {
+        let text = self.tool.output()?;
+        let cpu = self.server.cpu_seconds()? - self.cpu_before;
+        let row: Vec<&str> = text.lines().last().unwrap_or_default().split(", ").collect();
+        let field = |index: usize| row.get(index).and_then(|text| text.trim().parse::<f64>().ok());
+        // Columns: start, end, MB, MB/s, messages, messages/s, rebalance ms, fetch ms, fetch MB/s
+        let (Some(megabytes), Some(fetch_rate)) = (field(2), field(8)) else {
+            anyhow::bail!("cannot parse the report: {text}");
+        };
+        let read_gb = megabytes * 1024.0 * 1024.0 / 1e9;
+        Ok(vec![("cpu_s_per_gb", cpu / read_gb), ("mb_per_s", fetch_rate * 1.048_576)])
+    }
 }
 
 /// Runs benchmark F2: a consumer reads a whole topic, from disk or from the page cache, while a
@@ -110,6 +122,8 @@ pub fn catch_up(suite: &mut Suite) -> Result<()> {
             let topic = &topics[usize::from(side == Side::Kafka)];
             if is_cold {
                 process.evict(topic)?;
+            } else {
+                process.preload(topic)?;
             }
             read_while_producing(suite, process, topic, bytes)
         })?;
@@ -120,6 +134,7 @@ pub fn catch_up(suite: &mut Suite) -> Result<()> {
     Ok(())
 }
 
+/// The producer starts when records begin to flow to the consumer, and stops when it exits.
 fn read_while_producing(
     suite: &Suite,
     process: &Process,
@@ -132,11 +147,16 @@ fn read_while_producing(
         connections: 4,
         batch_records: 16,
         rate: 3000,
-        seconds: suite.seconds(12),
+        seconds: 600,
         ..LoadSettings::default()
     };
-    let producing = load_settings.spawn(suite, process, &other)?;
-    let mut metrics = read_all(suite, process, topic, bytes)?;
+    let written_before = process.written_bytes()?;
+    let reader = TopicReader::start(suite, process, topic, bytes, process.bootstrap(), &[])?;
+    wait_until("the consumer to receive records", || {
+        Ok(process.written_bytes()? - written_before > READ_STARTED_BYTES)
+    })?;
+    let producing = load_settings.spawn_until_report(suite, process, &other)?;
+    let mut metrics = reader.finish()?;
     let report = producing.report()?;
     delete_topic(suite, process, &other)?;
     metrics.push(("produce_p50_us", number(&report, "p50_us")?));

@@ -33,7 +33,7 @@ mod tools;
 mod transactions;
 mod usage;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ struct Options {
     /// Run only the cases whose name contains this text
     #[arg(long, value_name = "TEXT")]
     case: Option<String>,
-    /// Number of measurement pairs
+    /// Number of measurement pairs; a recorded headline case has at least three
     #[arg(long, default_value_t = 5)]
     pairs: usize,
     /// Run one short pair of each case on a development build, as a smoke test; nothing is recorded
@@ -177,7 +177,8 @@ fn main() -> ExitCode {
     tooling::exit_code(run(tooling::root(), &options))
 }
 
-/// Runs the selected workloads, and prints and records the results.
+/// Runs the selected workloads, and prints and records the results. A failure does not prevent
+/// the remaining workloads from running.
 fn run(root: &Path, options: &Options) -> Result<()> {
     if options.table {
         return report::write(root);
@@ -188,49 +189,60 @@ fn run(root: &Path, options: &Options) -> Result<()> {
         named => named.to_vec(),
     };
     let mut suite = Suite::prepare(root, options, &workloads)?;
+    let mut failed = Vec::new();
     for workload in &workloads {
         println!("bench: {workload}");
         let started_at = Instant::now();
         suite.begin(*workload);
-        match workload {
-            Workload::S1 => start::first_ack(&mut suite)?,
-            Workload::S2 => start::memory(&mut suite)?,
-            Workload::P1 => produce::batches(&mut suite)?,
-            Workload::P2 => produce::single_records(&mut suite)?,
-            Workload::P3 => produce::compressed(&mut suite)?,
-            Workload::P4 => produce::latency(&mut suite)?,
-            Workload::P5 => durable::flushed(&mut suite)?,
-            Workload::P7 => baseline::overhead(&mut suite)?,
-            Workload::F1 => fetch::cached(&mut suite)?,
-            Workload::F2 => fetch::catch_up(&mut suite)?,
-            Workload::F3 => secure::encrypted(&mut suite)?,
-            Workload::C1 => many::connections(&mut suite)?,
-            Workload::M1 => many::partitions(&mut suite)?,
-            Workload::S3 => many::killed(&mut suite)?,
-            Workload::H3 => cluster::failover(&mut suite)?,
-            Workload::P6 => cluster::replicated(&mut suite)?,
-            Workload::M3 => cluster::partitions(&mut suite)?,
-            Workload::M4 => cluster::metadata::partitions(&mut suite)?,
-            Workload::T1 => transactions::commits(&mut suite)?,
-            Workload::H2 => groups::rebalances(&mut suite)?,
-            Workload::H1 => coordinators::heartbeats(&mut suite)?,
-            Workload::G1 => coordinators::memory(&mut suite)?,
-            Workload::G2 => coordinators::loading(&mut suite)?,
-            Workload::Q1 => queues::share_groups(&mut suite)?,
-            Workload::K1 => connect::files(&mut suite)?,
-            Workload::K2 => connect::changes::table(&mut suite)?,
-            Workload::X1 => streams::applications(&mut suite)?,
-            Workload::X2 => sql::queries(&mut suite)?,
-            Workload::X3 => nexmark::queries(&mut suite)?,
-            Workload::R1 => registry::ten_thousand_schemas(&mut suite)?,
-            Workload::W1 => console::topic_list(&mut suite)?,
-            Workload::L1 => clients::libraries(&mut suite)?,
-            Workload::O1 => store::old_records(&mut suite)?,
-            Workload::O2 => store::diskless(&mut suite)?,
+        if let Err(error) = measure(&mut suite, *workload) {
+            eprintln!("error: {error:#}");
+            failed.push(workload.to_string());
+            // The failure may have left the shared servers broken or under load.
+            suite.warm = None;
         }
         suite.record()?;
         println!("bench: {workload} took {} s", started_at.elapsed().as_secs());
     }
     println!("{}", suite.summary());
+    ensure!(failed.is_empty(), "these workloads failed: {}", failed.join(", "));
     Ok(())
+}
+
+fn measure(suite: &mut Suite, workload: Workload) -> Result<()> {
+    match workload {
+        Workload::S1 => start::first_ack(suite),
+        Workload::S2 => start::memory(suite),
+        Workload::P1 => produce::batches(suite),
+        Workload::P2 => produce::single_records(suite),
+        Workload::P3 => produce::compressed(suite),
+        Workload::P4 => produce::latency(suite),
+        Workload::P5 => durable::flushed(suite),
+        Workload::P7 => baseline::overhead(suite),
+        Workload::F1 => fetch::cached(suite),
+        Workload::F2 => fetch::catch_up(suite),
+        Workload::F3 => secure::encrypted(suite),
+        Workload::C1 => many::connections(suite),
+        Workload::M1 => many::partitions(suite),
+        Workload::S3 => many::killed(suite),
+        Workload::H3 => cluster::failover(suite),
+        Workload::P6 => cluster::replicated(suite),
+        Workload::M3 => cluster::partitions(suite),
+        Workload::M4 => cluster::metadata::partitions(suite),
+        Workload::T1 => transactions::commits(suite),
+        Workload::H2 => groups::rebalances(suite),
+        Workload::H1 => coordinators::heartbeats(suite),
+        Workload::G1 => coordinators::memory(suite),
+        Workload::G2 => coordinators::loading(suite),
+        Workload::Q1 => queues::share_groups(suite),
+        Workload::K1 => connect::files(suite),
+        Workload::K2 => connect::changes::table(suite),
+        Workload::X1 => streams::applications(suite),
+        Workload::X2 => sql::queries(suite),
+        Workload::X3 => nexmark::queries(suite),
+        Workload::R1 => registry::ten_thousand_schemas(suite),
+        Workload::W1 => console::topic_list(suite),
+        Workload::L1 => clients::libraries(suite),
+        Workload::O1 => store::old_records(suite),
+        Workload::O2 => store::diskless(suite),
+    }
 }

@@ -137,6 +137,7 @@ fn at_equal_load(
     }
     let mut slower = f64::INFINITY;
     for side in Side::BOTH {
+        suite.settle()?;
         let metrics = run_load(suite, servers.get(side), full_load)?;
         slower = slower.min(metric_value(&metrics, "requests_per_s"));
     }
@@ -266,6 +267,19 @@ impl LoadSettings {
         suite.tools.spawn_load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
+    /// Like `spawn`, but the load ends as soon as its report is requested.
+    pub fn spawn_until_report(
+        &self,
+        suite: &Suite,
+        process: &Process,
+        topic: &str,
+    ) -> Result<ChildProcess> {
+        let arguments = self.arguments(process, topic);
+        let mut arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+        arguments.push("--until-eof");
+        suite.tools.spawn_load(&arguments)
+    }
+
     fn arguments(&self, process: &Process, topic: &str) -> Vec<String> {
         let mut arguments: Vec<String> =
             ["produce", "--bootstrap", process.bootstrap(), "--topic", topic]
@@ -296,7 +310,7 @@ impl LoadSettings {
     /// Returns the period that is excluded from the latencies, because of connection setup and
     /// initial allocations.
     pub fn warm_up_seconds(&self) -> f64 {
-        if self.rate > 0 { self.seconds as f64 / 10.0 } else { 0.5 }
+        if self.rate > 0 { (self.seconds as f64 / 10.0).min(1.0) } else { 0.5 }
     }
 }
 
@@ -344,6 +358,7 @@ pub fn compressed(suite: &mut Suite) -> Result<()> {
 pub fn latency(suite: &mut Suite) -> Result<()> {
     let servers = warm_servers(suite)?;
     let probe = LoadSettings { seconds: suite.seconds(10), ..LoadSettings::default() };
+    suite.settle()?;
     let seen = run_load(suite, servers.get(Side::Kafka), &probe)?;
     let max = seen
         .iter()

@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
+pub use headlines::is_headline;
+pub use rows::PAIRS_MIN;
 use rows::{Row, rows};
 
 const ALL_RESULTS: &str = "bench/results/README.md";

@@ -74,8 +74,9 @@ impl Results {
         Ok(Results { template, measurements: Vec::new(), recorded: 0 })
     }
 
-    pub fn add(&mut self, measurement: Measurement) {
-        self.measurements.push(measurement);
+    /// Adds all measurements of one case.
+    pub fn add(&mut self, measurements: Vec<Measurement>) {
+        self.measurements.extend(measurements);
     }
 
     pub fn measurements(&self) -> &[Measurement] {

@@ -1,6 +1,6 @@
 //! F3: producing and fetching over TLS 1.3 with Kafka's own tools.
 
-use super::fetch::{filled, read_all_through};
+use super::fetch::{TopicReader, filled};
 use super::produce::{Acks, delete_topic, load_batches_through, warm_up};
 use super::server::{Ports, ServerPair, Side};
 use super::suite::Suite;
@@ -45,7 +45,9 @@ pub fn encrypted(suite: &mut Suite) -> Result<()> {
     let fetch = |suite: &Suite, side: Side| {
         let topic = &topics[usize::from(side == Side::Kafka)];
         let extra = ["--command-config", client.as_str()];
-        read_all_through(suite, servers.get(side), topic, bytes, &address(side), &extra)
+        let process = servers.get(side);
+        process.preload(topic)?;
+        TopicReader::start(suite, process, topic, bytes, &address(side), &extra)?.finish()
     };
     for side in Side::BOTH {
         fetch(suite, side)?;

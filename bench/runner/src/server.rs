@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::fs::{Advice, fadvise};
 use std::fmt;
 use std::fs::{self, File};
+use std::io;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -250,6 +251,14 @@ impl Process {
             let file = File::open(path)?;
             file.sync_all()?;
             fadvise(&file, 0, None, Advice::DontNeed)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a topic's segments into the page cache, from which the kernel may have evicted them.
+    pub fn preload(&self, topic: &str) -> Result<()> {
+        for path in self.files(topic)? {
+            io::copy(&mut File::open(path)?, &mut io::sink())?;
         }
         Ok(())
     }

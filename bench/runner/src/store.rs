@@ -82,10 +82,15 @@ pub fn old_records(suite: &mut Suite) -> Result<()> {
     let local = filled_with(suite, node, bytes, &[SEGMENTS])?;
     for (case, is_cold) in [("beside the page cache", false), ("beside the disk", true)] {
         suite.compare(case, ["store", "disk"], |suite, side| {
-            if is_cold && side == "disk" {
-                node.evict(&local)?;
+            if side == "store" {
+                return read_all(suite, node, &remote, bytes);
             }
-            read_all(suite, node, if side == "store" { &remote } else { &local }, bytes)
+            if is_cold {
+                node.evict(&local)?;
+            } else {
+                node.preload(&local)?;
+            }
+            read_all(suite, node, &local, bytes)
         })?;
     }
     delete_topic(suite, node, &local)

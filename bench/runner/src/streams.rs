@@ -1,7 +1,7 @@
 //! X1: compares applications on `ottla-streams` and on Kafka Streams. Both use the same Ottla node.
 
 use super::server::{Process, ServerDirectory, Side};
-use super::suite::{Metrics, Suite};
+use super::suite::{Metrics, Suite, wait_until};
 use super::tools::Tools;
 use super::usage::{cpu_seconds, peak_mb};
 use anyhow::{Context, Result, ensure};
@@ -17,7 +17,8 @@ const KEYS: u64 = 100_000;
 const MINUTES_MS: u128 = 60_000;
 /// Percentage of the input left unmeasured while the JVM's JIT compiler warms up.
 const WARM_PERCENT: i64 = 30;
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Most polls start a process, which competes with the application for the cores.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(900);
 /// The options from `kafka-run-class.sh`, with the heap size doubled.
 const JVM_OPTIONS: [&str; 6] = [
@@ -140,6 +141,11 @@ impl Testbed {
         let mut first = Application::start(self, side, "restore", &id)?;
         first.wait_for_progress(self, 100)?;
         first.stop()?;
+        // Kafka Streams does not leave its group, and a new instance would wait for the old one.
+        wait_until("the first instance's session to expire", || {
+            let state = self.tool(&["consumer-groups", "--describe", "--state", "--group", &id])?;
+            Ok(state.split_whitespace().any(|word| word == "Empty"))
+        })?;
         fs::remove_dir_all(self.state(&id))?;
         let started_at = Instant::now();
         let mut running = Application::start(self, side, "restore", &id)?;
@@ -216,6 +222,9 @@ impl Application {
         command.args([topology, &format!("application.id={id}"), "commit.interval.ms=500"]);
         command.arg(format!("bootstrap.servers={}", testbed.node.bootstrap()));
         command.arg(format!("state.dir={}", testbed.state(id).display()));
+        if topology == "restore" {
+            command.args(["session.timeout.ms=6000", "heartbeat.interval.ms=1000"]);
+        }
         Application::spawn(testbed, command, id)
     }
 

@@ -117,30 +117,49 @@ impl Suite {
         if !self.includes(case) {
             return Ok(());
         }
-        for pair in 0..self.pairs {
+        let workload = self.workload.to_string();
+        let is_headline = self.is_recorded && report::is_headline(&workload, case);
+        let pairs = if is_headline { self.pairs.max(report::PAIRS_MIN) } else { self.pairs };
+        let mut measurements = Vec::new();
+        for pair in 0..pairs {
             let mut order = sides;
             if pair % 2 == 1 {
                 order.reverse();
             }
             for side in order {
-                if !self.is_smoke {
-                    settle()?;
-                }
+                self.settle()?;
                 let metrics = measure(self, side)
                     .with_context(|| format!("{} {case} on {side}", self.workload))?;
                 let shown: Vec<String> =
                     metrics.iter().map(|(name, value)| format!("{name} {value:.3}")).collect();
                 println!("  {} {case} pair {pair} {side}: {}", self.workload, shown.join(", "));
-                let workload = self.workload.to_string();
                 let case = case.to_owned();
                 let side = side.to_string();
-                self.results.add(Measurement::new(workload, case, side, pair, metrics));
+                measurements.push(Measurement::new(workload.clone(), case, side, pair, metrics));
             }
         }
+        self.results.add(measurements);
         Ok(())
     }
 
-    /// Records the workload's measurements, so that they are not lost if a later workload fails.
+    /// Waits for work that the previous measurement left behind, such as JIT compilation, file
+    /// deletion and writeback, so that it does not delay the next one.
+    pub fn settle(&self) -> Result<()> {
+        if self.is_smoke {
+            return Ok(());
+        }
+        let deadline = Instant::now() + IDLE_TIMEOUT;
+        while usage::busy_cores(IDLE_PERIOD)? >= IDLE_CORES {
+            if Instant::now() > deadline {
+                eprintln!("warning: the machine is not idle");
+                break;
+            }
+        }
+        rustix::fs::sync();
+        Ok(())
+    }
+
+    /// Records the cases that have been completed since the last call.
     pub fn record(&mut self) -> Result<()> {
         if !self.is_recorded {
             return Ok(());
@@ -153,20 +172,6 @@ impl Suite {
     pub fn summary(&self) -> String {
         report::summary(self.results.measurements())
     }
-}
-
-/// Waits for work that the previous measurement left behind, such as JIT compilation, file deletion
-/// and writeback, so that it does not delay the other side.
-fn settle() -> Result<()> {
-    let deadline = Instant::now() + IDLE_TIMEOUT;
-    while usage::busy_cores(IDLE_PERIOD)? >= IDLE_CORES {
-        if Instant::now() > deadline {
-            eprintln!("warning: the machine is not idle");
-            break;
-        }
-    }
-    rustix::fs::sync();
-    Ok(())
 }
 
 /// Polls until `condition` holds. `what` describes the condition in the timeout error.

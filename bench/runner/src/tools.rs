@@ -209,7 +209,7 @@ impl ChildProcess {
     fn spawn(mut command: Command) -> Result<ChildProcess> {
         let command_line = format!("{command:?}");
         let child = command
-            .stdin(Stdio::null())
+            .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
@@ -217,7 +217,7 @@ impl ChildProcess {
         Ok(ChildProcess { child: Some(child), command_line })
     }
 
-    /// Waits for the tool to exit and returns its standard output.
+    /// Closes the tool's standard input, waits for it to exit and returns its standard output.
     pub fn output(mut self) -> Result<String> {
         let Some(child) = self.child.take() else { bail!("the process has already exited") };
         let Output { status, stdout, stderr } = child.wait_with_output()?;

@@ -42,6 +42,11 @@ impl Headline<'_> {
     }
 }
 
+/// Returns whether one of the case's metrics is a headline.
+pub fn is_headline(workload: &str, case: &str) -> bool {
+    HEADLINES.iter().any(|headline| (headline.0, headline.1) == (workload, case))
+}
+
 /// Returns the headlines that have been measured.
 pub fn select(rows: &[Row]) -> Vec<Headline<'_>> {
     let find = |(workload, case, metric, label): (&str, &str, &str, &'static str)| {

@@ -4,7 +4,7 @@ use crate::results::Measurement;
 use std::collections::BTreeMap;
 
 /// Results with fewer pairs are marked as rough estimates.
-const PAIRS_MIN: usize = 3;
+pub const PAIRS_MIN: usize = 3;
 /// A higher median latency means that requests queued up faster than they were served.
 const OVERLOAD_LATENCY_US: f64 = 100_000.0;
 
