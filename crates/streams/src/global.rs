@@ -124,7 +124,8 @@ impl SharedRows {
         let mut rows = self.0.write();
         for (key, value) in changes {
             match value {
-                Some(value) => rows.insert(key, value),
+                // The key is a slice of a buffer with all changed keys, which it would keep alive.
+                Some(value) => rows.insert(Bytes::copy_from_slice(&key), value),
                 None => rows.remove(&key),
             };
         }
@@ -443,5 +444,19 @@ impl Application {
         if this.transition_to(State::PendingError) {
             Self::stop_threads(this, State::Error);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_rows_do_not_keep_a_batch_of_keys_alive() {
+        let keys = Bytes::from(vec![b'k'; 1000]);
+        let rows = SharedRows::default();
+        rows.apply(vec![(keys.slice(..1), Some(Bytes::from_static(b"value")))]);
+        assert_eq!(rows.approximate_len(), 1);
+        assert!(keys.is_unique());
     }
 }

@@ -230,14 +230,23 @@ impl StoreInstance {
     /// Returns the ID of the first segment that may have stored or cached rows, starting with the
     /// segment whose key prefix is `start`.
     pub fn segment_from(&mut self, start: Bytes) -> Result<Option<i64>> {
+        let stored = self.stored_segment_from(&start)?;
+        let cached = self.cache.as_ref().and_then(|cache| cache.range(start..).next());
+        let cached = cached.map(|(key, _)| KeyLayout::segment_of(key));
+        Ok(stored.into_iter().chain(cached).filter(|segment| *segment >= 0).min())
+    }
+
+    fn stored_segment_from(&mut self, start: &Bytes) -> Result<Option<i64>> {
+        if self.is_global {
+            // Another task writes the rows, so remembered segments would become stale.
+            let first = self.rows.first((Bound::Included(start.clone()), Bound::Unbounded))?;
+            return Ok(first.map(|(key, _)| KeyLayout::segment_of(&key)));
+        }
         let segments = match &self.segments {
             Some(segments) => segments,
             None => self.segments.insert(self.find_segments()?),
         };
-        let stored = segments.range(KeyLayout::segment_of(&start)..).next().copied();
-        let cached = self.cache.as_ref().and_then(|cache| cache.range(start..).next());
-        let cached = cached.map(|(key, _)| KeyLayout::segment_of(key));
-        Ok(stored.into_iter().chain(cached).filter(|segment| *segment >= 0).min())
+        Ok(segments.range(KeyLayout::segment_of(start)..).next().copied())
     }
 
     /// Finds the non-empty segments in the underlying store, with one seek for each.

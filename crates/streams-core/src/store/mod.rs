@@ -11,6 +11,8 @@ mod cached_rows_tests;
 mod changes;
 #[cfg(test)]
 mod expiry_tests;
+#[cfg(test)]
+mod global_tests;
 mod instance;
 mod join_buffer;
 mod key_value;

@@ -114,9 +114,13 @@ impl WindowStore<'_, '_> {
     /// Returns the windows for `key` that start in `from..=to`, ordered by start time.
     pub fn fetch_range(&mut self, key: &Value, from: i64, to: i64) -> Result<Vec<(i64, Row)>> {
         let WindowShape { layout, duplicates, .. } = self.shape()?;
-        let key = self.context.slot(self.id).key_bytes(key)?;
+        let slot = self.context.slot(self.id);
+        let key = slot.key_bytes(key)?;
         let from = from.max(0);
-        let entries = if duplicates && matches!(layout, KeyLayout::KeyFirst { .. }) && from <= to {
+        // A global store is written by another task, which cannot invalidate this task's probes.
+        let can_probe =
+            duplicates && !slot.is_global && matches!(layout, KeyLayout::KeyFirst { .. });
+        let entries = if can_probe && from <= to {
             self.probe(&key, from, to)?
         } else {
             self.scan_key(&key, from, to)?
