@@ -11,7 +11,7 @@ use ottla_sql::engine::TopicFilter;
 use ottla_sql::expression::Settings;
 use ottla_streams::KEY_PREFIXES;
 
-use crate::config::{STREAMS_PREFIX, is_recognized, strip_streams_prefix};
+use crate::config::{EMIT_INTERVAL, STREAMS_PREFIX, is_recognized, strip_streams_prefix};
 use crate::keys::SERVER_KEYS;
 
 const MODE: &str = "ksql.properties.overrides.validation.mode";
@@ -155,6 +155,10 @@ pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), S
     if !OverridePolicy::from_settings(settings)?.allows(key) {
         return Err(rejection_message(key));
     }
+    // Streams validates its public settings when the query is planned, but this one only at startup.
+    if strip_streams_prefix(key) == EMIT_INTERVAL && value.trim().parse::<i64>().is_err() {
+        return Err(format!("Invalid value {value} for property {key}: not a number"));
+    }
     check_stored(settings, key, value)
 }
 
@@ -177,6 +181,15 @@ mod tests {
 
     fn settings(pairs: &[(&str, &str)]) -> Settings {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn emit_interval_must_be_a_number() {
+        for key in [EMIT_INTERVAL.to_owned(), format!("{STREAMS_PREFIX}{EMIT_INTERVAL}")] {
+            assert_eq!(check(&settings(&[]), &key, "1000"), Ok(()));
+            let expected = format!("Invalid value 1s for property {key}: not a number");
+            assert_eq!(check(&settings(&[]), &key, "1s"), Err(expected));
+        }
     }
 
     #[test]
