@@ -19,6 +19,7 @@ pub(crate) mod collections;
 mod descriptions;
 mod distinct;
 mod documents;
+mod java_regex;
 mod masks;
 mod moments;
 mod numbers;

@@ -8,36 +8,48 @@ use std::rc::Rc;
 
 use fancy_regex::{Regex, RegexBuilder};
 
+use super::java_regex;
 use crate::time::Pattern;
 
 /// A cache is cleared when it would exceed this number of patterns.
 const ENTRIES_MAX: usize = 64;
-/// Longer patterns are not cached.
+/// Longer patterns count as large.
 const PATTERN_BYTES_MAX: usize = 4096;
-/// Patterns that need a larger automaton are not cached.
+/// Patterns that need a larger automaton count as large.
 const AUTOMATON_BYTES_MAX: usize = 1 << 20;
+/// The number of large or invalid regular expressions to keep. Compiling a large one for each row
+/// would take tens of milliseconds.
+const LARGE_ENTRIES_MAX: usize = 4;
 
-type Cache<T> = BTreeMap<String, Rc<T>>;
+type Cache<T> = BTreeMap<String, T>;
+type Compiled<T> = Result<Rc<T>, String>;
 
 thread_local! {
-    static REGEXES: RefCell<Cache<Regex>> = const { RefCell::new(BTreeMap::new()) };
-    static DATE_PATTERNS: RefCell<Cache<Pattern>> = const { RefCell::new(BTreeMap::new()) };
+    static REGEXES: RefCell<Cache<Rc<Regex>>> = const { RefCell::new(BTreeMap::new()) };
+    static LARGE_REGEXES: RefCell<Cache<Compiled<Regex>>> = const { RefCell::new(BTreeMap::new()) };
+    static DATE_PATTERNS: RefCell<Cache<Rc<Pattern>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Returns a compiled regular expression. Fails for an invalid pattern, as Java does.
-pub(super) fn regex(pattern: &str) -> Result<Rc<Regex>, String> {
-    let compile =
-        || RegexBuilder::new(pattern).delegate_size_limit(AUTOMATON_BYTES_MAX).build().ok();
+/// Compiles a regular expression in Java's syntax. Fails for an invalid pattern, as Java does.
+pub(super) fn regex(pattern: &str) -> Compiled<Regex> {
+    if let Some(large) = LARGE_REGEXES.with_borrow(|cache| cache.get(pattern).cloned()) {
+        return large;
+    }
+    let builder = || RegexBuilder::new(&java_regex::pattern(pattern));
+    let compile = || builder().delegate_size_limit(AUTOMATON_BYTES_MAX).build().ok();
     if let Some(regex) = REGEXES.with_borrow_mut(|cache| cached(cache, pattern, compile)) {
         return Ok(regex);
     }
-    Regex::new(pattern)
+    let large = builder()
+        .build()
         .map(Rc::new)
-        .map_err(|error| format!("Invalid regular expression pattern: {pattern} ({error})"))
+        .map_err(|error| format!("Invalid regular expression pattern: {pattern} ({error})"));
+    LARGE_REGEXES.with_borrow_mut(|cache| insert(cache, LARGE_ENTRIES_MAX, pattern, large.clone()));
+    large
 }
 
 /// Returns a date pattern compiled by [`Pattern::unchecked`].
-pub(super) fn date_pattern(pattern: &str) -> Result<Rc<Pattern>, String> {
+pub(super) fn date_pattern(pattern: &str) -> Compiled<Pattern> {
     let compile = || Pattern::unchecked(pattern).ok();
     match DATE_PATTERNS.with_borrow_mut(|cache| cached(cache, pattern, compile)) {
         Some(compiled) => Ok(compiled),
@@ -47,7 +59,7 @@ pub(super) fn date_pattern(pattern: &str) -> Result<Rc<Pattern>, String> {
 
 /// Looks up a pattern, adding it if necessary. Returns `None` if it is invalid or too large.
 fn cached<T>(
-    cache: &mut Cache<T>,
+    cache: &mut Cache<Rc<T>>,
     pattern: &str,
     compile: impl FnOnce() -> Option<T>,
 ) -> Option<Rc<T>> {
@@ -58,11 +70,15 @@ fn cached<T>(
         return Some(Rc::clone(compiled));
     }
     let compiled = Rc::new(compile()?);
-    if cache.len() == ENTRIES_MAX {
+    insert(cache, ENTRIES_MAX, pattern, Rc::clone(&compiled));
+    Some(compiled)
+}
+
+fn insert<T>(cache: &mut Cache<T>, capacity: usize, pattern: &str, compiled: T) {
+    if cache.len() == capacity {
         cache.clear();
     }
-    cache.insert(pattern.to_owned(), Rc::clone(&compiled));
-    Some(compiled)
+    cache.insert(pattern.to_owned(), compiled);
 }
 
 #[cfg(test)]
@@ -82,9 +98,13 @@ mod tests {
     }
 
     #[test]
-    fn large_patterns_are_compiled_but_not_cached() {
-        assert!(!is_reused(&"a".repeat(PATTERN_BYTES_MAX + 1)));
-        assert!(!is_reused(r"\w{50}"));
+    fn a_few_large_patterns_are_reused() {
+        assert!(is_reused(r"\p{L}{50}"));
+        for extra in 1..=2 * LARGE_ENTRIES_MAX {
+            assert!(is_reused(&"a".repeat(PATTERN_BYTES_MAX + extra)));
+            assert!(LARGE_REGEXES.with_borrow(BTreeMap::len) <= LARGE_ENTRIES_MAX);
+        }
+        assert!(REGEXES.with_borrow(BTreeMap::is_empty));
     }
 
     #[test]

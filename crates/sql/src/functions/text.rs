@@ -8,7 +8,7 @@ use bytes::Bytes;
 use md5::{Digest, Md5};
 
 use super::pattern_cache::regex;
-use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
+use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, java_regex, string_arg};
 use crate::datum::Datum;
 
 pub(super) fn register(functions: &mut FunctionRegistry, function_context: &FunctionContext) {
@@ -318,12 +318,15 @@ fn register_regexes(functions: &mut FunctionRegistry) {
         extract_all(a, integer_arg(a, 2))
     });
     functions.add_strict("REGEXP_REPLACE", "STRING, STRING, STRING", "STRING", |a| {
-        // In Java, `$1a` is group 1 followed by `a`, but here it would be a group named `1a`.
-        let new = regex(r"\$(\d)")?.replace_all(string_arg(a, 2), "$${${1}}");
-        let replaced = regex(string_arg(a, 1))?
-            .try_replacen(string_arg(a, 0), 0, &new[..])
-            .map_err(|error| error.to_string())?;
-        Ok(Datum::string(replaced))
+        let text = string_arg(a, 0);
+        let pattern = regex(string_arg(a, 1))?;
+        let replaced = match java_regex::replacement(string_arg(a, 2), &pattern) {
+            Ok(new) => pattern.try_replacen(text, 0, &new[..]),
+            // Java parses the replacement only after it has found a match.
+            Err(_) if matches!(pattern.is_match(text), Ok(false)) => Ok(text.into()),
+            Err(error) => return Err(error),
+        };
+        replaced.map(Datum::string).map_err(|error| error.to_string())
     });
     functions.add_strict("REGEXP_SPLIT_TO_ARRAY", "STRING, STRING", "ARRAY<STRING>", |a| {
         let text = string_arg(a, 0);
