@@ -56,7 +56,7 @@ struct Options {
     /// The workloads to run; S1, S2, P1 and P2 by default
     #[arg(value_enum, ignore_case = true)]
     workloads: Vec<Workload>,
-    /// Run every workload, which takes one to two hours per pair
+    /// Run every workload, which takes more than two hours even with one pair
     #[arg(long, conflicts_with = "workloads")]
     all: bool,
     /// Run only the cases whose name contains this text
