@@ -42,6 +42,7 @@
 //! - `client_metrics`: client metrics on the metrics page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and
 //!   logging to a full disk
+//! - `test_cluster`: `ottla test-cluster` and its control interface
 //! - `portable`: the implementations that macOS uses
 //! - `commands`, `errors`, `completion`: the command line
 //! - `windowed_keys`: windowed Streams counts in the console consumer
@@ -96,6 +97,7 @@ mod signals;
 mod slow;
 mod sql_queries;
 mod startup;
+mod test_cluster;
 mod tiered;
 mod transactions;
 mod voters;

@@ -40,6 +40,7 @@ use crate::metrics::history::{CertificateSource, History};
 use crate::metrics::jobs::ControllerJobs;
 use crate::metrics::requests::RequestMetrics;
 use crate::quotas::Quotas;
+use crate::request::Interceptor;
 use crate::settings::Settings;
 use crate::shares::{DeadLetterWriter, Persister, PersisterParts, ShareGroups};
 use crate::streams_topics::StreamsTopics;
@@ -94,6 +95,8 @@ pub struct Broker {
     pub log_levels: Logging,
     /// Optional hook through which the process validates configuration changes beyond their syntax.
     pub config_validator: OnceLock<ConfigValidator>,
+    /// Set only in a test cluster.
+    pub interceptor: OnceLock<Arc<dyn Interceptor>>,
     /// Compacts logs.
     pub cleaner: Cleaner,
     /// Copies logs being moved to other directories.
@@ -179,6 +182,7 @@ impl Broker {
             streams_topics: StreamsTopics::default(),
             log_levels: Logging::default(),
             config_validator: OnceLock::new(),
+            interceptor: OnceLock::new(),
             cleaner,
             copiers,
             requests: RequestMetrics::default(),
@@ -412,7 +416,7 @@ impl Broker {
     }
 
     /// Returns this broker's current metadata image.
-    pub(crate) fn image(&self) -> Guard<Arc<MetadataImage>> {
+    pub fn image(&self) -> Guard<Arc<MetadataImage>> {
         self.image.load()
     }
 

@@ -15,6 +15,7 @@
 //! - `remote_metadata`: the topic that lists remote segments
 //! - `producer`: sends the broker's own batches to any partition leader
 //! - `streams_topics`: internal topics of streams groups
+//! - `on_demand`: periodic work that a test cluster runs on demand
 //! - [`settings`]: the current configuration as typed values
 //! - [`forward`]: the channel to the controller
 //! - [`log_levels`]: the log levels of this process
@@ -29,6 +30,7 @@ pub mod forward;
 mod internal_topics;
 pub mod log_levels;
 pub mod metrics;
+mod on_demand;
 mod producer;
 mod quotas;
 mod remote_metadata;
@@ -46,7 +48,7 @@ mod tests;
 pub use accounts::Accounts;
 pub use api::cluster::controller_api_versions;
 pub use api::configs::ConfigValidator;
-pub use api::node_error;
+pub use api::{forwarded_error, node_error, supports_api};
 pub use authorization::AuthorizingController;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};
 pub use forward::{ControllerChannel, ControllerFuture, Requester};

@@ -17,6 +17,7 @@ mod services;
 pub(crate) mod signals;
 pub(crate) mod sql;
 mod tables;
+pub(crate) mod test_cluster;
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -57,6 +57,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
         &[
             subcommand("start", "start a broker and its controller", platform::start),
             subcommand("dev", "run a cluster on this machine, to try things out", platform::dev),
+            subcommand(
+                "test-cluster",
+                "run a temporary cluster for tests, with fault injection",
+                platform::test_cluster,
+            ),
             subcommand("stop", "stop the nodes that run on this machine", platform::stop),
             subcommand("storage", "format, inspect and restore log directories", platform::storage),
             subcommand("console", "serve the web console for any Kafka cluster", platform::console),

@@ -207,6 +207,10 @@ impl Machine for GroupCoordinator {
             }
             Body::TopicsDeleted(topics) => self.forget_topics(token, &topics, now),
             Body::ForgetMissingTopics => self.forget_missing_topics(token, now),
+            Body::Disrupt { group_id, disruption } => {
+                self.disrupt(token, &group_id, disruption, now)
+            }
+            Body::ExpireOffsets => self.expire_offsets_now(token, now),
         }
     }
 

@@ -36,7 +36,7 @@ mod streams;
 pub use assignor::Assignor;
 pub use config::{Config, ConsumerConfig, MigrationPolicy, ShareConfig, StreamsConfig};
 pub use coordinator::{CommittedOffset, GroupCoordinator, SoftStateUpdate};
-pub use group::{GroupCounters, GroupFilter, GroupState, Metadata, TopicChanges};
+pub use group::{Disruption, GroupCounters, GroupFilter, GroupState, Metadata, TopicChanges};
 pub use record::{ConsumerRecord, Record, RecordError, ShareRecord, StreamsRecord};
 pub use request::{Body, Caller, DeletedTopic, Request, Response, SharePartitions, VisibleTopics};
 pub use streams::StreamsHeartbeat;

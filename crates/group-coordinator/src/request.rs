@@ -24,9 +24,9 @@ use ottla_wire::messages::{
     TxnOffsetCommitResponse,
 };
 use ottla_wire::records::EndedTransaction;
-use ottla_wire::{GroupExplanation, Uuid};
+use ottla_wire::{ErrorCode, GroupExplanation, Uuid};
 
-use crate::group::{GroupFilter, Metadata};
+use crate::group::{Disruption, GroupFilter, Metadata};
 use crate::streams::StreamsHeartbeat;
 
 /// A request to a group coordinator.
@@ -137,6 +137,13 @@ pub enum Body {
     /// Deletes the offsets of topics that are not in the metadata. Sent to a newly loaded
     /// coordinator, because a topic may have been deleted while the group had no coordinator.
     ForgetMissingTopics,
+    /// Forces an event on a group. Only a test cluster sends this.
+    Disrupt {
+        group_id: String,
+        disruption: Disruption,
+    },
+    /// Checks for expired offsets ahead of schedule. Only a test cluster sends this.
+    ExpireOffsets,
 }
 
 /// A share group's partitions by topic.
@@ -188,4 +195,9 @@ pub enum Response {
     GroupExplained(Option<Box<GroupExplanation>>),
     MetadataApplied,
     TopicsDeleted,
+    Disrupted(Result<(), ErrorCode>),
+    OffsetsExpired {
+        /// True if the check stopped at the size limit of a batch.
+        has_more: bool,
+    },
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_broker::log_levels::LogLevels;
+use ottla_broker::request::Interceptor;
 use ottla_connection::Tcp;
 use ottla_object_store::{ObjectStore, StoreSettings};
 use ottla_supervision::JobMonitor;
@@ -25,6 +26,8 @@ pub struct Environment {
     pub open_store: StoreOpener,
     pub log_levels: Arc<dyn LogLevels>,
     pub jobs: JobMonitor,
+    /// Receives the broker's requests in a test cluster.
+    pub interceptor: Option<Arc<dyn Interceptor>>,
 }
 
 impl Environment {
@@ -41,6 +44,7 @@ impl Environment {
             network: Arc::new(Tcp),
             open_store: Arc::new(StoreSettings::open),
             log_levels,
+            interceptor: None,
         }
     }
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ottla_broker::Broker;
 use ottla_http_server::{HttpListener, tls_settings};
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
@@ -280,6 +281,12 @@ impl Node {
     #[must_use]
     pub fn topics(&self) -> KnownTopics {
         KnownTopics::new(Arc::clone(&self.metadata.quorum))
+    }
+
+    /// Returns the broker, unless this is a controller-only node.
+    #[must_use]
+    pub fn broker(&self) -> Option<&Arc<Broker>> {
+        self.broker.as_ref().map(RunningBroker::broker)
     }
 
     /// Returns the monitor to which other services in this process report their background jobs.

@@ -172,6 +172,9 @@ impl RunningBroker {
         // A broker is built once.
         let _ = broker.config_validator.set(authentication.validator());
         let _ = broker.certificates.set(authentication.certificates());
+        if let Some(interceptor) = &environment.interceptor {
+            let _ = broker.interceptor.set(Arc::clone(interceptor));
+        }
         let timeout = RetryTimeouts {
             for_controller: if membership.is_standalone { Duration::ZERO } else { wait_max },
             for_id: wait_max.max(session_expiry),

@@ -330,7 +330,7 @@ fn empty_metadata_error(metadata_directory: &Path) -> StartError {
 
 /// Generates a random ID that is not reserved and whose string form has no dash, which a command
 /// line could mistake for an option (KAFKA-20072).
-pub(crate) fn random_id(random: &dyn Random) -> [u8; 16] {
+pub fn random_id(random: &dyn Random) -> [u8; 16] {
     loop {
         let mut bytes = [0; 16];
         random.fill(&mut bytes);

@@ -53,6 +53,7 @@ impl Machine for TransactionCoordinator {
 
     fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let Request { body, fresh_producer_id } = request;
+        let monotonic_now = now;
         // Start and update times are persisted, so they use the wall clock.
         let now = self.wall_time(now);
         if let Some(rejection) = body.reject_invalid(&self.config, self.transaction_version) {
@@ -77,6 +78,7 @@ impl Machine for TransactionCoordinator {
             }
             Body::Describe { transactional_id } => self.describe(token, transactional_id),
             Body::List(request) => self.list(token, &request, now),
+            Body::ExpireNow => self.expire_now(token, monotonic_now),
             Body::TransactionVersion(level) => Decision {
                 touches: vec![SoftStateUpdate(SoftChange::TransactionVersion(level))],
                 ..Decision::answer(token, Response::Done)

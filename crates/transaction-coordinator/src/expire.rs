@@ -1,10 +1,11 @@
 //! Aborts timed-out transactions and removes expired transactional IDs.
 
-use ottla_state_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_time::MonotonicMillis;
 
 use super::coordinator::{SoftChange, SoftStateUpdate, TransactionCoordinator};
 use super::record::Record;
+use super::request::Response;
 use super::state::{Transaction, TxnState};
 
 /// Maximum number of records per decision, because they are appended as one batch. Any remaining
@@ -30,6 +31,15 @@ impl TransactionCoordinator {
             return self.remove_expired_ids(now);
         }
         Decision::nothing()
+    }
+
+    /// Runs both periodic checks ahead of schedule.
+    pub(super) fn expire_now(&self, token: Token, now: MonotonicMillis) -> Decision<Self> {
+        // The checks select different transactions, because an ongoing transaction never expires.
+        let mut decision = self.abort_timed_out(now);
+        decision.extend(self.remove_expired_ids(now));
+        let has_more = !decision.records.is_empty();
+        decision.and_answer(token, Response::Expired { has_more })
     }
 
     /// Aborts timed-out transactions and fences their producers.

@@ -66,6 +66,9 @@ pub enum Body {
     List(ListTransactionsRequest),
     /// Changes the `transaction.version` feature level.
     TransactionVersion(i16),
+    /// Checks for timed-out transactions and expired transactional IDs ahead of schedule. Only a
+    /// test cluster sends this.
+    ExpireNow,
 }
 
 impl Body {
@@ -96,7 +99,10 @@ impl Body {
                 let code = check_id(transactional_id)?;
                 Some(Response::Described(describe::failed(transactional_id.clone(), code)))
             }
-            Self::MarkersWritten { .. } | Self::List(_) | Self::TransactionVersion(_) => None,
+            Self::MarkersWritten { .. }
+            | Self::List(_)
+            | Self::TransactionVersion(_)
+            | Self::ExpireNow => None,
         }
     }
 }
@@ -141,6 +147,11 @@ pub enum Response {
     Verified(BTreeMap<String, BTreeMap<i32, ErrorCode>>),
     Described(TransactionState),
     Listed(ListTransactionsResponse),
+    /// For `ExpireNow`.
+    Expired {
+        /// True if another request may find more work.
+        has_more: bool,
+    },
     /// For requests that have no result.
     Done,
 }

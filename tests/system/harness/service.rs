@@ -102,7 +102,13 @@ impl Service {
     }
 }
 
-fn request(address: SocketAddrV4, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
+/// Sends a JSON request and returns the status and body, or `None` if there is no response.
+pub fn request(
+    address: SocketAddrV4,
+    method: &str,
+    path: &str,
+    body: &str,
+) -> Option<(u16, String)> {
     let request = Request::builder().method(method).uri(path);
     let request = request.header("Content-Type", "application/json");
     let request = request.body(body.to_owned().into()).expect("a valid request");

@@ -125,6 +125,22 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "test-cluster",
+        &[
+            "ids",
+            "wire",
+            "java",
+            "world",
+            "metadata",
+            "security",
+            "group-coordinator",
+            "broker",
+            "node",
+            "http-server",
+            "supervision",
+        ],
+    ),
+    (
         "client-core",
         &["time", "wire", "java", "settings", "clock", "connection", "security", "tls"],
     ),

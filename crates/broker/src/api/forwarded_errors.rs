@@ -84,7 +84,8 @@ fn has_unique<Key: Ord>(keys: impl Iterator<Item = Key>) -> bool {
 
 /// Builds the response to `request` with error `code`. Returns `None` for APIs that the controller
 /// does not handle.
-pub(crate) fn error_response(
+#[must_use]
+pub fn error_response(
     request: &RequestBody,
     version: i16,
     code: ErrorCode,

@@ -28,6 +28,8 @@ mod documentation_tests;
 mod lookup_tests;
 
 pub(crate) use forwarded::merge_at_indexes;
+pub use forwarded_errors::error_response as forwarded_error;
 pub(crate) use forwarded_errors::{error_response, is_expired_on_arrival};
 pub use node_errors::node_error;
+pub use supported::supports_api;
 pub(crate) use supported::{BROKER_APIS, CONTROLLER_APIS, FORWARDED_APIS, is_api_enabled};

@@ -10,6 +10,12 @@ pub(crate) fn is_api_enabled(broker: &Broker, api: ApiKey) -> bool {
         || broker.client_metrics.has_exporter()
 }
 
+/// Returns whether broker listeners support an API.
+#[must_use]
+pub fn supports_api(api: ApiKey) -> bool {
+    BROKER_APIS.contains(&api)
+}
+
 /// The APIs that the broker forwards. It advertises only the versions that the controller also
 /// supports.
 pub(crate) const FORWARDED_APIS: &[ApiKey] = &[

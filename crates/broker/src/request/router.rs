@@ -35,11 +35,19 @@ use crate::metrics::requests::WorkTime;
 use crate::quotas::throttle_time_mut;
 
 /// Memory limit for a request's decoded array elements, enough for nearly a million partitions.
-const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
+pub const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 impl Broker {
     /// Handles one request frame (header and body, without the length prefix).
     pub async fn handle(&self, connection: &Arc<Connection>, frame: Bytes) -> Completion {
+        match self.interceptor.get() {
+            None => self.dispatch(connection, frame).await,
+            Some(interceptor) => interceptor.intercept(self, connection, frame).await,
+        }
+    }
+
+    /// Like [`Broker::handle`], but bypasses the interceptor.
+    pub async fn dispatch(&self, connection: &Arc<Connection>, frame: Bytes) -> Completion {
         let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
         let start = match decode_request_header(&mut reader) {
             Ok(start) => start,

@@ -13,6 +13,7 @@ pub(crate) use crate::start::console::run as console;
 pub(crate) use crate::start::registry::run as registry;
 pub(crate) use crate::start::run as start;
 pub(crate) use crate::start::sql::run as sql_server;
+pub(crate) use crate::start::test_cluster::run as test_cluster;
 pub(crate) use crate::stop::run as stop;
 pub(crate) use crate::storage::run as storage;
 pub(crate) use crate::zookeeper::start as zookeeper_start;

@@ -7,8 +7,8 @@ use ottla_tool_options::options::{EarlyExit, finish};
 
 pub(crate) use crate::wsl::HELP;
 pub(crate) use crate::wsl::{
-    explain as start, explain as dev, explain as stop, explain as storage, explain as console,
-    explain as registry, explain as sql_server, explain as connect_standalone,
+    explain as start, explain as dev, explain as test_cluster, explain as stop, explain as storage,
+    explain as console, explain as registry, explain as sql_server, explain as connect_standalone,
     explain as connect_distributed, explain as connect_internal_topics,
     explain as connect_mirror_maker, explain as zookeeper_start, explain as zookeeper_stop,
 };

@@ -146,7 +146,7 @@ fn embedded_service(node: HostNode<'_>, kind: ServiceKind, url: &str) -> Result<
     Service::new(kind, url, tls.transpose()?).map_err(anyhow::Error::msg)
 }
 
-fn read(values: &Values) -> Result<ConsoleConfig> {
+pub(super) fn read(values: &Values) -> Result<ConsoleConfig> {
     let (config, warnings) = ConsoleConfig::from_properties(values)?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     Ok(config)

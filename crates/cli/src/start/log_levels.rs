@@ -48,6 +48,7 @@ const COMPONENTS: &[&str] = &[
     "ottla_sql_server",
     "ottla_state_topic",
     "ottla_streams",
+    "ottla_test_cluster",
     "ottla_tiered",
     "ottla_tls",
     "ottla_wal",
@@ -64,10 +65,15 @@ pub struct Levels {
 /// Starts logging to standard error at the levels in `OTTLA_LOG`, such as
 /// `warn,ottla_broker=debug`. The default is `info`.
 pub(crate) fn init(output: &Output) -> Levels {
+    init_with_default(output, LevelFilter::INFO)
+}
+
+/// Like [`init`], with another default level.
+pub(super) fn init_with_default(output: &Output, default: LevelFilter) -> Levels {
     let requested = std::env::var("OTTLA_LOG")
         .ok()
         .and_then(|filter| present_filter(&filter).parse::<Targets>().ok());
-    let targets = requested.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let targets = requested.unwrap_or_else(|| Targets::new().with_default(default));
     let explicit = levels_of(&targets);
     let (filter, handle) = reload::Layer::<Targets, Registry>::new(targets);
     let lines = fmt::layer()

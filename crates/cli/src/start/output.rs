@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
 use std::time::Duration;
 
+use ottla_world::worker::WorkerGroup;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
@@ -181,7 +182,10 @@ pub(crate) struct LogLine<'a>(&'a Output);
 
 impl Write for LogLine<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.send(Message::Error(line.to_vec()));
+        // A killed node of a test cluster logs nothing, like a killed process.
+        if !WorkerGroup::is_thread_killed() {
+            self.0.send(Message::Error(line.to_vec()));
+        }
         Ok(line.len())
     }
 

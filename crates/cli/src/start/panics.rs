@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ottla_supervision::panics::{Scope, record_panic};
 use ottla_supervision::{JobKind, JobMonitor};
+use ottla_world::worker::WorkerGroup;
 
 use super::output::Output;
 
@@ -31,9 +32,22 @@ const SERVICE_PANIC: JobKind = JobKind {
 
 /// Installs the hook for the whole process.
 pub(super) fn install_hook(output: &Output, jobs: &JobMonitor) {
+    install_hook_with_cleanup(output, jobs, || {});
+}
+
+/// Like [`install_hook`], but calls `clean_up` before a panic ends the process.
+pub(super) fn install_hook_with_cleanup(
+    output: &Output,
+    jobs: &JobMonitor,
+    clean_up: impl Fn() + Send + Sync + 'static,
+) {
     let output = output.clone();
     let services = jobs.job(&SERVICE_PANIC);
     std::panic::set_hook(Box::new(move |panic| {
+        // A killed node of a test cluster has lost its disk and its runtime.
+        if WorkerGroup::is_thread_killed() {
+            return;
+        }
         let thread = std::thread::current();
         let thread = thread.name().unwrap_or("unnamed");
         let Some(scope) = record_panic() else {
@@ -46,6 +60,7 @@ pub(super) fn install_hook(output: &Output, jobs: &JobMonitor) {
                 Backtrace::force_capture()
             ));
             output.flush();
+            clean_up();
             std::process::exit(EXIT_STATUS);
         };
         tracing::error!(scope = scope.name(), thread, "a task failed because of a bug: {panic}");

@@ -35,6 +35,10 @@ impl ServicesRuntime {
         if !ENABLING_SETTINGS.iter().any(is_set) {
             return Ok(Self(None));
         }
+        Self::start()
+    }
+
+    pub(super) fn start() -> io::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .thread_name("services")
             .on_thread_start(|| Scope::Service.adopt_thread())
@@ -53,9 +57,18 @@ impl ServicesRuntime {
         .await
     }
 
-    pub(super) fn shut_down(self, timeout: Duration) {
-        if let Some(runtime) = self.0 {
+    pub(super) fn shut_down(mut self, timeout: Duration) {
+        if let Some(runtime) = self.0.take() {
             runtime.shutdown_timeout(timeout);
+        }
+    }
+}
+
+/// Does not wait for the tasks, so that async code can drop the runtime.
+impl Drop for ServicesRuntime {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
         }
     }
 }

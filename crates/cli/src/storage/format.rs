@@ -10,7 +10,7 @@ use ottla_node::{MetaProperties, node_id};
 use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
 use ottla_tools::features::levels::FeatureLevels;
-use ottla_wire::messages::UserScramCredentialRecord;
+use ottla_wire::messages::{MetadataRecord, UserScramCredentialRecord};
 use ottla_world::{Clock as _, RealDisk, SystemClock};
 
 use super::directories::{directories, metadata_directory, random_id};
@@ -120,12 +120,14 @@ impl Format {
             Some(voter) if is_metadata => voter.directory,
             _ => random_id(),
         };
+        let credentials = self.credentials.iter().cloned();
+        let records: Vec<_> = credentials.map(MetadataRecord::UserScramCredential).collect();
         let format = DirectoryFormat {
             cluster_id: &self.cluster_id,
             node_id: self.node_id,
             directory_id,
             levels: &self.levels.recorded(),
-            credentials: &self.credentials,
+            records: &records,
             kraft_version: self.levels.kraft_version,
             voters: if is_metadata { self.quorum.voters() } else { &[] },
             listener: &self.listener,

@@ -5,7 +5,7 @@ use ottla_time::MonotonicMillis;
 
 use super::{ClassicGroup, ClassicGroupState, Draft, JoinDeadline};
 use crate::coordinator::GroupCoordinator;
-use crate::group::CauseKind;
+use crate::group::{CauseKind, REQUESTED};
 
 /// A deadline that has passed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +29,33 @@ impl GroupCoordinator {
             draft.expire(&due);
         }
         draft.group.recompute_deadline();
+        draft.into_decision()
+    }
+
+    /// Starts a rebalance without a change of membership.
+    pub(crate) fn rebalance_classic_group(
+        &self,
+        group: &ClassicGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
+        let mut draft = self.draft(group.clone(), now);
+        draft.add_cause(CauseKind::MemberJoined.without_member(REQUESTED));
+        draft.rebalance();
+        draft.into_decision()
+    }
+
+    /// Removes all members, including those that are waiting for a response.
+    pub(crate) fn expire_classic_members(
+        &self,
+        group: &ClassicGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
+        let mut draft = self.draft(group.clone(), now);
+        for member_id in group.members.keys() {
+            draft.add_member_cause(CauseKind::SessionExpired, member_id, REQUESTED);
+            draft.remove_member(member_id);
+        }
+        draft.rebalance();
         draft.into_decision()
     }
 

@@ -6,9 +6,11 @@
 //! - `describe`, `delete`: ListGroups, DescribeGroups and DeleteGroups
 //! - `history`, `explain`: recent rebalances and other details that the Kafka protocol does not
 //!   expose
+//! - `disruption`: rebalances and timeouts that a test cluster forces
 //! - `validation`: request checks that do not need a coordinator
 mod delete;
 mod describe;
+mod disruption;
 mod explain;
 mod group_type;
 mod history;
@@ -23,6 +25,8 @@ mod id_tests;
 mod tests;
 
 pub use describe::GroupFilter;
+pub use disruption::Disruption;
+pub(crate) use disruption::REQUESTED;
 pub use group_type::GroupState;
 pub(crate) use group_type::{CommitPermit, Group, RetentionStart};
 pub use history::GroupCounters;

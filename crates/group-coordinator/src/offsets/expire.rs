@@ -4,19 +4,31 @@
 //! The retention period starts when the group becomes empty. For simple consumers, and for topics
 //! that a stable consumer group does not subscribe to, it starts at the last commit.
 
-use ottla_state_machine::{Decision, Millis};
+use ottla_state_machine::{Decision, Millis, Token};
 use ottla_time::MonotonicMillis;
 
 use super::OffsetAndMetadata;
 use crate::coordinator::{GroupCoordinator, SoftStateUpdate};
 use crate::group::{Group, GroupCounters, RetentionStart};
 use crate::record::Record;
+use crate::request::Response;
 
 /// Maximum number of records per decision, because they are appended as one batch. Any remaining
 /// work is rescheduled immediately.
 const TOMBSTONES_MAX: usize = 1_000;
 
 impl GroupCoordinator {
+    /// Runs the periodic check ahead of schedule.
+    pub(crate) fn expire_offsets_now(&self, token: Token, now: MonotonicMillis) -> Decision<Self> {
+        // The first check also starts the timers of a loaded coordinator, so it cannot be skipped.
+        if self.started_at().is_none() {
+            return Decision::answer(token, Response::OffsetsExpired { has_more: true });
+        }
+        let decision = self.expire_offsets(now);
+        let has_more = decision.records.len() >= TOMBSTONES_MAX;
+        decision.and_answer(token, Response::OffsetsExpired { has_more })
+    }
+
     pub(crate) fn expire_offsets(&self, now: MonotonicMillis) -> Decision<Self> {
         let mut decision = Decision::nothing();
         let wall_time = self.wall_time(now);

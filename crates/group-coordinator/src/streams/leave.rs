@@ -7,7 +7,7 @@ use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatRe
 use super::heartbeat::StreamsHeartbeat;
 use super::state::{Draft, Streams, StreamsGroup};
 use crate::coordinator::GroupCoordinator;
-use crate::group::CauseKind;
+use crate::group::{CauseKind, REQUESTED};
 use crate::modern::{GroupEpoch, GroupError};
 use crate::request::Response;
 
@@ -42,6 +42,18 @@ impl GroupCoordinator {
         Ok(draft.into_decision().and_answer(token, response))
     }
 
+    /// Starts a rebalance without a change of membership.
+    pub(crate) fn rebalance_streams_group(
+        &self,
+        group: &StreamsGroup,
+        now: MonotonicMillis,
+    ) -> Decision<Self> {
+        let mut draft = Draft::new(self, now, group.clone());
+        draft.add_cause(CauseKind::MemberJoined, REQUESTED);
+        draft.write_next_epoch_unchanged();
+        draft.into_decision()
+    }
+
     /// Handles a group's expired deadlines.
     pub(crate) fn expire_streams_group(
         &self,
@@ -67,10 +79,13 @@ impl GroupCoordinator {
 impl Draft<'_> {
     /// Removes a member. Each removal bumps the group epoch, without checking the topics again.
     fn fence(&mut self, member_id: &str) {
-        self.remove_members([member_id], |draft| {
-            let group = &draft.group;
-            let configs = group.details.assignment_configs.clone();
-            draft.write_next_epoch(group.metadata_hash, group.details.validated_topology, &configs);
-        });
+        self.remove_members([member_id], Self::write_next_epoch_unchanged);
+    }
+
+    /// Bumps the group epoch, and keeps the topic hash, the topology and the configuration.
+    fn write_next_epoch_unchanged(&mut self) {
+        let group = &self.group;
+        let configs = group.details.assignment_configs.clone();
+        self.write_next_epoch(group.metadata_hash, group.details.validated_topology, &configs);
     }
 }

@@ -42,6 +42,16 @@ impl Log {
         if !need.is_some_and(|need| need.is_eligible()) {
             return Ok(None);
         }
+        self.plan(cleaned_to, now_ms).map(Some)
+    }
+
+    /// Plans a compaction of all cleanable segments, even if they are clean. This removes
+    /// tombstones that have expired since the last compaction.
+    pub fn plan_full_compaction(&self, now_ms: i64) -> Result<Option<Compaction>> {
+        self.dirty_stats(None, now_ms)?.map(|_| self.plan(None, now_ms)).transpose()
+    }
+
+    fn plan(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<Compaction> {
         let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
         if let Some((_, end_offset)) = self.closed_segments_below(bound).last() {
             self.warn_if_table_is_overtaken("compaction", end_offset);
@@ -53,7 +63,7 @@ impl Log {
             aborted.extend(segment.aborted()?);
         }
         aborted.retain(|range: &AbortedRange| range.first_offset < bound);
-        Ok(Some(Compaction {
+        Ok(Compaction {
             disk: Arc::clone(&self.disk),
             directory: self.directory.clone(),
             descriptors: Arc::clone(&self.location.descriptors),
@@ -64,7 +74,7 @@ impl Log {
             aborted,
             last_batches: self.producers.last_batches(self.recovery_point.min(self.high_watermark)),
             truncations: self.truncations,
-        }))
+        })
     }
 
     /// Returns the first dirty offset and the first uncleanable offset. The latter can be lower if

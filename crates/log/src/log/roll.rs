@@ -18,6 +18,17 @@ impl Log {
         })
     }
 
+    /// Rolls if the active segment is older than `segment.ms`, as the next append would.
+    pub fn roll_if_due(&mut self, now_ms: i64) -> Result<()> {
+        self.mutate(Requirement::FreeSpace, |log| {
+            let config = Arc::clone(&log.config);
+            if log.active_mut().is_roll_due(now_ms, now_ms, &config)? {
+                log.roll_at(log.next_base(), now_ms)?;
+            }
+            Ok(())
+        })
+    }
+
     /// Returns the base offset for the next segment, which is the offset after the last record. The
     /// log end offset may be higher, but recovery would mistake that gap for a lost tail.
     pub(super) fn next_base(&self) -> i64 {

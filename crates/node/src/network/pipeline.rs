@@ -98,6 +98,8 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
             Completion::Ready(outcome) if self.pending.is_empty() => {
                 return self.push(api, outcome);
             }
+            // The client cannot learn the result of any later request, so none may be handled.
+            Completion::Ready(RequestOutcome::Close(_)) => false,
             Completion::Ready(_) => true,
             Completion::Delayed(ref delayed) => delayed.allows_pipelining(),
         };

@@ -134,6 +134,13 @@ impl Cleaner {
         }
     }
 
+    /// Compacts every compacted log on the calling worker, unless the cleaner is disabled.
+    pub async fn clean_all(&self) {
+        if self.shared.settings().is_enabled {
+            worker::clean_all(&self.shared).await;
+        }
+    }
+
     /// Returns the cleaner's metrics.
     #[must_use]
     pub fn report(&self) -> CleanerReport {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ottla_log::{Error, IoThrottle};
+use ottla_log::{Compaction, Error, IoThrottle};
 use ottla_world::worker::{timeout, yield_point};
 
 use super::metrics::CleanerRun;
@@ -43,14 +43,38 @@ pub(super) async fn clean_next(
     let Some(partition) = shared.schedule.next(&shared.partitions, now_ms) else { return false };
     // Another thread claimed the log first, so select again.
     let Some(cleaning_guard) = partition.begin_cleaning() else { return true };
-    let run_control = RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped };
-    clean(&run_control, &partition, number, now_ms).await;
+    if let Some(plan) = shared.schedule.plan(&partition, &cleaning_guard, now_ms) {
+        let run_control = RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped };
+        clean(&run_control, &partition, &plan, number, now_ms).await;
+    }
     true
 }
 
-async fn clean(run_control: &RunControl<'_>, partition: &Partition, number: usize, now_ms: i64) {
+/// Cleans every compacted log once, regardless of its dirty ratio.
+pub(super) async fn clean_all(shared: &Shared) {
+    for partition in shared.partitions.all() {
+        let Some(cleaning_guard) = partition.wait_to_begin_cleaning().await else { continue };
+        let now_ms = shared.clock.now_ms();
+        match partition.with_recovered_log(|log| log.plan_full_compaction(now_ms)) {
+            Some(Ok(Some(plan))) => {
+                let run_control =
+                    RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped: &|| false };
+                clean(&run_control, &partition, &plan, 0, now_ms).await;
+            }
+            Some(Err(error)) => shared.schedule.on_failure(&partition, &error, now_ms),
+            Some(Ok(None)) | None => {}
+        }
+    }
+}
+
+async fn clean(
+    run_control: &RunControl<'_>,
+    partition: &Partition,
+    plan: &Compaction,
+    number: usize,
+    now_ms: i64,
+) {
     let RunControl { shared, cleaning_guard, .. } = *run_control;
-    let Some(plan) = shared.schedule.plan(partition, cleaning_guard, now_ms) else { return };
     let topic = partition.topic();
     let index = partition.index();
     let started_at = shared.clock.monotonic_time();

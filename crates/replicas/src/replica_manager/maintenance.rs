@@ -73,6 +73,21 @@ impl ReplicaManager {
         self.jobs.retention.finish_round(failures);
     }
 
+    /// Rolls the active segments that are older than `segment.ms` without waiting for an append, and
+    /// flushes the logs, because the cleaner skips unflushed records.
+    pub fn roll_old_segments(&self, now_ms: i64) {
+        for partition in self.all() {
+            let outcome = partition
+                .with_recovered_log(|log| log.roll_if_due(now_ms).and_then(|()| log.flush(now_ms)));
+            if let Some(Err(error)) = outcome {
+                let topic = partition.topic();
+                let index = partition.index();
+                tracing::error!(%topic, partition = index, %error, "cannot roll a segment");
+                partition.report(&error);
+            }
+        }
+    }
+
     /// Resumes appends to logs whose disk was full and now has space.
     pub fn resume_full_logs(&self, now_ms: i64) {
         for partition in self.all() {

@@ -248,6 +248,7 @@ impl Machine {
             network: Arc::new(self.interface.clone()),
             open_store: Arc::new(move |_| Ok(Arc::clone(&store))),
             log_levels: Arc::new(FixedLogLevels),
+            interceptor: None,
         };
         let restores = std::mem::take(&mut self.restores);
         let program = Program { config: self.config.clone(), environment, restores };

@@ -64,7 +64,7 @@ fn format(disk: &MemoryDisk, node: &NodeSpec, index: usize, path: &Path, voters:
         node_id: NodeId(node.id),
         directory_id: directory_id(node, index),
         levels: &[],
-        credentials: &[],
+        records: &[],
         kraft_version: 1,
         voters,
         listener: "CONTROLLER",

@@ -6,6 +6,7 @@ use std::sync::Weak;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+use super::group::{WorkerGroup, unless_cancelled};
 use super::simulation::{self, BoxedWork, SimulatedWorker};
 use super::thread::block_on;
 
@@ -64,9 +65,13 @@ fn start(name: &str, work: BoxedWork) -> io::Result<WorkerRef> {
         return Ok(WorkerRef(SimulatedWorker::spawn(name, work)));
     }
     let runtime = Handle::try_current().ok();
+    let group = WorkerGroup::current();
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         let _entered = runtime.as_ref().map(Handle::enter);
-        block_on(work);
+        if let Some(group) = group {
+            group.adopt_thread();
+        }
+        block_on(unless_cancelled(work));
     })?;
     Ok(WorkerRef::default())
 }
@@ -82,7 +87,8 @@ impl WorkerRef {
         Self(simulation::current_worker())
     }
 
-    /// Blocks until `future` completes. Returns `None` only while a simulated host is crashing.
+    /// Blocks until `future` completes. Returns `None` only while a simulated host is crashing,
+    /// or after the caller's [`WorkerGroup`] has been killed.
     ///
     /// This worker must be able to complete the future without help from the network or from other
     /// tasks, because a simulation runs only this worker during the wait.
@@ -92,7 +98,7 @@ impl WorkerRef {
         }
         match self.0.upgrade() {
             Some(worker) => Some(worker.run_until(future)),
-            None => Some(block_on(future)),
+            None => block_on(unless_cancelled(future)),
         }
     }
 }

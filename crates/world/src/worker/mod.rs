@@ -8,6 +8,7 @@
 //! `tokio::sync`, [`sleep`] and [`timeout`]. Because the future is `Send`, the compiler rejects a
 //! lock that is held across a wait.
 
+mod group;
 mod handle;
 pub mod simulation;
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod thread;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+pub use group::WorkerGroup;
 pub use handle::{Worker, WorkerRef};
 pub use thread::block_on;
 use tokio::task::JoinHandle;

@@ -6,7 +6,7 @@ use std::path::Path;
 use ottla_ids::NodeId;
 use ottla_log::LogDirectory;
 use ottla_wire::Uuid;
-use ottla_wire::messages::UserScramCredentialRecord;
+use ottla_wire::messages::MetadataRecord;
 use ottla_world::Disk;
 use ottla_world::disk::replace_file;
 
@@ -23,7 +23,8 @@ pub struct DirectoryFormat<'a> {
     pub directory_id: Uuid,
     /// The initial feature levels, except for `kraft.version`.
     pub levels: &'a [(&'a str, i16)],
-    pub credentials: &'a [UserScramCredentialRecord],
+    /// The other first records of the metadata log, such as SCRAM credentials.
+    pub records: &'a [MetadataRecord],
     pub kraft_version: i16,
     /// The initial voters of a dynamic quorum. Empty unless this is the metadata directory.
     pub voters: &'a [Voter],
@@ -39,8 +40,7 @@ impl DirectoryFormat<'_> {
     /// An I/O error occurs, or a name is too long for a record.
     pub fn write(&self, disk: &dyn Disk, path: &Path) -> Result<(), Box<dyn Error>> {
         LogDirectory::create_durably(disk, path)?;
-        let records =
-            bootstrap_checkpoint(self.levels.iter().copied(), self.credentials, self.now_ms)?;
+        let records = bootstrap_checkpoint(self.levels.iter().copied(), self.records, self.now_ms)?;
         replace_file(disk, &path.join(LEGACY_FILE_NAME), &records)?;
         if !self.voters.is_empty() {
             let log = path.join(DIRECTORY);
@@ -70,7 +70,7 @@ mod tests {
             node_id: NodeId(1),
             directory_id: Uuid::from_halves(1, 1),
             levels: &[],
-            credentials: &[],
+            records: &[],
             kraft_version: 1,
             voters: &[],
             listener: "CONTROLLER",

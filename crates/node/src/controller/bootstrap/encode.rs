@@ -7,7 +7,7 @@ use ottla_wire::codec::Message;
 use ottla_wire::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter as VoterRecord};
 use ottla_wire::messages::{
     FeatureLevelRecord, KRaftVersionRecord, MetadataRecord, SnapshotFooterRecord,
-    SnapshotHeaderRecord, UserScramCredentialRecord, VotersRecord,
+    SnapshotHeaderRecord, VotersRecord,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions, ControlType, control_batch};
 
@@ -22,14 +22,14 @@ pub struct Voter {
     pub port: u16,
 }
 
-/// Encodes `bootstrap.checkpoint`, which holds the feature levels and initial users of a new
-/// cluster.
+/// Encodes `bootstrap.checkpoint`, which holds the feature levels of a new cluster and its `other`
+/// first records, such as the initial users.
 ///
 /// # Errors
 /// A name is too long for a record.
 pub fn bootstrap_checkpoint<'a>(
     levels: impl IntoIterator<Item = (&'a str, i16)>,
-    credentials: &[UserScramCredentialRecord],
+    other: &[MetadataRecord],
     now_ms: i64,
 ) -> EncodeResult<Bytes> {
     let mut file = Checkpoint::new(now_ms);
@@ -42,8 +42,7 @@ pub fn bootstrap_checkpoint<'a>(
             ..FeatureLevelRecord::default()
         })
     };
-    let credentials = credentials.iter().cloned().map(MetadataRecord::UserScramCredential);
-    for record in levels.into_iter().map(level).chain(credentials) {
+    for record in levels.into_iter().map(level).chain(other.iter().cloned()) {
         records.append(now_ms, None, Some(&record.encode(0)?), &[])?;
         file.next_offset += 1;
     }

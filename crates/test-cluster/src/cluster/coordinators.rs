@@ -1,0 +1,84 @@
+//! Forces events on groups, and runs the work that is due after the clock has advanced.
+
+use std::sync::Arc;
+
+use ottla_broker::Broker;
+use ottla_group_coordinator::Disruption;
+use ottla_wire::ErrorCode;
+
+use super::Cluster;
+use super::wait::Poller;
+use crate::error::Error;
+
+impl Cluster {
+    /// Forces a rebalance or a session timeout on a group.
+    pub(crate) async fn disrupt_group(
+        &self,
+        group_id: &str,
+        disruption: Disruption,
+    ) -> Result<(), Error> {
+        let subject = format!("the coordinator of group {group_id}");
+        let mut poller = Poller::new(&subject);
+        loop {
+            if self.running().next().is_none() {
+                return Err(Error::Conflict("no node is running".to_owned()));
+            }
+            for broker in self.running() {
+                let id = group_id.to_owned();
+                let result =
+                    broker.run(|broker| async move { broker.disrupt_group(&id, disruption).await });
+                match result.await {
+                    Ok(()) => return Ok(()),
+                    Err(ErrorCode::GroupIdNotFound) => {
+                        return Err(Error::NotFound(format!("unknown group {group_id}")));
+                    }
+                    Err(ErrorCode::UnknownMemberId) => {
+                        return Err(Error::Conflict(format!("group {group_id} has no members")));
+                    }
+                    Err(code) if code.is_retriable() => {}
+                    Err(code) => {
+                        return Err(Error::cannot(format!("change group {group_id}"), code.name()));
+                    }
+                }
+            }
+            poller.pause().await?;
+        }
+    }
+
+    /// Advances the wall clock, and runs everything that has become due.
+    pub(crate) async fn advance_clock(&self, ms: u64) -> Result<(), Error> {
+        self.clock.advance(ms)?;
+        // An open transaction holds back both offset expiration and compaction, so it ends first.
+        self.repeat_on_brokers("timed-out transactions to be aborted", |broker| async move {
+            broker.expire_transactions().await
+        })
+        .await?;
+        self.repeat_on_brokers("expired offsets to be deleted", |broker| async move {
+            broker.expire_offsets().await
+        })
+        .await?;
+        for broker in self.running() {
+            let worker = broker.run(|broker| async move { broker.maintain_logs() }).await;
+            worker.map_err(|error| Error::cannot("start a thread", error))?.finished().await;
+        }
+        Ok(())
+    }
+
+    /// Runs `step` on each running broker until it returns true.
+    async fn repeat_on_brokers<F>(
+        &self,
+        subject: &str,
+        step: impl Fn(Arc<Broker>) -> F,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = bool> + Send + 'static,
+    {
+        let mut poller = Poller::new(subject);
+        for broker in self.running() {
+            while !broker.run(&step).await {
+                poller.pause().await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,124 @@
+//! Stops, kills and starts single brokers.
+
+use std::net::SocketAddr;
+
+use ottla_ids::NodeId;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::ServerConfig;
+use ottla_node::Environment;
+use serde::Serialize;
+
+use super::Cluster;
+use crate::error::Error;
+use crate::port::ReservedPort;
+use crate::process::Process;
+
+/// A broker, which keeps its ports and its directory while it is stopped.
+pub(super) struct BrokerNode {
+    pub id: NodeId,
+    pub config: ServerConfig,
+    pub environment: Environment,
+    pub client: ReservedPort,
+    pub internal: ReservedPort,
+    pub process: Option<Process>,
+}
+
+impl BrokerNode {
+    pub(super) fn running(&self) -> Option<&Process> {
+        self.process.as_ref().filter(|process| process.is_running())
+    }
+
+    pub(super) async fn start(&mut self) -> Result<(), Error> {
+        // The previous run may have ended because of a failure.
+        self.kill();
+        self.client.before_start();
+        self.internal.before_start();
+        let process = Process::start(self.id, self.config.clone(), self.environment.clone());
+        self.process = Some(process.await?);
+        Ok(())
+    }
+
+    async fn stop(&mut self) {
+        if let Some(process) = self.process.take() {
+            process.stop().await;
+        }
+        self.kill();
+    }
+
+    pub(super) fn kill(&mut self) {
+        self.process = None;
+        self.client.after_stop();
+        self.internal.after_stop();
+    }
+}
+
+/// A broker's entry in `GET /nodes`.
+#[derive(Debug, Serialize)]
+pub(crate) struct NodeStatus {
+    id: i32,
+    address: SocketAddr,
+    running: bool,
+}
+
+impl Cluster {
+    pub(crate) fn nodes(&self) -> Vec<NodeStatus> {
+        let status = |broker: &BrokerNode| NodeStatus {
+            id: broker.id.0,
+            address: broker.client.address(),
+            running: broker.running().is_some(),
+        };
+        self.brokers.iter().map(status).collect()
+    }
+
+    /// Shuts a broker down cleanly.
+    pub(crate) async fn stop_node(&mut self, id: NodeId) -> Result<(), Error> {
+        let index = self.index_of(id)?;
+        self.brokers[index].stop().await;
+        self.wait_until_fenced(id).await
+    }
+
+    /// Ends a broker as `kill -9` would.
+    pub(crate) async fn kill_node(&mut self, id: NodeId) -> Result<(), Error> {
+        let index = self.index_of(id)?;
+        self.brokers[index].kill();
+        self.wait_until_fenced(id).await
+    }
+
+    /// Starts a stopped broker, and waits until it has caught up with the leaders.
+    pub(crate) async fn start_node(&mut self, id: NodeId) -> Result<(), Error> {
+        let index = self.index_of(id)?;
+        if self.brokers[index].running().is_none() {
+            self.brokers[index].start().await?;
+        }
+        let running: Vec<NodeId> = self
+            .brokers
+            .iter()
+            .filter(|broker| broker.running().is_some())
+            .map(|broker| broker.id)
+            .collect();
+        let subject = format!("the replicas to catch up after the start of node {id}");
+        self.wait_for_metadata(&subject, |image| are_in_sync(image, &running)).await
+    }
+
+    pub(super) fn index_of(&self, id: NodeId) -> Result<usize, Error> {
+        self.brokers.iter().position(|broker| broker.id == id).ok_or_else(|| {
+            let count = self.brokers.len();
+            Error::NotFound(format!("unknown node {id}: the nodes are 1 to {count}"))
+        })
+    }
+
+    async fn wait_until_fenced(&self, id: NodeId) -> Result<(), Error> {
+        let is_fenced =
+            |image: &MetadataImage| image.brokers.get(&id).is_none_or(|broker| broker.fenced);
+        self.wait_for_metadata(&format!("node {id} to be fenced"), is_fenced).await
+    }
+}
+
+/// Returns true if `nodes` are in the ISR of each of their partitions that has a leader.
+fn are_in_sync(image: &MetadataImage, nodes: &[NodeId]) -> bool {
+    let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
+    partitions.filter(|partition| nodes.contains(&partition.leader)).all(|partition| {
+        let mut running = partition.replicas.iter().filter(|replica| nodes.contains(replica));
+        running.all(|replica| partition.isr.contains(replica))
+    })
+}

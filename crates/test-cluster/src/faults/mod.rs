@@ -1,0 +1,24 @@
+//! Faults that a test injects into the requests of its clients.
+//!
+//! A request consists of *items*: partitions, topics or groups, depending on the API. An `error`
+//! fault splits a request into the items that it matches and the rest. The broker handles the rest
+//! as usual, and never sees the rejected items. Their errors are then merged into its response.
+//!
+//! # Layout
+//! - `fault`: a fault's definition and its validation
+//! - `table`: the current faults, and the plan that they make for a request
+//! - `interceptor`: carries out a plan in a broker
+//! - `items`: the items of each API's requests
+//! - `errors`: each API's error response
+//! - `merge`: adds an error response to the broker's response
+
+mod errors;
+mod fault;
+mod interceptor;
+mod items;
+mod merge;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use table::FaultTable;
