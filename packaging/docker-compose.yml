@@ -14,40 +14,33 @@ x-node: &node
   restart: unless-stopped
   # Allow time for a clean shutdown, which flushes every log.
   stop_grace_period: 5m
-  entrypoint:
-    - sh
-    - -ec
-    - |
-      cat > server.properties <<END
-      process.roles=broker,controller
-      node.id=$$NODE_ID
-      # The console, schema registry, and SQL server use the first listener, so it must be reachable from containers.
-      listeners=CONTAINERS://$$NODE_HOST:9094,HOST://0.0.0.0:$$HOST_PORT,NODES://$$NODE_HOST:9095,CONTROLLERS://$$NODE_HOST:9093
-      advertised.listeners=CONTAINERS://$$NODE_HOST:9094,HOST://localhost:$$HOST_PORT,NODES://$$NODE_HOST:9095
-      listener.security.protocol.map=CONTAINERS:PLAINTEXT,HOST:PLAINTEXT,NODES:PLAINTEXT,CONTROLLERS:PLAINTEXT
-      inter.broker.listener.name=NODES
-      controller.listener.names=CONTROLLERS
-      controller.quorum.voters=1@node-1:9093,2@node-2:9093,3@node-3:9093
-      log.dirs=data
-      default.replication.factor=3
-      min.insync.replicas=2
-      group.initial.rebalance.delay.ms=0
-      ottla.console.listener=0.0.0.0:9021
-      ottla.console.connect.url=
-      ottla.http.listener=0.0.0.0:9464
-      END
-      ottla storage format --config server.properties --cluster-id b3R0bGEtaW4tY29tcG9zZQ --ignore-formatted
-      exec ottla start server.properties "$$@"
-    - sh
 
+x-settings: &settings
+  CLUSTER_ID: b3R0bGEtaW4tY29tcG9zZQ
+  KAFKA_PROCESS_ROLES: broker,controller
+  KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: CONTAINERS:PLAINTEXT,HOST:PLAINTEXT,NODES:PLAINTEXT,CONTROLLERS:PLAINTEXT
+  KAFKA_INTER_BROKER_LISTENER_NAME: NODES
+  KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLERS
+  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@node-1:9093,2@node-2:9093,3@node-3:9093
+  KAFKA_LOG_DIRS: /var/lib/ottla/data
+  KAFKA_DEFAULT_REPLICATION_FACTOR: 3
+  KAFKA_MIN_INSYNC_REPLICAS: 2
+  KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: 0
+  KAFKA_OTTLA_CONSOLE_LISTENER: 0.0.0.0:9021
+  KAFKA_OTTLA_CONSOLE_CONNECT_URL: ""
+  KAFKA_OTTLA_HTTP_LISTENER: 0.0.0.0:9464
+
+# The console, schema registry, and SQL server use the first listener, so it must be reachable from containers.
 services:
   node-1:
     <<: *node
-    command: --override ottla.registry.listener=0.0.0.0:8081 --override ottla.sql.listener=0.0.0.0:8088
     environment:
-      - NODE_ID=1
-      - NODE_HOST=node-1
-      - HOST_PORT=9092
+      <<: *settings
+      KAFKA_NODE_ID: 1
+      KAFKA_LISTENERS: CONTAINERS://node-1:9094,HOST://0.0.0.0:9092,NODES://node-1:9095,CONTROLLERS://node-1:9093
+      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://node-1:9094,HOST://localhost:9092,NODES://node-1:9095
+      KAFKA_OTTLA_REGISTRY_LISTENER: 0.0.0.0:8081
+      KAFKA_OTTLA_SQL_LISTENER: 0.0.0.0:8088
     ports:
       - 127.0.0.1:9092:9092
       - 127.0.0.1:9021:9021
@@ -58,9 +51,10 @@ services:
   node-2:
     <<: *node
     environment:
-      - NODE_ID=2
-      - NODE_HOST=node-2
-      - HOST_PORT=9192
+      <<: *settings
+      KAFKA_NODE_ID: 2
+      KAFKA_LISTENERS: CONTAINERS://node-2:9094,HOST://0.0.0.0:9192,NODES://node-2:9095,CONTROLLERS://node-2:9093
+      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://node-2:9094,HOST://localhost:9192,NODES://node-2:9095
     ports:
       - 127.0.0.1:9192:9192
       - 127.0.0.1:9121:9021
@@ -69,9 +63,10 @@ services:
   node-3:
     <<: *node
     environment:
-      - NODE_ID=3
-      - NODE_HOST=node-3
-      - HOST_PORT=9292
+      <<: *settings
+      KAFKA_NODE_ID: 3
+      KAFKA_LISTENERS: CONTAINERS://node-3:9094,HOST://0.0.0.0:9292,NODES://node-3:9095,CONTROLLERS://node-3:9093
+      KAFKA_ADVERTISED_LISTENERS: CONTAINERS://node-3:9094,HOST://localhost:9292,NODES://node-3:9095
     ports:
       - 127.0.0.1:9292:9292
       - 127.0.0.1:9221:9021

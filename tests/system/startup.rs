@@ -312,3 +312,12 @@ fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
     assert!(message.starts_with(&format!("{name}:{port} (id: 1 ")), "{message}");
     node.stop();
 }
+
+#[test]
+fn variables_of_container_images_cause_a_warning_and_are_not_applied() {
+    let setup = Setup::new().shell("export KAFKA_CFG_LOG_DIRS=other KAFKA_HOME=/opt/kafka");
+    let output = setup.start().stop().output;
+    assert!(output.contains("environment variables: KAFKA_CFG_LOG_DIRS; hint"), "{output}");
+    assert!(!output.contains("Kafka Server started"), "{output}");
+    assert!(setup.data.join("meta.properties").exists());
+}

@@ -10,6 +10,7 @@
 //! - `start`, `stop`, `storage`: managing a local node
 //! - `dev`: a local cluster
 //! - `configuration`: loading a node's settings
+//! - `container`: the entry point of the container image
 //! - `completion`: shell completion
 //! - `connect_worker`, `connect_topics`: a Kafka Connect worker and its internal topics
 //! - `run_class`: running tools by their Java class names
@@ -28,6 +29,8 @@ mod configuration;
 mod connect_topics;
 #[cfg(unix)]
 mod connect_worker;
+#[cfg(unix)]
+mod container;
 #[cfg(unix)]
 mod dev;
 #[cfg(unix)]

@@ -34,6 +34,7 @@ use self::output::Output;
 use self::services::{EmbeddedServices, ServicesRuntime};
 use self::signals::{BACKGROUND, Signals};
 use crate::configuration::{self, ConfigurationError};
+use crate::container;
 
 const USAGE: &str = "Starts an Ottla node.
 
@@ -181,7 +182,7 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
     panics::install_hook(output, &environment.jobs);
     let (config, notices) = configuration(options)?;
     let services_config = config.clone();
-    for notice in notices {
+    for notice in notices.into_iter().chain(container::ignored_variables_notice(&config)) {
         match notice {
             Notice::Info(text) => tracing::info!("{text}"),
             Notice::Warn(text) => tracing::warn!("{text}"),
@@ -207,6 +208,9 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
         let mut failure = None;
         if signals.unless_stopped(embedded).await.is_some() {
             output.print(&startup_message(&node, &services, started_at.elapsed()));
+            if let Some(lines) = container::ready_lines(&node) {
+                output.print(&lines);
+            }
             tokio::select! {
                 signal = signals.wait_for_stop() => tracing::info!(signal, "stopping"),
                 error = node.failed() => {

@@ -281,6 +281,9 @@ const SCHEMA_TOOLS: [Subcommand; 6] = [
     subcommand("protobuf-console-consumer", "", schema_formats::protobuf_consumer),
 ];
 
+/// The entry point of the container image, which the help omits.
+const CONTAINER: Subcommand = subcommand("container", "", platform::container);
+
 /// Runs the subcommand selected by the program name or the first argument.
 pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
     if let Some((completion::QUERY, words)) =
@@ -345,7 +348,7 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 /// Looks up a subcommand by name.
 pub(crate) fn find(name: &str) -> Option<&'static Subcommand> {
     let listed = GROUPS.iter().flat_map(|(_, subcommands)| subcommands.iter());
-    listed.chain(&SCHEMA_TOOLS).find(|subcommand| subcommand.name == name)
+    listed.chain(&SCHEMA_TOOLS).chain([&CONTAINER]).find(|subcommand| subcommand.name == name)
 }
 
 /// Returns the subcommand for an Apache script name such as `kafka-topics.sh`. Packaged

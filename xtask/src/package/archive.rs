@@ -1,5 +1,5 @@
 //! Builds the tarball: the binary, launchers, configuration, completions, manual, dashboard and
-//! alert rules in one directory.
+//! alert rules in one directory. On Linux, it also holds the scripts of the container image.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::{DOCUMENTS, Package, copy, copy_all, write};
+use super::{DOCUMENTS, Package, copy, copy_all, image, write};
 use crate::commands;
 use crate::cross::{Os, Runner};
 
@@ -37,6 +37,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
             &directory.join("ottla.service"),
             0o644,
         )?;
+        image::copy_scripts(package, &directory.join("image"))?;
     }
     for shell in ["bash", "zsh", "fish"] {
         let path = directory.join("completions").join(format!("ottla.{shell}"));

@@ -7,6 +7,7 @@ use crate::subcommands::PlatformHelp;
 pub(crate) use crate::connect_topics::run as connect_internal_topics;
 pub(crate) use crate::connect_worker::run_distributed as connect_distributed;
 pub(crate) use crate::connect_worker::run_standalone as connect_standalone;
+pub(crate) use crate::container::run as container;
 pub(crate) use crate::dev::run as dev;
 pub(crate) use crate::mirror_maker::run as connect_mirror_maker;
 pub(crate) use crate::start::console::run as console;
@@ -34,7 +35,7 @@ pub(crate) const SERVER_OPTIONS: &[(&str, &[&str])] = &[
     ("connect-distributed", &["--help"]),
     ("connect-internal-topics", &["create", "--worker-config", "--help"]),
     ("connect-mirror-maker", &["--clusters", "--help"]),
-    ("zookeeper-start", &["--help"]),
+    ("zookeeper-start", &["--listen", "--help"]),
     ("zookeeper-stop", &["--help"]),
 ];
 

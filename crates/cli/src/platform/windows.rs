@@ -6,6 +6,7 @@ use std::{panic, thread};
 use ottla_tool_options::options::{EarlyExit, finish};
 
 pub(crate) use crate::wsl::HELP;
+pub(crate) use crate::wsl::explain as container;
 pub(crate) use crate::wsl::{
     explain as start, explain as dev, explain as test_cluster, explain as stop, explain as storage,
     explain as console, explain as registry, explain as sql_server, explain as connect_standalone,

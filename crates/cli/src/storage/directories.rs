@@ -19,13 +19,13 @@ pub(crate) fn random_id() -> Uuid {
 }
 
 /// Returns the metadata log directory: `metadata.log.dir`, or the first log directory.
-pub(super) fn metadata_directory(config: &ServerConfig) -> Option<PathBuf> {
+pub(crate) fn metadata_directory(config: &ServerConfig) -> Option<PathBuf> {
     let own = config.text("metadata.log.dir").map(PathBuf::from);
     own.or_else(|| config.list("log.dirs").first().map(PathBuf::from))
 }
 
 /// Returns all of a node's directories, sorted by name.
-pub(super) fn directories(config: &ServerConfig) -> Vec<PathBuf> {
+pub(crate) fn directories(config: &ServerConfig) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = config.list("log.dirs").into_iter().map(PathBuf::from).collect();
     paths.extend(metadata_directory(config));
     paths.sort();

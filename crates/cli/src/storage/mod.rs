@@ -23,5 +23,5 @@ mod scram;
 mod subcommand;
 mod voters;
 
-pub(crate) use directories::random_id;
+pub(crate) use directories::{directories, metadata_directory, random_id};
 pub(crate) use subcommand::run;

@@ -1,0 +1,296 @@
+//! Combines the node's settings. Variables override the mounted file, and the image's defaults
+//! apply to the listeners and the log directory if neither sets them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use ottla_metadata::config::{Values, list_items};
+use ottla_tool_options::files;
+use ottla_tool_options::java_options::JAAS_FILE_PROPERTY;
+
+use super::properties;
+use super::variables::{BITNAMI_PREFIX, CLUSTER_ID, JAVA_OPTIONS, Meaning, Variables, meaning};
+use super::volumes::Volumes;
+use crate::start::console;
+
+/// Configuration files that users mount: Apache's path, then Bitnami's.
+const MOUNTED_FILES: [&str; 2] =
+    ["/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties"];
+
+const SECRETS_DIRECTORY: &str = "/etc/kafka/secrets";
+
+/// Settings for which an empty variable is the same as an unset variable, as in the other images.
+const UNSET_IF_EMPTY: [&str; 4] = ["listeners", "advertised.listeners", "log.dirs", "log.dir"];
+
+/// Settings that specify the node's addresses, including those of old Kafka versions.
+const ADDRESS_SETTINGS: [&str; 6] = [
+    "listeners",
+    "advertised.listeners",
+    "host.name",
+    "port",
+    "advertised.host.name",
+    "advertised.port",
+];
+
+/// Defaults for a node without configured addresses. Any other node may use TLS or SASL, or share
+/// its network with other nodes, so it serves the console only on request.
+const SINGLE_NODE_DEFAULTS: [(&str, &str); 4] = [
+    ("listeners", "PLAINTEXT://:9092"),
+    ("advertised.listeners", "PLAINTEXT://localhost:9092"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    (console::LISTENER, "0.0.0.0:9021"),
+];
+
+/// The node's settings, and a warning for each input that has no effect.
+#[derive(Default)]
+pub(super) struct Settings {
+    pub(super) values: Values,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Collects the settings from all sources.
+pub(super) fn collect(variables: &Variables, volumes: &Volumes) -> Result<Settings> {
+    let mut settings = Settings::default();
+    settings.add_mounted_file(volumes)?;
+    settings.add_variables(variables)?;
+    settings.add_secrets(variables, Path::new(SECRETS_DIRECTORY))?;
+    settings.add_default_listeners();
+    if !settings.values.contains_key("log.dirs") && !settings.values.contains_key("log.dir") {
+        let directory = volumes.default_log_directory()?;
+        settings.values.insert("log.dirs".to_owned(), directory.display().to_string());
+    }
+    settings.check_java_options(variables);
+    settings.check_cluster_ids(variables);
+    settings.check_zookeeper();
+    Ok(settings)
+}
+
+impl Settings {
+    fn add_mounted_file(&mut self, volumes: &Volumes) -> Result<()> {
+        // A file in an unreadable directory is selected, so that the error is reported.
+        let mut paths = MOUNTED_FILES.into_iter().map(Path::new);
+        let file = paths.find(|path| path.try_exists().unwrap_or(true));
+        for path in volumes.mount_points() {
+            if path.ends_with("server.properties") && Some(path) != file {
+                self.warnings.push(format!(
+                    "the mounted file {} is not read; hint: mount it at {}",
+                    path.display(),
+                    MOUNTED_FILES[0]
+                ));
+            }
+        }
+        let Some(file) = file else { return Ok(()) };
+        let read = files::properties(file).map_err(|error| {
+            anyhow!("{error}\n  hint: mount a properties file that the container's user can read")
+        })?;
+        self.values.extend(read.into_iter().map(|property| (property.key, property.value)));
+        Ok(())
+    }
+
+    fn add_variables(&mut self, variables: &Variables) -> Result<()> {
+        // Bitnami's names come last, so that they take precedence.
+        let mut ordered: Vec<(&str, &str)> = variables.iter().collect();
+        ordered.sort_by_key(|(name, _)| name.starts_with(BITNAMI_PREFIX));
+        let mut sources = BTreeMap::new();
+        for (name, text) in ordered {
+            let setting = match meaning(name, text) {
+                Meaning::Setting(setting) => setting,
+                Meaning::WithoutEffect(hint) => {
+                    self.warnings.push(format!("{name} has no effect; hint: {hint}"));
+                    continue;
+                }
+                Meaning::SecretPath(_) | Meaning::SecretContent(_) | Meaning::Other => continue,
+            };
+            if text.trim().is_empty() && UNSET_IF_EMPTY.contains(&setting.as_str()) {
+                continue;
+            }
+            let value = self.decode(name, text)?;
+            if let Some(earlier) = sources.insert(setting.clone(), name)
+                && self.values.get(&setting) != Some(&value)
+            {
+                self.warnings.push(format!("{earlier} is ignored, because {name} overrides it"));
+            }
+            self.values.insert(setting, value);
+        }
+        Ok(())
+    }
+
+    /// Decodes a variable's value. The messages omit the value, because it may be a password.
+    fn decode(&mut self, name: &str, text: &str) -> Result<String> {
+        const HINT: &str = r"hint: write \\ for a backslash, as in a properties file";
+        if properties::loses_backslash(text) {
+            self.warnings.push(format!("a backslash in {name} was removed; {HINT}"));
+        }
+        properties::decode(text)
+            .with_context(|| format!("{name} contains a malformed \\u escape\n  {HINT}"))
+    }
+
+    fn add_secrets(&mut self, variables: &Variables, directory: &Path) -> Result<()> {
+        for (name, text) in variables.iter() {
+            let Some(file_name) = variables.get(name) else { continue };
+            let path = directory.join(file_name);
+            let failed = |error: &dyn std::fmt::Display| {
+                anyhow!(
+                    "cannot read the file that {name} specifies: {error}\n  hint: the variable \
+                     must name a file in {} that the container's user can read",
+                    directory.display()
+                )
+            };
+            let (setting, value) = match meaning(name, text) {
+                Meaning::SecretPath(setting) => {
+                    ensure!(path.is_file(), failed(&format!("{} is missing", path.display())));
+                    (setting, path.display().to_string())
+                }
+                Meaning::SecretContent(setting) => {
+                    // The message omits the path, in case the variable holds the password itself.
+                    let content = std::fs::read_to_string(&path).map_err(|error| failed(&error))?;
+                    (setting, content.trim_end_matches(['\r', '\n']).to_owned())
+                }
+                _ => continue,
+            };
+            if self.values.get(setting).is_some_and(|earlier| *earlier != value) {
+                self.warnings.push(format!("{setting} is ignored, because {name} overrides it"));
+            }
+            self.values.insert(setting.to_owned(), value);
+        }
+        Ok(())
+    }
+
+    fn add_default_listeners(&mut self) {
+        if !ADDRESS_SETTINGS.iter().any(|setting| self.values.contains_key(*setting)) {
+            for (setting, value) in SINGLE_NODE_DEFAULTS {
+                self.values.entry(setting.to_owned()).or_insert_with(|| value.to_owned());
+            }
+        }
+        if let Some(advertised) = self.values.get("advertised.listeners") {
+            let listeners: Vec<String> = list_items(advertised).map(on_all_interfaces).collect();
+            self.values.entry("listeners".to_owned()).or_insert_with(|| listeners.join(","));
+        }
+    }
+
+    /// Warns about the JVM options other than the JAAS file, which the node reads itself.
+    fn check_java_options(&mut self, variables: &Variables) {
+        let options = variables.get(JAVA_OPTIONS).unwrap_or_default().split_whitespace();
+        let ignored: Vec<&str> = options
+            .filter(|option| option.starts_with('-'))
+            .map(|option| option.split_once('=').map_or(option, |(name, _)| name))
+            .filter(|name| name.strip_prefix("-D") != Some(JAAS_FILE_PROPERTY))
+            .collect();
+        if !ignored.is_empty() {
+            self.warnings.push(format!(
+                "these options in {JAVA_OPTIONS} have no effect on the node, which does not run on \
+                 a JVM: {}",
+                ignored.join(", ")
+            ));
+        }
+    }
+
+    fn check_cluster_ids(&mut self, variables: &Variables) {
+        let Some((winner, id)) = variables.cluster_id() else { return };
+        for name in CLUSTER_ID {
+            if variables.get(name).is_some_and(|other| other != id) {
+                self.warnings.push(format!("{name} is ignored, because {winner} overrides it"));
+            }
+        }
+    }
+
+    /// Warns that brokers that used to share a ZooKeeper ensemble no longer find each other.
+    fn check_zookeeper(&mut self) {
+        let Some(ensemble) = self.values.get("zookeeper.connect") else { return };
+        let has_quorum = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"]
+            .iter()
+            .any(|setting| self.values.contains_key(*setting));
+        if !has_quorum && !ensemble.starts_with("localhost:") {
+            self.warnings.push(
+                "this node forms a single-node cluster and does not find other brokers through \
+                 ZooKeeper; hint: set KAFKA_CONTROLLER_QUORUM_VOTERS for a multi-node cluster"
+                    .to_owned(),
+            );
+        }
+    }
+}
+
+/// Replaces the host in `NAME://host:port`. A malformed listener is left for the node to report.
+fn on_all_interfaces(listener: &str) -> String {
+    match (listener.split_once("://"), listener.rsplit_once(':')) {
+        (Some((name, _)), Some((_, port))) => format!("{name}://0.0.0.0:{port}"),
+        _ => listener.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn variables(pairs: &[(&str, &str)]) -> Variables {
+        Variables::new(pairs.iter().map(|(name, value)| (name.into(), value.into())))
+            .expect("valid UTF-8")
+    }
+
+    fn settings(pairs: &[(&str, &str)]) -> Settings {
+        let mut settings = Settings::default();
+        settings.add_variables(&variables(pairs)).expect("valid values");
+        settings.add_default_listeners();
+        settings.check_java_options(&variables(pairs));
+        settings.check_cluster_ids(&variables(pairs));
+        settings.check_zookeeper();
+        settings
+    }
+
+    #[test]
+    fn console_is_enabled_only_if_no_address_is_configured() {
+        let default = settings(&[("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_LISTENERS", "")]).values;
+        assert_eq!(default["advertised.listeners"], "PLAINTEXT://localhost:9092");
+        assert_eq!(default[console::LISTENER], "0.0.0.0:9021");
+        let custom = settings(&[("KAFKA_LISTENERS", "SSL://:9093")]).values;
+        assert_eq!(custom.keys().collect::<Vec<_>>(), ["listeners"]);
+    }
+
+    #[test]
+    fn listeners_default_to_the_advertised_ports() {
+        let values = settings(&[("KAFKA_ADVERTISED_LISTENERS", "A://a:1, B://[::1]:2")]).values;
+        assert_eq!(values["listeners"], "A://0.0.0.0:1,B://0.0.0.0:2");
+    }
+
+    #[test]
+    fn each_input_without_effect_causes_a_warning() {
+        let settings = settings(&[
+            ("CLUSTER_ID", "a"),
+            ("KAFKA_KRAFT_CLUSTER_ID", "b"),
+            ("KAFKA_CFG_NODE_ID", "2"),
+            ("KAFKA_NODE_ID", "1"),
+            ("KAFKA_HEAP_OPTS", "-Xmx1g"),
+            ("KAFKA_OPTS", "-Djava.security.auth.login.config=/a -javaagent:b=c"),
+            ("KAFKA_SSL_KEY_PASSWORD", r"a\b"),
+            ("KAFKA_ZOOKEEPER_CONNECT", "zookeeper:2181"),
+        ]);
+        assert_eq!(settings.values["node.id"], "2");
+        let expected = [
+            "KAFKA_HEAP_OPTS has no effect",
+            "a backslash in KAFKA_SSL_KEY_PASSWORD",
+            "KAFKA_NODE_ID is ignored",
+            "a JVM: -javaagent:b",
+            "KAFKA_KRAFT_CLUSTER_ID is ignored",
+            "single-node cluster",
+        ];
+        assert_eq!(settings.warnings.len(), expected.len(), "{:?}", settings.warnings);
+        for (warning, expected) in settings.warnings.iter().zip(expected) {
+            assert!(warning.contains(expected), "{warning}");
+        }
+    }
+
+    #[test]
+    fn credentials_files_are_read_literally_and_must_exist() {
+        let directory = tempfile::tempdir().expect("a directory");
+        std::fs::write(directory.path().join("password"), "a\\b $c\r\n").expect("written");
+        let mut settings = Settings::default();
+        let present = variables(&[("KAFKA_SSL_KEY_CREDENTIALS", "password")]);
+        settings.add_secrets(&present, directory.path()).expect("the file exists");
+        assert_eq!(settings.values["ssl.key.password"], "a\\b $c");
+        for name in ["KAFKA_SSL_KEY_CREDENTIALS", "KAFKA_SSL_KEYSTORE_FILENAME"] {
+            let outcome = settings.add_secrets(&variables(&[(name, "missing")]), directory.path());
+            assert!(outcome.expect_err(name).to_string().contains(name));
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Formats the log directories on the first start, and checks their cluster ID on later starts.
+//!
+//! Storage is formatted only if all directories are new. If only some are empty, a disk may be
+//! missing, and the node's own startup checks decide whether it is safe to continue.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, anyhow, ensure};
+use ottla_log::parse_directory_name;
+use ottla_metadata::config::ServerConfig;
+use ottla_node::{MetaProperties, has_role};
+use ottla_world::RealDisk;
+use rustix::fs::{Access, access};
+
+use super::variables::{INITIAL_CONTROLLERS, Variables};
+use super::{ottla, warn};
+use crate::configuration::{self, ConfigurationError};
+use crate::storage::{directories, metadata_directory};
+
+/// The default of Apache's image. It is fixed, so that the nodes of a cluster agree on it.
+const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
+
+/// The log directories that a configuration file specifies.
+pub(super) struct Storage {
+    file: PathBuf,
+    config: ServerConfig,
+    directories: Vec<PathBuf>,
+}
+
+impl Storage {
+    /// Validates the configuration, and checks that the metadata directory is writable.
+    pub(super) fn inspect(file: &Path) -> Result<Self> {
+        let (config, _) = configuration::read(Some(file), &[]).map_err(|error| match error {
+            ConfigurationError::File(error) => {
+                anyhow!("{error}\n  hint: run /etc/confluent/docker/configure first")
+            }
+            ConfigurationError::Invalid(errors) => anyhow!(
+                "invalid configuration\n  {}\n  hint: correct the KAFKA_* variables or the mounted \
+                 file that set these values",
+                errors.join("\n  ")
+            ),
+        })?;
+        if let Some(directory) = metadata_directory(&config) {
+            require_writable(&directory)?;
+        }
+        let directories = directories(&config).into_iter().map(std::path::absolute);
+        let directories = directories.collect::<io::Result<_>>().map_err(|error| {
+            anyhow!("invalid log directory: {error}\n  hint: correct KAFKA_LOG_DIRS")
+        })?;
+        Ok(Self { file: file.to_owned(), config, directories })
+    }
+
+    /// Returns the absolute paths of all directories.
+    pub(super) fn directories(&self) -> &[PathBuf] {
+        &self.directories
+    }
+
+    /// Describes the conflict if the variables request another cluster ID than the data has.
+    pub(super) fn cluster_id_conflict(&self, variables: &Variables) -> Option<String> {
+        let (name, requested) = variables.cluster_id()?;
+        self.directories.iter().find_map(|directory| {
+            // The node reports an unreadable file.
+            let existing = MetaProperties::read(&RealDisk, directory).ok()??.cluster_id?;
+            (existing != requested).then(|| {
+                let directory = directory.display();
+                format!("{name} is {requested}, but {directory} belongs to the cluster {existing}")
+            })
+        })
+    }
+
+    /// Formats the directories if none of them has been used before.
+    pub(super) fn format_if_new(&self, variables: &Variables) -> Result<()> {
+        if !self.directories.iter().all(|directory| is_new(directory)) {
+            return Ok(());
+        }
+        let id = variables.cluster_id().map_or(DEFAULT_CLUSTER_ID, |(_, id)| id);
+        let mut format = ottla()?;
+        format.args(["storage", "format", "--config"]).arg(&self.file);
+        format.arg(format!("--cluster-id={id}"));
+        if let Some(controllers) = variables.get(INITIAL_CONTROLLERS) {
+            format.args(["--initial-controllers", controllers]);
+        } else {
+            // A node that is the only configured controller makes itself the first voter.
+            format.arg("--no-initial-controllers");
+            self.warn_about_missing_voters();
+        }
+        let output = format.output()?;
+        ensure!(
+            output.status.success(),
+            "cannot format the log directories\n  {}",
+            String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("error: ")
+        );
+        Ok(())
+    }
+
+    fn warn_about_missing_voters(&self) {
+        if has_role(&self.config, "controller")
+            && self.config.list("controller.quorum.voters").is_empty()
+            && self.config.list("controller.quorum.bootstrap.servers").len() > 1
+        {
+            warn(format_args!(
+                "this controller waits to join an existing quorum; hint: to create a cluster, set \
+                 KAFKA_CONTROLLER_QUORUM_VOTERS or {INITIAL_CONTROLLERS} and use empty volumes"
+            ));
+        }
+    }
+}
+
+/// Returns true if a directory is missing, or has neither `meta.properties` nor logs.
+fn is_new(directory: &Path) -> bool {
+    let is_data = |name: &str| name == "meta.properties" || parse_directory_name(name).is_some();
+    match fs::read_dir(directory) {
+        Ok(mut entries) => entries
+            .all(|entry| entry.is_ok_and(|entry| !is_data(&entry.file_name().to_string_lossy()))),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
+/// Fails unless this user can create the directory, or can write to it and to its lock file. The
+/// image's directories are writable by all users, so only the lock file reveals another owner.
+fn require_writable(directory: &Path) -> Result<()> {
+    let lock = directory.join(".lock");
+    let existing = lock.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    access(existing, Access::WRITE_OK).map_err(|error| {
+        anyhow!(
+            "user {} cannot write to {}: {error}\n  hint: mount a writable volume there, and run \
+             the container as the volume's owner; volumes of the Apache and Confluent images need \
+             `user: \"1000\"`, and Bitnami's need `user: \"1001\"`",
+            rustix::process::geteuid().as_raw(),
+            existing.display()
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_with_logs_is_not_new_even_without_meta_properties() {
+        let directory = tempfile::tempdir().expect("a directory");
+        assert!(is_new(&directory.path().join("missing")));
+        fs::create_dir(directory.path().join("lost+found")).expect("a writable directory");
+        assert!(is_new(directory.path()));
+        fs::create_dir(directory.path().join("orders-0")).expect("a writable directory");
+        assert!(!is_new(directory.path()));
+    }
+}
