@@ -1,12 +1,14 @@
-//! Installs the packages in scratch roots, and follows the instructions in the README and
-//! `docs/install.md`.
+//! Installs the packages in scratch roots, and follows the instructions in the README,
+//! `docs/install.md` and `docs/container.md`.
 //!
 //! # Layout
 //! - `machine`: a scratch root with a dedicated loopback address, in which a node and user commands
 //!   run
 //! - `dpkg`: fresh installation and upgrade of the Debian package
+//! - `image`: the container image, in namespaces instead of a container engine
 
 mod dpkg;
+mod image;
 mod machine;
 
 use std::fs;
@@ -46,7 +48,7 @@ pub fn run(built: &BuildOutput<'_>, installs: bool, earlier: Option<&Path>) -> R
     if installs {
         note("checksums", test_checksums(built));
         note("tar", test_archive(machine(1)?, built));
-        note("image", test_image(machine(2)?, built));
+        image::run(&scratch.join("image"), &built.package.directory, &mut note);
         let debian = machine(3)?;
         let root = debian.root.clone();
         note("deb", dpkg::test_package(debian, built.debian));
@@ -95,35 +97,6 @@ fn test_archive(mut machine: Machine, built: &BuildOutput<'_>) -> Result<()> {
     machine.programs = directory.join("bin");
     let mut start = Command::new(directory.join("bin/kafka-server-start.sh"));
     machine.start(start.arg(settings).current_dir(&machine.root))?;
-    machine.follow_readme()?;
-    machine.check_console_lists("greetings")
-}
-
-/// Tests the image by following the Containerfile's instructions, without a container runtime.
-fn test_image(mut machine: Machine, built: &BuildOutput<'_>) -> Result<()> {
-    let directory = &built.package.directory;
-    let file = machine.adapt(&fs::read_to_string(directory.join("Containerfile"))?);
-    let file = file.replace("$(uname -m)", &stdout_of(Command::new("uname").arg("-m"))?);
-    let instruction = |name: &str| {
-        let found = file.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        found.with_context(|| format!("the Containerfile has no {name}"))
-    };
-    let location = instruction(&format!(
-        "RUN tar --extract --file /tmp/{} --directory",
-        built.package.archive_name()
-    ))?;
-    unpack(built.archive, &machine.resolve(location))?;
-    let path = instruction("ENV")?.trim_start_matches("PATH=").trim_end_matches(":$PATH");
-    machine.programs = machine.resolve(path);
-    let (user, group) = instruction("USER")?.split_once(':').context("USER")?;
-    let user = user.parse()?;
-    let group = group.parse()?;
-    let home = machine.resolve(instruction("WORKDIR")?);
-    fs::create_dir_all(&home)?;
-    std::os::unix::fs::chown(&home, Some(user), Some(group))?;
-    let mut args: Vec<String> = serde_json::from_str(instruction("ENTRYPOINT")?)?;
-    args.extend(serde_json::from_str::<Vec<String>>(instruction("CMD")?)?);
-    machine.start_as(user, group, &home, args.iter().map(String::as_str))?;
     machine.follow_readme()?;
     machine.check_console_lists("greetings")
 }

@@ -1,0 +1,40 @@
+//! Tests the container image without a container engine.
+//!
+//! The trial builds a root directory from the real Containerfile, and runs each container in a
+//! `chroot` with its own mount, network, PID and hostname namespaces. Mounts and network interfaces
+//! exist only in those namespaces, and all files are in the scratch directory.
+//!
+//! # Layout
+//! - `containerfile`: builds the image
+//! - `network`: a private network, whose end also ends its containers
+//! - `container`: runs and stops a container, and runs commands in it
+//! - `commands`: the `docker run` commands, volumes and users of `docs/container.md`
+//! - `compose`: the variables of compose files written for other images
+//! - `testcontainers`: the startup scripts of the Testcontainers modules
+
+mod commands;
+mod compose;
+mod container;
+mod containerfile;
+mod network;
+mod testcontainers;
+
+use std::path::Path;
+
+use anyhow::Result;
+
+use self::containerfile::Image;
+
+/// A named test of the image.
+type Scenario = (&'static str, fn(&Image) -> Result<()>);
+
+/// Builds the image from the files in `context`, and reports the outcome of each scenario.
+pub fn run(scratch: &Path, context: &Path, report: &mut impl FnMut(&str, Result<()>)) {
+    let image = match Image::build(scratch, context) {
+        Ok(image) => image,
+        Err(error) => return report("image", Err(error)),
+    };
+    for (name, scenario) in [commands::ALL, compose::ALL, testcontainers::ALL].concat() {
+        report(&format!("image ({name})"), scenario(&image));
+    }
+}
