@@ -116,6 +116,7 @@ impl Image {
             ("USER", _) => arguments.clone_into(&mut self.user),
             ("WORKDIR", _) => arguments.clone_into(&mut self.working_directory),
             ("ENTRYPOINT", _) => self.entry_point = serde_json::from_str(arguments)?,
+            ("CMD", _) => ensure!(arguments == "[]", "the trial expects no default arguments"),
             ("EXPOSE", _) => {}
             _ => bail!("the trial does not implement this instruction"),
         }
