@@ -21,6 +21,9 @@ use ottla_wire::{ApiKey, ErrorCode};
 /// The first version of Metadata whose response can omit a topic's name.
 const METADATA_NULL_NAME_VERSION: i16 = 12;
 
+/// The first version of DescribeLogDirs with an error code for the whole request.
+const DESCRIBE_LOG_DIRS_ERROR_VERSION: i16 = 3;
+
 /// The broker's APIs for which [`error_response`] has no response. Applications rarely send them.
 const UNSUPPORTED: [ApiKey; 13] = [
     ApiKey::WriteTxnMarkers,
@@ -112,7 +115,7 @@ fn other_error_response(
             ListTransactionsResponse { error_code, ..Default::default() }.into()
         }
         R::ApiVersions(_) => ApiVersionsResponse { error_code, ..Default::default() }.into(),
-        R::DescribeLogDirs(_) => {
+        R::DescribeLogDirs(_) if version >= DESCRIBE_LOG_DIRS_ERROR_VERSION => {
             DescribeLogDirsResponse { error_code, ..Default::default() }.into()
         }
         R::ListConfigResources(_) => {

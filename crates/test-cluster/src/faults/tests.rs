@@ -5,17 +5,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_broker::supports_api;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::api::{RequestBody, ResponseBody};
 use ottla_wire::codec::{Reader, Tree};
-use ottla_wire::messages::ProduceRequest;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_wire::messages::{DescribeTransactionsRequest, ProduceRequest};
 use ottla_wire::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
-use super::errors::{error_response, has_error_response};
+use super::errors::error_response;
 use super::items::{self, Item, ItemFields};
 use super::merge::merge;
 use super::table::{Arrival, FaultTable, Plan};
@@ -30,6 +29,11 @@ fn header(api: ApiKey, version: i16) -> Header {
     Header { api, version, correlation_id: 1, client_id: Some("app".to_owned()) }
 }
 
+fn accepts_errors(api: ApiKey) -> bool {
+    let fault = json!({"action": "error", "error": CODE.name(), "api": api.name()});
+    add(&FaultTable::new(1), fault).is_ok()
+}
+
 /// Returns requests of every version of every API that accepts injected errors.
 fn kafka_requests() -> impl Iterator<Item = (Header, RequestBody)> {
     KAFKA_MESSAGES.lines().filter_map(|line| {
@@ -38,8 +42,7 @@ fn kafka_requests() -> impl Iterator<Item = (Header, RequestBody)> {
         };
         let name = name.strip_suffix("Request")?;
         let api = *ApiKey::ALL.iter().find(|api| api.name() == name)?;
-        let is_sasl = matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
-        if !supports_api(api) || is_sasl || !has_error_response(api) || hex == "refused" {
+        if !accepts_errors(api) || hex == "refused" {
             return None;
         }
         let hex = hex.strip_prefix("empty").unwrap_or(hex);
@@ -86,22 +89,28 @@ fn count_errors(header: &Header, response: &ResponseBody) -> usize {
 
 #[test]
 fn every_api_has_an_error_response_in_every_version() {
-    let mut without_code = BTreeSet::new();
-    let mut with_code = BTreeSet::new();
-    for (header, request) in kafka_requests() {
+    // Kafka's samples of this request are all empty.
+    let transactional_ids = vec!["t".to_owned()];
+    let describe = DescribeTransactionsRequest { transactional_ids, ..Default::default() };
+    let describe = (header(ApiKey::DescribeTransactions, 0), describe.into());
+    let mut covered = BTreeSet::new();
+    for (header, request) in kafka_requests().chain([describe]) {
         let Some(request) = select(&header, &request, &|_| true) else { continue };
         for per_partition in [false, true] {
-            let response = error_response(&request, header.version, CODE, per_partition);
-            let response = response.unwrap_or_else(|| panic!("{header:?} has no error response"));
+            let Some(response) = error_response(&request, header.version, CODE, per_partition)
+            else {
+                assert!(header.api == ApiKey::DescribeLogDirs && header.version < 3, "{header:?}");
+                continue;
+            };
             assert_eq!(response.api_key(), header.api);
-            let has_code = count_errors(&header, &response) > 0;
-            let apis = if has_code { &mut with_code } else { &mut without_code };
-            apis.insert(header.api.name());
+            // A request with an empty list can have nowhere to put the code.
+            if count_errors(&header, &response) > 0 {
+                covered.insert(header.api.name());
+            }
         }
     }
-    // A request with an empty list can have nowhere to put the code.
-    assert!(without_code.is_subset(&with_code), "{:?}", without_code.difference(&with_code));
-    assert!(with_code.len() > 60, "{with_code:?}");
+    let apis = ApiKey::ALL.iter().filter(|api| accepts_errors(**api));
+    assert_eq!(covered, apis.map(|api| api.name()).collect());
 }
 
 #[test]
