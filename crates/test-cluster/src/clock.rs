@@ -21,8 +21,9 @@ pub(crate) struct AdjustableClock {
 
 impl AdjustableClock {
     /// Advances the wall clock. Calls must not overlap.
-    pub(crate) fn advance(&self, ms: u64) -> Result<(), Error> {
-        let lead_ms = self.lead_ms.load(Ordering::Relaxed).saturating_add_unsigned(ms);
+    pub(crate) fn advance(&self, by: Duration) -> Result<(), Error> {
+        let ms = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
+        let lead_ms = self.lead_ms.load(Ordering::Relaxed).saturating_add(ms);
         if lead_ms > LEAD_MAX_MS {
             let message = "`ms` is too large: the clock can advance by 1,000 years in total";
             return Err(Error::Invalid(message.to_owned()));

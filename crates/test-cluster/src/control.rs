@@ -22,6 +22,7 @@ use tokio::sync::{Mutex, watch};
 use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::faults::FaultTable;
+use crate::millis::Millis;
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
@@ -121,6 +122,7 @@ async fn reject_cross_site(State(gate): State<Gate>, request: Request, next: Nex
 
 async fn add_fault(State(control): State<Control>, body: Body) -> Reply {
     let id = control.faults.add(parse(body).await?)?;
+    control.faults.wait_for_earlier_fetches().await?;
     success(&json!({ "id": id }))
 }
 
@@ -196,7 +198,7 @@ async fn disrupt_group(
 
 async fn advance_clock(State(control): State<Control>, body: Body) -> Reply {
     let Advance { ms } = parse(body).await?;
-    control.operate(move |cluster| cluster.advance_clock(ms).boxed()).await
+    control.operate(move |cluster| cluster.advance_clock(ms.0).boxed()).await
 }
 
 async fn reset(State(control): State<Control>, body: Body) -> Reply {
@@ -225,7 +227,7 @@ struct NewLeader {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Advance {
-    ms: u64,
+    ms: Millis,
 }
 
 /// Parses a request body. An empty body stands for an empty object.

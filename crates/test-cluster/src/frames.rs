@@ -104,7 +104,12 @@ pub(crate) async fn complete(
     connection: &Arc<Connection>,
     frame: Bytes,
 ) -> RequestOutcome {
-    match broker.dispatch(connection, frame).await {
+    outcome(broker, broker.dispatch(connection, frame).await).await
+}
+
+/// Waits for the outcome of a request that the broker has handled.
+pub(crate) async fn outcome(broker: &Broker, completion: Completion) -> RequestOutcome {
+    match completion {
         Completion::Ready(outcome) => outcome,
         Completion::Delayed(mut delayed) => delayed.complete(broker).await,
     }

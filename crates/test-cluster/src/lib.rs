@@ -9,7 +9,7 @@
 //! # Layout
 //! - `options`, `settings`: what the user asks for, and the resulting node configurations
 //! - `cluster`: the operations of the control interface, each of which waits for its effect
-//! - `control`: the HTTP routes
+//! - `control`, `millis`: the HTTP routes and their durations
 //! - `faults`: fault definitions, and their application to requests
 //! - `process`: one run of a node, which can be killed
 //! - `disk`, `clock`, `port`: the environment of the nodes
@@ -23,6 +23,7 @@ mod disk;
 mod error;
 mod faults;
 mod frames;
+mod millis;
 mod options;
 mod port;
 mod process;

@@ -39,13 +39,21 @@ impl ReservedPort {
         if !CAN_SHARE_WITH_SERVER {
             self.socket = None;
         }
+        self.set_shared(true);
     }
 
-    /// Reserves the port again after its server has stopped.
+    /// Reserves the port exclusively after its server has stopped.
     pub fn after_stop(&mut self) {
         if self.socket.is_none() {
             // If another program has taken the port, the next start reports that.
             self.socket = bind(self.address).ok();
+        }
+        self.set_shared(false);
+    }
+
+    fn set_shared(&self, is_shared: bool) {
+        if let Some(socket) = &self.socket {
+            socket.set_reuse_address(is_shared).expect("an open TCP socket has this option");
         }
     }
 }

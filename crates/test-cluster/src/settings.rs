@@ -186,13 +186,12 @@ fn protocol_map(configured: &str) -> String {
 fn check_nodes_are_authorized(config: &ServerConfig) -> Result<(), Error> {
     let text = |key: &str| config.values().get(key).map_or("", |value| value.trim());
     let is_super_user = text("super.users").split(';').any(|user| user.trim() == "User:ANONYMOUS");
-    let allows_everyone = text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true");
-    if text("authorizer.class.name").is_empty() || is_super_user || allows_everyone {
+    if text("authorizer.class.name").is_empty() || is_super_user {
         return Ok(());
     }
     Err(Error::Invalid(
-        "the authorizer would reject the requests between the nodes\n  hint: add User:ANONYMOUS \
-         to super.users, or set allow.everyone.if.no.acl.found=true"
+        "the authorizer could reject the requests between the nodes\n  hint: add User:ANONYMOUS \
+         to super.users, and make the clients authenticate"
             .to_owned(),
     ))
 }

@@ -5,7 +5,8 @@ use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use ottla_wire::messages::{
-    AddPartitionsToTxnRequest, InitProducerIdRequest, ListGroupsRequest, OffsetCommitRequest,
+    AddPartitionsToTxnRequest, InitProducerIdRequest, InitProducerIdResponse, ListGroupsRequest,
+    OffsetCommitRequest,
 };
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
 use ottla_wire::{ErrorCode, Records};
@@ -13,7 +14,7 @@ use serde_json::json;
 
 use super::TestCluster;
 use crate::harness::client::{Client, fetch_request, now_ms, produce_request};
-use crate::harness::wait::until;
+use crate::harness::wait::{until, until_true};
 
 const HOUR_MS: i64 = 60 * 60 * 1_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -100,10 +101,8 @@ fn committed_offsets_expire() {
     assert_eq!(groups().len(), 0);
 }
 
-#[test]
-fn open_transaction_is_aborted() {
-    let cluster = TestCluster::start("--topic a");
-    let mut client = cluster.client(1);
+/// Begins a transaction with a timeout of ten minutes in topic `a`, and returns its producer.
+fn begin_transaction(client: &mut Client) -> InitProducerIdResponse {
     let init = InitProducerIdRequest {
         transactional_id: Some("t".to_owned()),
         transaction_timeout_ms: 600_000,
@@ -121,7 +120,31 @@ fn open_transaction_is_aborted() {
         v3_and_below_topics: vec![topic],
         ..Default::default()
     };
-    client.call(&add, 3).expect("a response");
+    let response = client.call(&add, 3).expect("a response");
+    let added = &response.results_by_topic_v3_and_below[0].results_by_partition[0];
+    assert_eq!(added.partition_error_code, 0);
+    producer
+}
+
+#[test]
+fn clock_advances_while_a_transaction_cannot_be_aborted() {
+    let cluster = TestCluster::start("--nodes 2 --topic a --override default.replication.factor=1");
+    cluster.control("POST", "/topics/a/partitions/0/leader", json!({"node": 2}));
+    cluster.control("POST", "/topics/__transaction_state/partitions/0/leader", json!({"node": 1}));
+    begin_transaction(&mut cluster.client(1));
+    cluster.post("/nodes/2/kill");
+
+    advance(&cluster, HOUR_MS);
+
+    cluster.post("/nodes/2/start");
+    until_true("the abort marker is written", || cluster.client(2).end_offset("a") == 1);
+}
+
+#[test]
+fn open_transaction_is_aborted() {
+    let cluster = TestCluster::start("--topic a");
+    let mut client = cluster.client(1);
+    let producer = begin_transaction(&mut client);
     let options = BatchOptions {
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,

@@ -1,17 +1,25 @@
 //! Faults in the requests of clients.
 
+use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ottla_client::ProducerRecord;
+use ottla_wire::api::Request;
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;
-use ottla_wire::messages::{ApiVersionsRequest, FetchRequest, FetchResponse, MetadataRequest};
+use ottla_wire::messages::share_fetch_request::{FetchPartition, FetchTopic};
+use ottla_wire::messages::{
+    ApiVersionsRequest, FetchRequest, FetchResponse, MetadataRequest, ShareFetchRequest,
+    ShareFetchResponse, ShareGroupHeartbeatRequest,
+};
+use ottla_wire::records::{BatchBuilder, BatchOptions};
 use ottla_wire::{ErrorCode, Records};
 use serde_json::json;
 
 use super::TestCluster;
-use crate::harness::client::{batch, fetch_request, produce_request};
+use crate::harness::client::{Client, batch, fetch_request, framed, now_ms, produce_request};
 use crate::harness::records;
+use crate::harness::wait::until_true;
 
 const NOT_ENOUGH_REPLICAS: i16 = ErrorCode::NotEnoughReplicas.code();
 
@@ -30,9 +38,7 @@ fn error_rejects_only_its_partition_before_the_append() {
     let mut produce = |version| {
         let mut request = request.clone();
         if version >= 13 {
-            let mut topics = cluster.metadata(1).topics.into_iter();
-            let topic = topics.find(|topic| topic.name.as_deref() == Some("a")).expect("the topic");
-            request.topic_data[0].topic_id = topic.topic_id;
+            request.topic_data[0].topic_id = cluster.topic_id("a");
         }
         let mut response = client.call(&request, version).expect("a response");
         assert_eq!(response.responses.len(), 1);
@@ -94,10 +100,9 @@ fn disconnect_drops_the_requests_that_follow_on_the_connection() {
     cluster.fault(json!({"api": "Produce", "topic": "b", "action": "disconnect"}));
     let mut client = cluster.client(1);
     // One write, so that the first request still waits for its follower when the others are read.
-    let frames = ["a", "b", "a"].map(|topic| {
-        crate::harness::client::framed(&produce_request(topic, batch(&[b"value"])), 9, 1)
-    });
-    std::io::Write::write_all(&mut client.stream, &frames.concat()).expect("sent");
+    let frames =
+        ["a", "b", "a"].map(|topic| framed(&produce_request(topic, batch(&[b"value"])), 9, 1));
+    client.stream.write_all(&frames.concat()).expect("sent");
     client.read_to_end().expect("the connection closes");
 
     let mut client = cluster.client(1);
@@ -160,21 +165,109 @@ fn fetch_error_reaches_a_partition_that_only_the_session_lists() {
     assert_eq!(fetched(&response), [("a", 0, true), ("b", 0, true)]);
 }
 
+/// Sends a request, and returns once the broker has started to wait for its response.
+fn start_waiting<R: Request>(client: &mut Client, request: &R, version: i16) {
+    // The response to the first request is written when the second starts to wait.
+    let frames = [client.frame(&ApiVersionsRequest::default(), 0), client.frame(request, version)];
+    client.stream.write_all(&frames.concat()).expect("sent");
+    client.receive_frame().expect("a response");
+}
+
 #[test]
-fn new_fault_reaches_a_fetch_that_is_already_waiting() {
+fn waiting_fetch_neither_escapes_nor_uses_up_a_new_fault() {
     let cluster = TestCluster::start("--topic a");
     let mut consumer = cluster.client(1);
-    // The response to the first request is written when the fetch starts to wait.
-    let first = crate::harness::client::framed(&ApiVersionsRequest::default(), 0, 0);
-    let fetch = crate::harness::client::framed(&fetch_request("a", 0, 60_000), 12, 0);
-    std::io::Write::write_all(&mut consumer.stream, &[first, fetch].concat()).expect("sent");
-    consumer.receive_frame().expect("a response");
+    start_waiting(&mut consumer, &fetch_request("a", 0, 60_000), 12);
 
-    cluster.fault(json!({"api": "Fetch", "action": "error", "error": "KAFKA_STORAGE_ERROR"}));
+    let fault =
+        cluster.fault(json!({"api": "Fetch", "action": "error", "error": "KAFKA_STORAGE_ERROR"}));
     cluster.client(1).produce("a", &[b"value"]).expect("a response").expect("appended");
 
     let response = consumer.receive::<FetchRequest>(12).expect("a response");
-    assert_eq!(fetched(&response), [("a", ErrorCode::KafkaStorageError.code(), false)]);
+    assert_eq!(fetched(&response), [("a", 0, false)]);
+    assert_eq!(cluster.hits(&fault), 0);
+    let next = consumer.fetch("a", 0).expect("a response");
+    assert_eq!(next, Err(ErrorCode::KafkaStorageError.code()));
+}
+
+#[test]
+fn waiting_share_fetch_does_not_escape_a_new_fault() {
+    let cluster = TestCluster::start("--topic a");
+    let mut consumer = cluster.client(1);
+    let topic = FetchTopic {
+        topic_id: cluster.topic_id("a"),
+        partitions: vec![FetchPartition::default()],
+        ..FetchTopic::default()
+    };
+    let mut request = ShareFetchRequest {
+        group_id: Some("g".to_owned()),
+        member_id: Some("member".to_owned()),
+        min_bytes: 1,
+        max_records: 1,
+        batch_size: 1,
+        topics: vec![topic],
+        ..ShareFetchRequest::default()
+    };
+    let has_records = |response: ShareFetchResponse| {
+        assert_eq!(response.error_code, 0);
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        partitions.any(|partition| !partition.acquired_records.is_empty())
+    };
+    let mut heartbeat = ShareGroupHeartbeatRequest {
+        group_id: "g".to_owned(),
+        member_id: "member".to_owned(),
+        subscribed_topic_names: Some(vec!["a".to_owned()]),
+        ..ShareGroupHeartbeatRequest::default()
+    };
+    let mut producer = cluster.client(1);
+    until_true("the share partition delivers records", || {
+        heartbeat.member_epoch = consumer.call(&heartbeat, 1).expect("a response").member_epoch;
+        producer.produce("a", &[b"before"]).expect("a response").expect("appended");
+        let mut has_delivered = false;
+        while has_records(consumer.call(&request, 1).expect("a response")) {
+            request.share_session_epoch += 1;
+            has_delivered = true;
+        }
+        request.share_session_epoch += 1;
+        has_delivered
+    });
+    request.max_wait_ms = 1_000;
+    start_waiting(&mut consumer, &request, 1);
+
+    cluster.fault(json!({"api": "ShareFetch", "action": "disconnect", "count": -1}));
+    producer.produce("a", &[b"after"]).expect("a response").expect("appended");
+
+    assert!(!has_records(consumer.receive::<ShareFetchRequest>(1).expect("a response")));
+}
+
+#[test]
+fn removing_a_delay_releases_its_responses() {
+    let cluster = TestCluster::start("--topic a");
+    let fault = cluster.fault(json!({"api": "Produce", "action": "delay", "ms": 3.6e6}));
+    let mut client = cluster.client(1);
+    start_waiting(&mut client, &produce_request("a", batch(&[b"value"])), 9);
+
+    cluster.control("DELETE", &fault, json!({}));
+
+    client.receive_frame().expect("the response is released");
+}
+
+#[test]
+fn later_batches_do_not_overtake_a_rejected_first_batch() {
+    let cluster = TestCluster::start("--topic a");
+    cluster.fault(json!({"api": "Produce", "action": "error", "error": "NOT_ENOUGH_REPLICAS"}));
+    let mut client = cluster.client(1);
+    let mut produce = |base_sequence: i32| {
+        let options =
+            BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence, ..Default::default() };
+        let mut batch = BatchBuilder::new(options);
+        batch.append(now_ms(), None, Some(b"value"), &[]).expect("a record");
+        let request = produce_request("a", batch.build().expect("a batch").freeze());
+        client.call(&request, 9).expect("a response").responses[0].partition_responses[0].error_code
+    };
+
+    let out_of_order = ErrorCode::OutOfOrderSequenceNumber.code();
+    assert_eq!([0, 1, 0, 1].map(&mut produce), [NOT_ENOUGH_REPLICAS, out_of_order, 0, 0]);
 }
 
 #[test]

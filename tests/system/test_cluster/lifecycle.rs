@@ -11,7 +11,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::{TestCluster, command, read_line};
+use crate::harness::client::Client;
 use crate::harness::node::program;
+use crate::harness::service::request;
 use crate::harness::wait::{until, until_true};
 
 fn is_empty(directory: &Path) -> bool {
@@ -99,7 +101,7 @@ fn twenty_clusters_leave_nothing_behind_when_their_parents_are_killed() {
     for cluster in &clusters {
         let servers = cluster["line"]["bootstrap_servers"].as_str().expect("a string");
         let address = servers.split(',').next().expect("a node").parse().expect("an address");
-        assert!(crate::harness::client::Client::connect(address).is_responsive());
+        assert!(Client::connect(address).is_responsive());
     }
 
     for parent in &mut parents {
@@ -128,6 +130,11 @@ fn failed_start_explains_itself_and_leaves_nothing() {
         ("--topic a:0", "positive integer"),
         ("--topic a --override default.replication.factor=2", "INVALID_REPLICATION_FACTOR"),
         ("--override listeners=PLAINTEXT://:1", "use --port"),
+        (
+            "--override allow.everyone.if.no.acl.found=true \
+             --override authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users",
+        ),
         ("--override num.partitions=many", "num.partitions"),
         ("--override offsets.topic.replication.factor=2", "cannot create __consumer_offsets"),
         ("--override listener.security.protocol.map=PLAINTEXT:SSL", "cannot start node 1"),
@@ -164,8 +171,7 @@ fn reset_empties_the_cluster_and_keeps_its_addresses() {
     assert_eq!(statement("SHOW QUERIES;").1[0]["queries"], json!([]));
     assert_eq!(statement(stream).0, 200);
     assert!(new_producer_id(&cluster) > producer_id);
-    let console =
-        crate::harness::service::request(cluster.http_address("console"), "GET", "/topics", "");
+    let console = request(cluster.http_address("console"), "GET", "/topics", "");
     assert_eq!(console.map(|(status, _)| status), Some(200));
 }
 

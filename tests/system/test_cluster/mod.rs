@@ -14,7 +14,8 @@ use std::net::{SocketAddr, SocketAddrV4};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use ottla_wire::messages::metadata_response::MetadataResponsePartition;
+use ottla_wire::Uuid;
+use ottla_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use ottla_wire::messages::{MetadataRequest, MetadataResponse};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -89,11 +90,18 @@ impl TestCluster {
         self.client(node).call(&request, 12).expect("the node responds")
     }
 
+    fn topic(&self, node: i32, name: &str) -> MetadataResponseTopic {
+        let mut topics = self.metadata(node).topics.into_iter();
+        topics.find(|topic| topic.name.as_deref() == Some(name)).expect("the topic exists")
+    }
+
+    fn topic_id(&self, name: &str) -> Uuid {
+        self.topic(1, name).topic_id
+    }
+
     /// Returns a topic's first partition as `node` describes it.
     fn partition(&self, node: i32, topic: &str) -> MetadataResponsePartition {
-        let mut topics = self.metadata(node).topics.into_iter();
-        let topic = topics.find(|one| one.name.as_deref() == Some(topic));
-        topic.expect("the topic exists").partitions.remove(0)
+        self.topic(node, topic).partitions.remove(0)
     }
 }
 

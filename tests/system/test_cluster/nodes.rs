@@ -1,6 +1,7 @@
 //! Stopped and killed nodes, and moved leaders.
 
 use std::io::ErrorKind;
+use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::json;
@@ -21,6 +22,7 @@ fn node_keeps_its_port_and_records() {
         assert!(!client.is_responsive());
         let refused = Client::open(cluster.address(1)).err().map(|error| error.kind());
         assert_eq!(refused, Some(ErrorKind::ConnectionRefused));
+        assert!(TcpListener::bind(cluster.address(1)).is_err(), "the port is still reserved");
         let expected = json!([{"id": 1, "address": cluster.address(1), "running": false}]);
         assert_eq!(cluster.control("GET", "/nodes", json!({}))["nodes"], expected);
         cluster.post("/nodes/1/start");
@@ -44,6 +46,15 @@ fn last_of_three_nodes_keeps_serving() {
     cluster.post("/nodes/3/kill");
 
     assert_eq!(cluster.client(1).read_all("a"), ["alone"]);
+}
+
+#[test]
+fn group_routes_report_a_coordinator_without_a_leader() {
+    let cluster = TestCluster::start("--nodes 2");
+    for operation in ["1/kill", "2/kill", "1/start"] {
+        cluster.post(&format!("/nodes/{operation}"));
+    }
+    assert_eq!(cluster.request("control", "POST", "/groups/g/expire", "").0, 409);
 }
 
 #[test]

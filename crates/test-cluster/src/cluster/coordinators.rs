@@ -1,6 +1,7 @@
 //! Forces events on groups, and runs the work that is due after the clock has advanced.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_broker::Broker;
 use ottla_group_coordinator::Disruption;
@@ -9,6 +10,11 @@ use ottla_wire::ErrorCode;
 use super::Cluster;
 use super::wait::Poller;
 use crate::error::Error;
+
+/// How long expiration may take while a node is stopped.
+const DEGRADED_TIMEOUT: Duration = Duration::from_secs(2);
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 impl Cluster {
     /// Forces a rebalance or a session timeout on a group.
@@ -20,9 +26,6 @@ impl Cluster {
         let subject = format!("the coordinator of group {group_id}");
         let mut poller = Poller::new(&subject);
         loop {
-            if self.running().next().is_none() {
-                return Err(Error::Conflict("no node is running".to_owned()));
-            }
             for broker in self.running() {
                 let id = group_id.to_owned();
                 let result =
@@ -41,13 +44,20 @@ impl Cluster {
                     }
                 }
             }
+            let image = self.image()?;
+            let offsets = image.topics.by_name(OFFSETS_TOPIC).into_iter();
+            if offsets.flat_map(|topic| topic.partitions.values()).any(|one| one.leader.0 < 0) {
+                return Err(Error::Conflict(format!(
+                    "{OFFSETS_TOPIC} has no leader, because the nodes with its records are not running"
+                )));
+            }
             poller.pause().await?;
         }
     }
 
     /// Advances the wall clock, and runs everything that has become due.
-    pub(crate) async fn advance_clock(&self, ms: u64) -> Result<(), Error> {
-        self.clock.advance(ms)?;
+    pub(crate) async fn advance_clock(&self, by: Duration) -> Result<(), Error> {
+        self.clock.advance(by)?;
         // An open transaction holds back both offset expiration and compaction, so it ends first.
         self.repeat_on_brokers("timed-out transactions to be aborted", |broker| async move {
             broker.expire_transactions().await
@@ -64,7 +74,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs `step` on each running broker until it returns true.
+    /// Runs `step` on each running broker until it returns true. While a node is stopped, the work
+    /// may need an unavailable partition. It is then left to the broker's own schedule.
     async fn repeat_on_brokers<F>(
         &self,
         subject: &str,
@@ -73,10 +84,21 @@ impl Cluster {
     where
         F: Future<Output = bool> + Send + 'static,
     {
-        let mut poller = Poller::new(subject);
+        let is_degraded = self.running().count() < self.brokers.len();
         for broker in self.running() {
+            let mut poller = Poller::new(subject);
+            if is_degraded {
+                poller = poller.with_timeout(DEGRADED_TIMEOUT);
+            }
             while !broker.run(&step).await {
-                poller.pause().await?;
+                match poller.pause().await {
+                    Ok(()) => {}
+                    Err(error) if is_degraded => {
+                        tracing::warn!("{error}; hint: start the stopped nodes");
+                        break;
+                    }
+                    Err(error) => return Err(error),
+                }
             }
         }
         Ok(())

@@ -19,19 +19,25 @@ const INTERVAL_MAX: Duration = Duration::from_millis(10);
 pub(super) struct Poller<'a> {
     /// What the caller waits for, such as "node 1 to be fenced".
     subject: &'a str,
-    deadline: Instant,
+    started_at: Instant,
+    timeout: Duration,
     interval: Duration,
 }
 
 impl<'a> Poller<'a> {
     pub(super) fn new(subject: &'a str) -> Self {
-        Self { subject, deadline: Instant::now() + TIMEOUT, interval: INTERVAL_MIN }
+        Self { subject, started_at: Instant::now(), timeout: TIMEOUT, interval: INTERVAL_MIN }
+    }
+
+    /// Replaces the default timeout.
+    pub(super) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Waits until the next check is due, or fails after the timeout.
     pub(super) async fn pause(&mut self) -> Result<(), Error> {
-        if Instant::now() >= self.deadline {
-            let seconds = TIMEOUT.as_secs();
+        if self.started_at.elapsed() >= self.timeout {
+            let seconds = self.timeout.as_secs();
             return Err(Error::Failed(format!("waited {seconds} seconds for {}", self.subject)));
         }
         sleep(self.interval).await;

@@ -47,17 +47,39 @@ pub(super) fn has_error_response(api: ApiKey) -> bool {
 }
 
 /// Returns the response in which every item of `request` fails with `code`. Where an API has an
-/// error code both for a group and for each partition, `per_partition` chooses between them.
+/// error code both for a group and for each partition, and `code` suits both, `per_partition`
+/// chooses between them.
 pub(super) fn error_response(
     request: &RequestBody,
     version: i16,
     code: ErrorCode,
     per_partition: bool,
 ) -> Option<ResponseBody> {
+    let per_partition = is_partition_error(code).unwrap_or(per_partition);
     records::error_response(request, version, code)
         .or_else(|| groups::error_response(request, version, code.code(), per_partition))
         .or_else(|| other_error_response(request, version, code.code()))
         .or_else(|| forwarded_error(request, version, code))
+}
+
+/// Returns whether Kafka reports an error for a partition or for a group, if that is fixed. Clients
+/// retry an error only where they expect it.
+fn is_partition_error(code: ErrorCode) -> Option<bool> {
+    match code {
+        ErrorCode::UnstableOffsetCommit
+        | ErrorCode::UnknownTopicOrPartition
+        | ErrorCode::UnknownTopicId
+        | ErrorCode::TopicAuthorizationFailed
+        | ErrorCode::GroupSubscribedToTopic => Some(true),
+        ErrorCode::NotCoordinator
+        | ErrorCode::CoordinatorLoadInProgress
+        | ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::GroupAuthorizationFailed
+        | ErrorCode::GroupIdNotFound
+        | ErrorCode::UnknownMemberId
+        | ErrorCode::StaleMemberEpoch => Some(false),
+        _ => None,
+    }
 }
 
 fn other_error_response(

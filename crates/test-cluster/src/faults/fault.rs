@@ -13,6 +13,7 @@ use super::errors::has_error_response;
 use super::items::{Item, ItemFields};
 use crate::error::Error;
 use crate::frames::Header;
+use crate::millis::Millis;
 
 /// The body of `POST /faults`.
 #[derive(Debug, Deserialize)]
@@ -27,7 +28,7 @@ pub(crate) struct Definition {
     count: Option<i64>,
     action: ActionName,
     error: Option<String>,
-    ms: Option<u32>,
+    ms: Option<Millis>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -162,7 +163,7 @@ fn action(definition: &Definition) -> Result<Action, Error> {
         }
         ActionName::Delay => {
             let ms = ms.ok_or_else(|| invalid("the action `delay` requires `ms`"))?;
-            Action::Delay(Duration::from_millis(ms.into()))
+            Action::Delay(ms.0)
         }
         ActionName::Disconnect => Action::Disconnect,
         ActionName::LoseResponse => Action::LoseResponse,

@@ -13,6 +13,7 @@ use ottla_wire::messages::{FetchResponse, MetadataRequest};
 use ottla_wire::{ApiKey, ErrorCode};
 
 use super::fault::{Action, Fault};
+use super::long_polls::Registration;
 use super::merge::merge;
 use super::table::{Arrival, FaultTable, Plan};
 use crate::frames::{self, BoxedError, Header};
@@ -60,37 +61,34 @@ struct Intercepted<'a> {
 impl Intercepted<'_> {
     async fn handle(&self) -> Result<Completion, BoxedError> {
         let faults = &self.hook.faults;
-        let mut added = faults.subscribe();
-        loop {
-            let plan = faults.any_active(|fault| self.may_match(fault)).then(|| self.plan());
-            let plan = plan.flatten();
-            let is_affected = plan.as_ref().is_some_and(|(plan, _)| plan.has_fault());
-            let handling = async {
-                match plan {
-                    Some((plan, frame)) => self.execute(plan, frame).await,
-                    None => Ok(self.broker.dispatch(self.connection, self.frame.clone()).await),
-                }
-            };
-            if is_affected || self.header.api != ApiKey::Fetch {
-                return handling.await;
-            }
-            // A fetch that is waiting for records starts over when a fault is added. Otherwise it
-            // would return records that were produced after the fault took effect.
-            let has_new_fault = async {
-                while added.changed().await.is_ok()
-                    && !faults.any_active(|fault| self.may_match(fault))
-                {}
-            };
-            tokio::select! {
-                biased;
-                () = has_new_fault => {}
-                completion = handling => return completion,
-            }
+        let is_long_poll = matches!(self.header.api, ApiKey::Fetch | ApiKey::ShareFetch);
+        let registration = is_long_poll.then(|| faults.register_long_poll());
+        let planned = self.may_be_affected().then(|| self.plan()).flatten();
+        let (plan, frame) = match planned {
+            Some((plan, frame)) if plan.has_fault() => (plan, frame),
+            Some((_, frame)) => return self.dispatch(frame, registration).await,
+            None => return self.dispatch(self.frame.clone(), registration).await,
+        };
+        let Plan { handled, errors, delay, closed_by, expects_response } = plan;
+        let outcome = if !errors.is_empty() {
+            drop(registration);
+            self.respond_with_errors(handled, errors, expects_response).await?
+        } else if handled.is_some() {
+            frames::outcome(self.broker, self.dispatch(frame, registration).await?).await
+        } else {
+            drop(registration);
+            RequestOutcome::NoResponse
+        };
+        // The connection handles no other request meanwhile, so its responses stay in order.
+        if let Some(delay) = delay {
+            faults.hold(delay).await;
         }
+        let closed = closed_by.map(|id| RequestOutcome::Close(format!("injected fault {id}")));
+        Ok(Completion::Ready(closed.unwrap_or(outcome)))
     }
 
-    fn may_match(&self, fault: &Fault) -> bool {
-        fault.matches_header(self.hook.node, &self.header)
+    fn may_be_affected(&self) -> bool {
+        self.hook.faults.may_affect(self.hook.node, &self.header)
     }
 
     /// Returns the plan, and the frame to handle if no items are rejected. A malformed request has
@@ -103,7 +101,7 @@ impl Intercepted<'_> {
         // An incremental fetch omits most of its partitions (KIP-227). While a fault needs them,
         // the broker acts as if its session cache were full, and clients send full requests.
         let needs_partitions = |fault: &Fault| {
-            self.may_match(fault)
+            fault.matches_header(self.hook.node, &self.header)
                 && (fault.selects_partitions() || matches!(fault.action, Action::Error(_)))
         };
         match &mut request {
@@ -114,31 +112,46 @@ impl Intercepted<'_> {
                 fetch.session_epoch = NO_SESSION_EPOCH;
                 frame = self.header.encode_request(&request).ok()?;
             }
-            RequestBody::Metadata(metadata) => list_topics(metadata, self.header.version, &image),
+            RequestBody::Metadata(metadata) if self.is_for_all_topics() => {
+                metadata.topics = Some(all_topics(&image));
+            }
             _ => {}
         }
         let arrival = Arrival { node: self.hook.node, header: &self.header, image: &image };
         Some((faults.plan(arrival, request), frame))
     }
 
-    async fn execute(&self, plan: Plan, frame: Bytes) -> Result<Completion, BoxedError> {
-        if !plan.has_fault() {
-            return Ok(self.broker.dispatch(self.connection, frame).await);
-        }
-        let Plan { handled, errors, delay, closed_by, expects_response } = plan;
-        let outcome = if !errors.is_empty() {
-            self.respond_with_errors(handled, errors, expects_response).await?
-        } else if handled.is_some() {
-            frames::complete(self.broker, self.connection, frame).await
-        } else {
-            RequestOutcome::NoResponse
+    /// Passes a frame to the broker. A registered fetch stops waiting for records when a fault is
+    /// added that could match it.
+    async fn dispatch(
+        &self,
+        frame: Bytes,
+        registration: Option<Registration>,
+    ) -> Result<Completion, BoxedError> {
+        let handling = self.broker.dispatch(self.connection, frame.clone());
+        let Some(mut registration) = registration else { return Ok(handling.await) };
+        let interrupted = async {
+            loop {
+                registration.fault_added().await;
+                let renewed = self.hook.faults.register_long_poll();
+                if self.may_be_affected() {
+                    break;
+                }
+                registration = renewed;
+            }
+            // A share fetch cannot be repeated, because it may carry acknowledgements.
+            if self.header.api == ApiKey::ShareFetch {
+                std::future::pending::<()>().await;
+            }
         };
-        // The connection handles no other request meanwhile, so its responses stay in order.
-        if let Some(delay) = delay {
-            tokio::time::sleep(delay).await;
+        tokio::select! {
+            completion = handling => return Ok(completion),
+            () = interrupted => {}
         }
-        let closed = closed_by.map(|id| RequestOutcome::Close(format!("injected fault {id}")));
-        Ok(Completion::Ready(closed.unwrap_or(outcome)))
+        // If the first attempt has advanced a fetch session, the client is told to start a new one.
+        let request = frames::decode_body(&frame).ok_or("the fetch request is malformed")?;
+        let frame = self.header.encode_request(&without_waiting(request))?;
+        Ok(self.broker.dispatch(self.connection, frame).await)
     }
 
     /// Handles the rest of a request, and merges the errors into its response.
@@ -148,42 +161,58 @@ impl Intercepted<'_> {
         mut errors: Vec<ResponseBody>,
         expects_response: bool,
     ) -> Result<RequestOutcome, BoxedError> {
-        let mut response = match self.remainder(handled) {
+        let mut response = match self.remainder(handled)? {
             None => errors.remove(0),
-            Some(request) => {
-                let frame = self.header.encode_request(&request)?;
-                match frames::complete(self.broker, self.connection, frame).await {
-                    RequestOutcome::Reply { chunks, .. } => self.header.decode_response(&chunks)?,
-                    RequestOutcome::NoResponse => errors.remove(0),
-                    closed @ RequestOutcome::Close(_) => return Ok(closed),
-                }
-            }
+            Some(frame) => match frames::complete(self.broker, self.connection, frame).await {
+                RequestOutcome::Reply { chunks, .. } => self.header.decode_response(&chunks)?,
+                RequestOutcome::NoResponse => errors.remove(0),
+                closed @ RequestOutcome::Close(_) => return Ok(closed),
+            },
         };
         if !expects_response {
             // As in Kafka, this is the only way to report an error to a producer with `acks=0`.
             return Ok(RequestOutcome::Close("injected error with acks=0".to_owned()));
         }
-        for error in errors {
+        for mut error in errors {
+            if self.is_for_all_topics() {
+                remove_unlisted_topics(&mut error, &response);
+            }
             merge(&mut response, error);
         }
         self.header.encode_response(&response)
     }
 
-    /// Returns the request that the broker handles after some items have been rejected.
-    fn remainder(&self, handled: Option<RequestBody>) -> Option<RequestBody> {
-        match handled {
+    /// Returns the frame that the broker handles after some items have been rejected.
+    fn remainder(&self, handled: Option<RequestBody>) -> Result<Option<Bytes>, BoxedError> {
+        let request = match handled {
+            // The broker knows which topics the client may see, and no topic is created.
+            _ if self.is_for_all_topics() => return Ok(Some(self.frame.clone())),
             // As in Kafka, a fetch does not wait for records if a partition has an error.
-            Some(RequestBody::Fetch(mut fetch)) => {
-                fetch.max_wait_ms = 0;
-                Some(RequestBody::Fetch(fetch))
-            }
+            Some(request) => without_waiting(request),
             // The response lists the brokers even if every topic has an error.
             None if self.header.api == ApiKey::Metadata => {
-                Some(MetadataRequest { topics: Some(Vec::new()), ..Default::default() }.into())
+                MetadataRequest { topics: Some(Vec::new()), ..Default::default() }.into()
             }
-            handled => handled,
-        }
+            None => return Ok(None),
+        };
+        self.header.encode_request(&request).map(Some)
     }
+
+    /// Returns true for a Metadata request for all topics.
+    fn is_for_all_topics(&self) -> bool {
+        let is_metadata = self.header.api == ApiKey::Metadata;
+        let request = is_metadata.then(|| frames::decode_body(&self.frame)).flatten();
+        let Some(RequestBody::Metadata(request)) = request else { return false };
+        // Version 0 has no null list.
+        request.topics.is_none_or(|topics| self.header.version == 0 && topics.is_empty())
+    }
+}
+
+fn without_waiting(mut request: RequestBody) -> RequestBody {
+    if let RequestBody::Fetch(fetch) = &mut request {
+        fetch.max_wait_ms = 0;
+    }
+    request
 }
 
 fn session_not_found() -> ResponseBody {
@@ -191,17 +220,17 @@ fn session_not_found() -> ResponseBody {
     FetchResponse { error_code, ..FetchResponse::default() }.into()
 }
 
-/// Replaces a request for all topics with a list of them, so that a fault can match a topic.
-fn list_topics(request: &mut MetadataRequest, version: i16, image: &MetadataImage) {
-    // Version 0 has no null list.
-    if request.topics.as_ref().is_some_and(|topics| version > 0 || !topics.is_empty()) {
-        return;
-    }
+fn all_topics(image: &MetadataImage) -> Vec<MetadataRequestTopic> {
     let topics = image.topics.iter().map(|topic| MetadataRequestTopic {
         name: Some(topic.name.to_string()),
         ..MetadataRequestTopic::default()
     });
-    request.topics = Some(topics.collect());
-    // Earlier versions cannot encode this field.
-    request.allow_auto_topic_creation &= version < 4;
+    topics.collect()
+}
+
+/// Removes the errors for topics that a Metadata response does not list.
+fn remove_unlisted_topics(errors: &mut ResponseBody, response: &ResponseBody) {
+    if let (ResponseBody::Metadata(errors), ResponseBody::Metadata(response)) = (errors, response) {
+        errors.topics.retain(|error| response.topics.iter().any(|topic| topic.name == error.name));
+    }
 }

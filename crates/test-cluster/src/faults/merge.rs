@@ -73,12 +73,15 @@ pub(super) fn merge(response: &mut ResponseBody, errors: ResponseBody) {
             |topic, other| topic.partitions.extend(other.partitions),
         ),
         (R::OffsetFetch(response), R::OffsetFetch(errors)) => offset_fetch(response, *errors),
-        // In version 0, the response to an empty list of topics describes all of them.
+        // The response to a request for all topics also describes the rejected ones.
         (R::Metadata(response), R::Metadata(errors)) => merge_lists(
             &mut response.topics,
             errors.topics,
-            |topic| (topic.name.clone(), topic.topic_id),
-            |topic, other| *topic = other,
+            |topic| topic.name.clone().ok_or(topic.topic_id),
+            |topic, other| {
+                topic.error_code = other.error_code;
+                topic.partitions.clear();
+            },
         ),
         (response, errors) => append(response, errors),
     }

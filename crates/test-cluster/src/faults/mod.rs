@@ -11,12 +11,16 @@
 //! - `items`: the items of each API's requests
 //! - `errors`: each API's error response
 //! - `merge`: adds an error response to the broker's response
+//! - `long_polls`: fetches that started before a fault was added
+//! - `sequences`: the order of an idempotent producer's first batches
 
 mod errors;
 mod fault;
 mod interceptor;
 mod items;
+mod long_polls;
 mod merge;
+mod sequences;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -8,21 +8,28 @@ use ottla_broker::request::Interceptor;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::api::{RequestBody, ResponseBody};
+use ottla_wire::{ApiKey, ErrorCode};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::errors::error_response;
 use super::fault::{Action, Definition, Fault};
 use super::interceptor::FaultInterceptor;
 use super::items::{self, Item};
+use super::long_polls::{LongPolls, Registration};
+use super::sequences::MissingFirstBatches;
 use crate::error::Error;
 use crate::frames::Header;
+
+const EARLIER_FETCHES_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The faults of a cluster, which all brokers share.
 pub(crate) struct FaultTable {
     nodes: u16,
     state: Mutex<State>,
-    added: watch::Sender<()>,
+    long_polls: LongPolls,
+    removed: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -30,6 +37,7 @@ struct State {
     /// IDs are not reused, and increase with each fault.
     entries: BTreeMap<u64, Entry>,
     last_id: u64,
+    missing: MissingFirstBatches,
 }
 
 struct Entry {
@@ -59,16 +67,28 @@ pub(super) struct Plan {
     pub handled: Option<RequestBody>,
     /// The responses to the other parts.
     pub errors: Vec<ResponseBody>,
-    pub delay: Option<Duration>,
+    pub delay: Option<Delay>,
     /// The fault that closes the connection in place of a response.
     pub closed_by: Option<u64>,
     /// False for a produce request with `acks=0`.
     pub expects_response: bool,
 }
 
+/// A response that a fault holds back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Delay {
+    pub fault: u64,
+    pub duration: Duration,
+}
+
 impl FaultTable {
     pub(crate) fn new(nodes: u16) -> Self {
-        Self { nodes, state: Mutex::default(), added: watch::Sender::new(()) }
+        Self {
+            nodes,
+            state: Mutex::default(),
+            long_polls: LongPolls::default(),
+            removed: watch::Sender::default(),
+        }
     }
 
     /// Returns the hook that applies these faults in one broker.
@@ -83,8 +103,16 @@ impl FaultTable {
         state.last_id += 1;
         let id = state.last_id;
         state.entries.insert(id, Entry { fault, hits: 0 });
-        self.added.send_replace(());
         Ok(id)
+    }
+
+    /// Waits for the fetches that started before the last fault was added, and that it could match.
+    pub(crate) async fn wait_for_earlier_fetches(&self) -> Result<(), Error> {
+        let finished = timeout(EARLIER_FETCHES_TIMEOUT, self.long_polls.finish_earlier()).await;
+        finished.map_err(|_| {
+            let message = "the fault was added, but a share fetch from before is still waiting";
+            Error::Failed(format!("{message}; hint: lower the client's fetch.max.wait.ms"))
+        })
     }
 
     /// Returns the number of requests that a fault has affected.
@@ -93,16 +121,34 @@ impl FaultTable {
     }
 
     pub(crate) fn remove(&self, id: u64) -> Result<(), Error> {
-        self.state.lock().entries.remove(&id).map(drop).ok_or_else(|| unknown(id))
+        self.state.lock().entries.remove(&id).ok_or_else(|| unknown(id))?;
+        self.removed.send_replace(());
+        Ok(())
     }
 
     pub(crate) fn clear(&self) {
         self.state.lock().entries.clear();
+        self.removed.send_replace(());
     }
 
-    /// Returns a receiver that is notified of each new fault.
-    pub(super) fn subscribe(&self) -> watch::Receiver<()> {
-        self.added.subscribe()
+    /// Waits for the duration of a delay, or until its fault is removed.
+    pub(super) async fn hold(&self, delay: Delay) {
+        let mut removed = self.removed.subscribe();
+        let is_removed =
+            async { while self.hits(delay.fault).is_ok() && removed.changed().await.is_ok() {} };
+        // Both outcomes end the delay.
+        let _ = timeout(delay.duration, is_removed).await;
+    }
+
+    /// Registers a fetch request before its faults are looked up.
+    pub(super) fn register_long_poll(&self) -> Registration {
+        self.long_polls.register()
+    }
+
+    /// Returns true if a request needs a plan.
+    pub(super) fn may_affect(&self, node: NodeId, header: &Header) -> bool {
+        self.any_active(|fault| fault.matches_header(node, header))
+            || (header.api == ApiKey::Produce && !self.state.lock().missing.is_empty())
     }
 
     /// Returns true if a fault that has requests left satisfies `condition`.
@@ -125,20 +171,22 @@ impl FaultTable {
             closed_by: None,
             expects_response: !matches!(&request, RequestBody::Produce(body) if body.acks == 0),
         };
-        for (id, entry) in &mut state.entries {
+        let State { entries, missing, .. } = &mut *state;
+        for (id, entry) in entries {
             if !entry.is_active() || !entry.fault.matches_header(arrival.node, arrival.header) {
                 continue;
             }
             let is_hit = match entry.fault.action {
-                Action::Delay(delay) => {
+                Action::Delay(duration) => {
                     let is_hit = plan.delay.is_none() && matches(&entry.fault, arrival, &request);
-                    plan.delay = plan.delay.or(is_hit.then_some(delay));
+                    plan.delay = plan.delay.or(is_hit.then_some(Delay { fault: *id, duration }));
                     is_hit
                 }
-                _ => plan.apply(*id, &entry.fault, arrival),
+                _ => plan.apply(*id, &entry.fault, arrival, missing),
             };
             entry.hits += u64::from(is_hit);
         }
+        plan.reject_out_of_order(arrival, missing);
         plan
     }
 }
@@ -155,17 +203,27 @@ impl Plan {
     }
 
     /// Applies a fault other than a delay to the rest of the request. Returns true if it matches.
-    fn apply(&mut self, id: u64, fault: &Fault, arrival: Arrival<'_>) -> bool {
+    fn apply(
+        &mut self,
+        id: u64,
+        fault: &Fault,
+        arrival: Arrival<'_>,
+        missing: &mut MissingFirstBatches,
+    ) -> bool {
         let Some(request) = self.handled.as_ref().filter(|_| self.closed_by.is_none()) else {
             return false;
         };
         if let Action::Error(code) = fault.action {
             let rejected = items::select(request, arrival, &|item| fault.matches_item(item));
-            let version = arrival.header.version;
-            let response = rejected.and_then(|rejected| {
-                error_response(&rejected, version, code, fault.selects_partitions())
-            });
+            let Some(rejected) = rejected else { return false };
+            let response =
+                error_response(&rejected, arrival.header.version, code, fault.selects_partitions());
             let Some(response) = response else { return false };
+            if let RequestBody::Produce(batches) = &rejected
+                && code.is_retriable()
+            {
+                missing.record(batches);
+            }
             self.errors.push(response);
             self.handled = items::select(request, arrival, &|item| !fault.matches_item(item));
             return true;
@@ -178,6 +236,20 @@ impl Plan {
             self.handled = None;
         }
         true
+    }
+
+    fn reject_out_of_order(&mut self, arrival: Arrival<'_>, missing: &mut MissingFirstBatches) {
+        let Some(RequestBody::Produce(request)) = &mut self.handled else { return };
+        let rejected = missing.take_out_of_order(request);
+        if !rejected.topic_data.is_empty() {
+            let code = ErrorCode::OutOfOrderSequenceNumber;
+            self.errors.extend(error_response(
+                &rejected.into(),
+                arrival.header.version,
+                code,
+                true,
+            ));
+        }
     }
 }
 

@@ -9,8 +9,13 @@ use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::api::{RequestBody, ResponseBody};
 use ottla_wire::codec::{Reader, Tree};
+use ottla_wire::messages::offset_delete_request::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use ottla_wire::messages::{DescribeTransactionsRequest, ProduceRequest};
+use ottla_wire::messages::{
+    DescribeTransactionsRequest, OffsetDeleteRequest, ProduceRequest, ShareGroupDescribeRequest,
+};
 use ottla_wire::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
@@ -54,6 +59,24 @@ fn kafka_requests() -> impl Iterator<Item = (Header, RequestBody)> {
     })
 }
 
+/// Returns requests for the APIs whose samples have no items.
+fn missing_requests() -> [(Header, RequestBody); 3] {
+    let ids = || vec!["id".to_owned()];
+    let topic = OffsetDeleteRequestTopic {
+        name: "a".to_owned(),
+        partitions: vec![OffsetDeleteRequestPartition::default()],
+    };
+    let requests: [RequestBody; 3] = [
+        DescribeTransactionsRequest { transactional_ids: ids(), ..Default::default() }.into(),
+        ShareGroupDescribeRequest { group_ids: ids(), ..Default::default() }.into(),
+        OffsetDeleteRequest { group_id: "g".to_owned(), topics: vec![topic] }.into(),
+    ];
+    requests.map(|request| {
+        let api = request.api_key();
+        (header(api, *api.versions().end()), request)
+    })
+}
+
 fn select(
     header: &Header,
     request: &RequestBody,
@@ -89,12 +112,8 @@ fn count_errors(header: &Header, response: &ResponseBody) -> usize {
 
 #[test]
 fn every_api_has_an_error_response_in_every_version() {
-    // Kafka's samples of this request are all empty.
-    let transactional_ids = vec!["t".to_owned()];
-    let describe = DescribeTransactionsRequest { transactional_ids, ..Default::default() };
-    let describe = (header(ApiKey::DescribeTransactions, 0), describe.into());
     let mut covered = BTreeSet::new();
-    for (header, request) in kafka_requests().chain([describe]) {
+    for (header, request) in kafka_requests().chain(missing_requests()) {
         let Some(request) = select(&header, &request, &|_| true) else { continue };
         for per_partition in [false, true] {
             let Some(response) = error_response(&request, header.version, CODE, per_partition)
@@ -186,7 +205,7 @@ fn each_fault_rejects_its_own_topic_and_a_delay_applies_in_addition() {
 
     let first = plan(&faults, 1, produce(&["a", "b", "c"]));
     assert_eq!(first.handled, Some(produce(&["c"])));
-    assert_eq!(first.delay, Some(Duration::from_millis(5)));
+    assert_eq!(first.delay.map(|delay| delay.duration), Some(Duration::from_millis(5)));
     assert_eq!(hits(), [1, 1, 0, 1]);
 
     assert_eq!(plan(&faults, 1, produce(&["a", "b"])).handled, Some(produce(&["b"])));

@@ -162,7 +162,7 @@ fn offset_fetch(
         let groups = groups.map(|group| offset_fetch_group(group, error_code, per_partition));
         return OffsetFetchResponse { groups: groups.collect(), ..Default::default() };
     }
-    if version >= OFFSET_FETCH_GROUP_ERROR_VERSION && !per_partition {
+    if version >= OFFSET_FETCH_GROUP_ERROR_VERSION && (!per_partition || request.topics.is_none()) {
         return OffsetFetchResponse { error_code, ..Default::default() };
     }
     let topics = request.topics.iter().flatten().map(|topic| {
@@ -187,7 +187,7 @@ fn offset_fetch_group(
     per_partition: bool,
 ) -> OffsetFetchResponseGroup {
     let group_id = group.group_id.clone();
-    if !per_partition {
+    if !per_partition || group.topics.is_none() {
         return OffsetFetchResponseGroup { group_id, error_code, ..Default::default() };
     }
     let topics = group.topics.iter().flatten().map(|topic| {
