@@ -100,7 +100,7 @@ enum UnixTask {
     Nginx(ForwardedArguments),
     /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
     Pipeline(ForwardedArguments),
-    /// Write archives, Debian packages and container image files, with checksums
+    /// Write archives, Debian packages, container image files and the test kit, with checksums
     Package(package::Options),
     /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
     Platforms(platforms::Options),
@@ -118,6 +118,8 @@ enum UnixTask {
     Test(test::Options),
     /// Test this build against real clients and Apache Kafka itself
     Clients(clients::Options),
+    /// Install the packages for Python, JavaScript, Java, Go and Rust in empty projects, and test them
+    TestKit(clients::test_kit::Options),
 }
 
 fn main() -> ExitCode {
@@ -157,6 +159,7 @@ fn run_unix_task(
         UnixTask::Soak(options) => soak::run(root, &options),
         UnixTask::Test(options) => test::run(root, &options),
         UnixTask::Clients(options) => clients::run(root, &options),
+        UnixTask::TestKit(options) => clients::test_kit::run(root, &options),
         UnixTask::Bench(_) => programs::exec_program(root, programs::BENCH, &args[1..]),
         UnixTask::Conformance(_)
         | UnixTask::Differ(_)

@@ -9,10 +9,12 @@
 //! - `suite`: a single suite, and selection by name
 //! - `suites`: the lists of suites
 //! - `runner`: runs suites
+//! - `test_kit`: the suite for the packages that applications use in their tests
 
 pub mod runner;
 pub mod suite;
 pub mod suites;
+pub mod test_kit;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

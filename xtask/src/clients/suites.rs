@@ -49,7 +49,12 @@ pub fn short() -> Vec<TestSuite> {
         TestSuite::new("exchange", 3.5, &["conformance", "exchange", "--part", "short"]),
         TestSuite::new("differ", 5.0, &["differ", "--short"]),
         TestSuite::new("nginx", 1.0, &["nginx"]),
-        TestSuite::xtask("packages", 2.0, &["package", "--trial", "--folder", "package-trial"]),
+        TestSuite::xtask(
+            "packages",
+            2.0,
+            &["package", "--only", "server", "--trial", "--folder", "package-trial"],
+        ),
+        TestSuite::xtask("test-kit", 6.0, &["test-kit"]),
         crash_test("java", "2"),
     ]
 }

@@ -42,7 +42,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     let architecture = package.target.debian_architecture();
     let path = package.directory.join(format!("ottla_{}_{architecture}.deb", package.version));
     let mut build = Command::new("dpkg-deb");
-    build.args(["--root-owner-group", "-Zxz", package.compression.option(), "--build"]);
+    build.args(["--root-owner-group", "-Zxz", &package.compression.option(), "--build"]);
     build.arg(&tree).arg(&path);
     stdout_of(build.env("SOURCE_DATE_EPOCH", &package.date))
         .context("cannot build the Debian package with dpkg-deb")?;

@@ -1,11 +1,12 @@
-//! `cargo xtask package`: writes archives, Debian packages and container image files to
-//! `target/package`, with checksums.
+//! `cargo xtask package`: writes archives, Debian packages, container image files and the test kit
+//! to `target/package`, with checksums.
 //!
 //! # Layout
 //! - `archive`: the tar for Linux and macOS
 //! - `debian`: the package with a systemd unit
 //! - `windows`: the zip with the command-line tools
 //! - `image`: the Containerfile for all Linux architectures
+//! - `test_kit`: the packages for Python, JavaScript, Java, Go and Rust test suites
 //! - `glibc`: the version of the C library that a binary requires
 //! - `trial`: installs each Linux package in a scratch root and follows the README there
 
@@ -13,6 +14,7 @@ mod archive;
 mod debian;
 mod glibc;
 mod image;
+mod test_kit;
 mod trial;
 mod windows;
 
@@ -53,8 +55,11 @@ pub struct Options {
     /// Package this binary instead of building one
     #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
     binary: Option<PathBuf>,
+    /// Write only these packages
+    #[arg(long, value_name = "GROUP")]
+    only: Option<Group>,
     /// Write to this directory under `target`, deleting its previous contents
-    #[arg(long, value_name = "NAME", default_value = "package", value_parser = ["package", "package-trial"], hide = true)]
+    #[arg(long, value_name = "NAME", default_value = "package", value_parser = ["package", "package-trial", "package-test-kit"], hide = true)]
     folder: String,
     /// Install each package in a scratch root, and run the README's first commands there (as root)
     #[arg(long)]
@@ -63,6 +68,15 @@ pub struct Options {
     /// package (as root)
     #[arg(long, value_name = "DEB")]
     upgrade_from: Option<PathBuf>,
+}
+
+/// A group of packages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Group {
+    /// Archives, Debian packages and container image files
+    Server,
+    /// Packages for Python, JavaScript, Java, Go and Rust test suites; these need Maven and a JDK
+    TestKit,
 }
 
 impl Options {
@@ -88,7 +102,19 @@ impl Options {
             "--trial and --upgrade-from need a Linux package for this machine\n\
              hint: run them on Linux, and include this machine's --target"
         );
+        ensure!(
+            !self.has_trial() || self.includes(Group::Server),
+            "--trial and --upgrade-from need the server packages\nhint: omit `--only test-kit`"
+        );
+        ensure!(
+            self.includes(Group::Server) || targets.iter().copied().any(test_kit::supports),
+            "there is no test kit for Windows\nhint: pass a --target for Linux or macOS"
+        );
         Ok(targets)
+    }
+
+    fn includes(&self, group: Group) -> bool {
+        self.only.is_none_or(|only| only == group)
     }
 
     fn has_trial(&self) -> bool {
@@ -110,7 +136,7 @@ pub struct Package {
     compression: Compression,
 }
 
-/// Debian package compression.
+/// Compression of the Debian package and the test kit.
 #[derive(Clone, Copy)]
 pub enum Compression {
     /// For checks, which often package a large development build.
@@ -119,12 +145,17 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// Returns the corresponding `dpkg-deb` option.
-    fn option(self) -> &'static str {
+    /// Returns the level for xz and deflate.
+    fn level(self) -> u8 {
         match self {
-            Compression::Fast => "-z1",
-            Compression::Small => "-z6",
+            Compression::Fast => 1,
+            Compression::Small => 6,
         }
+    }
+
+    /// Returns the corresponding `dpkg-deb` option.
+    fn option(self) -> String {
+        format!("-z{}", self.level())
     }
 }
 
@@ -145,13 +176,19 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let directory = root.join("target").join(&options.folder);
     let earlier =
         options.upgrade_from.as_deref().map(|path| ensure_outside(path, &directory)).transpose()?;
-    // A missing emulator is reported before the first long build.
+    // A missing toolchain or emulator is reported before the first long build.
+    let has_test_kit =
+        options.includes(Group::TestKit) && targets.iter().copied().any(test_kit::supports);
+    if has_test_kit {
+        test_kit::check_toolchains()?;
+    }
     let runners =
         targets.iter().map(|target| Runner::install(root, *target)).collect::<Result<Vec<_>>>()?;
     if directory.exists() {
         fs::remove_dir_all(&directory)?;
     }
-    let compression = if options.has_trial() { Compression::Fast } else { Compression::Small };
+    let is_check = options.has_trial() || options.binary.is_some();
+    let compression = if is_check { Compression::Fast } else { Compression::Small };
     let mut packages = Vec::new();
     let mut artifacts = Vec::new();
     for (target, runner) in targets.into_iter().zip(runners) {
@@ -166,10 +203,17 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
                 package.check_symbols()?;
             }
         }
-        artifacts.push(package.write(&runner)?);
+        if options.includes(Group::Server) {
+            artifacts.push(package.write(&runner)?);
+        }
         packages.push(package);
     }
-    image::write_files(&packages)?;
+    if options.includes(Group::Server) {
+        image::write_files(&packages)?;
+    }
+    if has_test_kit {
+        test_kit::write(&packages)?;
+    }
     for name in write_checksums(&directory)? {
         println!("{}", directory.join(name).display());
     }
@@ -202,15 +246,21 @@ fn write_checksums(directory: &Path) -> Result<Vec<OsString>> {
         names.push(entry?.file_name());
     }
     names.sort();
-    let mut command = Command::new("sha256sum");
-    if cfg!(target_os = "macos") {
-        command = Command::new("shasum");
-        command.args(["--algorithm", "256"]);
-    }
-    let sums = stdout_of(command.args(&names).current_dir(directory))?;
+    let sums = stdout_of(checksum_command().args(&names).current_dir(directory))?;
     write(&directory.join(CHECKSUMS), format!("{sums}\n").as_bytes(), 0o644)?;
     names.push(CHECKSUMS.into());
     Ok(names)
+}
+
+/// Returns this system's command that prints SHA-256 checksums.
+fn checksum_command() -> Command {
+    if cfg!(target_os = "macos") {
+        let mut command = Command::new("shasum");
+        command.args(["--algorithm", "256"]);
+        command
+    } else {
+        Command::new("sha256sum")
+    }
 }
 
 /// Fails if the work tree differs from the commit that provides the packages' timestamp.
@@ -374,6 +424,7 @@ mod tests {
             targets: Vec::new(),
             profile,
             binary: None,
+            only: None,
             folder: "package".to_owned(),
             trial: false,
             upgrade_from: None,
@@ -398,5 +449,9 @@ mod tests {
         );
         let targets = vec![Target::LINUX_ARM64];
         assert!(Options { targets, trial: true, ..options() }.targets(linux).is_err());
+        let only = Some(Group::TestKit);
+        assert!(Options { only, trial: true, ..options() }.targets(linux).is_err());
+        let targets = vec![Target::WINDOWS];
+        assert!(Options { only, targets, ..options() }.targets(linux).is_err());
     }
 }

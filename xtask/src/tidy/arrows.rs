@@ -292,6 +292,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "supervision",
         ],
     ),
+    ("test", &[]),
     ("sim", &["time", "world", "state-machine"]),
     ("sim-log", &["ids", "wire", "world", "log", "sim"]),
     (

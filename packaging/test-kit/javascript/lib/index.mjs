@@ -1,0 +1,1 @@
+export { ControlError, OttlaError, startCluster } from "./index.js";

@@ -1,0 +1,53 @@
+//! `cargo xtask test-kit`: builds the test kit, installs each package in an empty project, and runs
+//! its tests and linters. The tests are in `tests/conformance/test-kit`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+use tooling::{Clients, cache_directory, target_directory};
+
+use crate::commands;
+use crate::install::CondaEnvironment;
+
+/// Options for `cargo xtask test-kit`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Package this binary instead of the test build
+    #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
+    binary: Option<PathBuf>,
+    /// Run only the tests whose name contains this text, such as `python` or `lint`
+    #[arg(long, value_name = "TEXT")]
+    only: Option<String>,
+}
+
+/// Installs the tools, and runs the suite with pytest.
+pub fn run(root: &Path, options: &Options) -> Result<()> {
+    let binary = match &options.binary {
+        Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string())?,
+        None => super::build(root)?,
+    };
+    let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
+    let sources = clients.sources("test-kit");
+    let cache = clients.cache.join("test-kit");
+    let python = cache.join("test-kit-python");
+    clients.python_environment(&python, &sources.join("requirements.txt"))?;
+    let staticcheck = CondaEnvironment {
+        name: "staticcheck",
+        packages: &["staticcheck=2026.1"],
+        with_dependencies: false,
+        hint: "install micromamba",
+    };
+
+    let mut pytest = Command::new(python.join("bin/python"));
+    pytest.args(["-m", "pytest"]).current_dir(sources);
+    if let Some(text) = &options.only {
+        pytest.args(["-k", text]);
+    }
+    pytest.env("OTTLA_BINARY", binary);
+    pytest.env("OTTLA_XTASK", target_directory(root).join("debug/xtask"));
+    pytest.env("OTTLA_CACHE", cache);
+    pytest.env("OTTLA_GO", clients.go_tool()?);
+    pytest.env("OTTLA_STATICCHECK", staticcheck.install()?.join("bin/staticcheck"));
+    commands::run(pytest.env("PYTHONDONTWRITEBYTECODE", "1"))
+}
