@@ -98,10 +98,13 @@ jobs:
       - name: Merge the packages and verify their checksums
         run: |
           mkdir release
-          find artifacts -type f ! -name SHA256SUMS -exec cp {} release \;
-          sort --key 2 artifacts/*/SHA256SUMS > release/SHA256SUMS
-          cd release
-          sha256sum --check SHA256SUMS
+          # Several jobs build the test kit's platform-independent files. The Linux job's copies come last and win.
+          for directory in artifacts/package-{windows,macos-*,linux}; do
+            (cd "$directory" && sha256sum --check SHA256SUMS)
+            find "$directory" -type f ! -name SHA256SUMS -exec cp {} release \;
+          done
+          (cd release && sha256sum -- *) > SHA256SUMS
+          mv SHA256SUMS release
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}

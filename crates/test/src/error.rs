@@ -1,12 +1,12 @@
 //! The error type of this crate.
 
-use std::io;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
+use std::{fmt, io};
 
 /// A failure to start, control or stop a cluster.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The binary is missing or cannot be executed.
@@ -69,4 +69,11 @@ pub enum Error {
     /// The state of the process cannot be read or changed.
     #[error("cannot manage the ottla test-cluster process: {0}")]
     Process(#[source] io::Error),
+}
+
+/// Prints the message with its hint, because a failing test shows only this form of an error.
+impl fmt::Debug for Error {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, formatter)
+    }
 }

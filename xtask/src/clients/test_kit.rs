@@ -30,7 +30,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let sources = clients.sources("test-kit");
     let cache = clients.cache.join("test-kit");
-    let python = cache.join("test-kit-python");
+    let python = clients.cache.join("test-kit-python");
     clients.python_environment(&python, &sources.join("requirements.txt"))?;
     let staticcheck = CondaEnvironment {
         name: "staticcheck",

@@ -1,0 +1,63 @@
+"""The JUnit extension, with Maven: in a project without Spring, and in a Spring Boot project."""
+
+import platform
+import re
+import shutil
+
+import pytest
+from project import FAKE_BINARY, SOURCES, SUITE, Project, code_blocks
+
+README = SOURCES / "java/README.md"
+PLAIN_TEST, SPRING_TEST = code_blocks(README, "java")
+OS = {"Linux": "linux", "Darwin": "osx"}[platform.system()]
+CLASSIFIER = f"{OS}-{'x86_64' if platform.machine() == 'x86_64' else 'aarch_64'}"
+DEPENDENCIES = code_blocks(README, "xml")[0].replace("linux-x86_64", CLASSIFIER)
+
+
+@pytest.fixture(scope="module")
+def project(empty_project):
+    empty_project.run(code_blocks(README, "sh")[0], PLATFORM=CLASSIFIER)
+    empty_project.environment["XDG_CACHE_HOME"] = str(empty_project.directory / "cache")
+    for name, readme_test, test_class in [("plain", PLAIN_TEST, "OrdersTest"), ("spring", SPRING_TEST, "SpringOrdersTest")]:
+        pom = (SUITE / "java" / name / "pom.xml").read_text()
+        empty_project.write(f"{name}/pom.xml", pom.replace("<!-- The README's dependencies go here. -->", DEPENDENCIES))
+        empty_project.write(f"{name}/src/test/java/orders/{test_class}.java", readme_test)
+        for source in (SUITE / "java" / name).glob("*.java"):
+            empty_project.copy(source, f"{name}/src/test/java/orders/{source.name}")
+    return empty_project
+
+
+def passed(output):
+    """Return the number of tests in a Maven run without failures."""
+    return int(re.findall(r"Tests run: (\d+), Failures: 0, Errors: 0, Skipped: 0\n", output)[-1])
+
+
+def test_readme(project):
+    assert passed(project.run("mvn --batch-mode --file plain test -Dtest=OrdersTest")) == 1
+    assert len(list(project.directory.glob("cache/ottla-junit/*/ottla"))) == 1
+
+
+def test_api(project):
+    assert passed(project.run("mvn --batch-mode --file plain test '-Dtest=ApiTest,ExtensionTest*'", **FAKE_BINARY)) == 9
+
+
+def test_a_missing_platform_jar_gives_a_hint(project):
+    output = project.run("mvn --batch-mode --file plain test -Dtest=OrdersTest -DargLine=-Dos.arch=riscv64", succeeds=False)
+    assert f"no Ottla binary for {OS}-riscv64" in output
+    assert "set OTTLA_BINARY" in output
+
+
+def test_spring_boot_with_the_readme_test(project):
+    assert passed(project.run("mvn --batch-mode --file spring test")) == 6
+
+
+def test_lint(tmp_path):
+    """Runs Checkstyle. The POMs compile all sources with -Xlint:all -Werror."""
+    project = Project(tmp_path)
+    project.copy(SUITE / "java/checkstyle/pom.xml", "pom.xml")
+    shutil.copytree(SOURCES / "java/src/main/java", project.directory / "src/main/java")
+    for source in SUITE.glob("java/*/*.java"):
+        project.copy(source, f"src/main/java/orders/{source.name}")
+    project.write("src/main/java/orders/OrdersTest.java", PLAIN_TEST)
+    project.write("src/main/java/orders/SpringOrdersTest.java", SPRING_TEST)
+    assert "You have 0 Checkstyle violations" in project.run("mvn --batch-mode --no-transfer-progress checkstyle:check")
