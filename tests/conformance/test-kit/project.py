@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import textwrap
+import time
 from pathlib import Path
 
 SUITE = Path(__file__).parent
@@ -63,5 +64,9 @@ class Project:
             check=False,
         )
         assert (result.returncode == 0) == succeeds, f"exit status {result.returncode} from:\n{script}\n{result.stdout[-12000:]}"
-        assert not list(self.temporary.glob("ottla*"))
+        # A cluster that was not stopped explicitly removes its data just after its parent exits.
+        deadline = time.monotonic() + 30
+        while remains := list(self.temporary.glob("ottla*")):
+            assert time.monotonic() < deadline, f"{remains} remain after:\n{script}"
+            time.sleep(0.05)
         return result.stdout

@@ -33,22 +33,22 @@ def passed(output):
 
 
 def test_readme(project):
-    assert passed(project.run("mvn --batch-mode --file plain test -Dtest=OrdersTest")) == 1
+    assert passed(project.run("mvn -B -ntp --file plain test -Dtest=OrdersTest")) == 1
     assert len(list(project.directory.glob("cache/ottla-junit/*/ottla"))) == 1
 
 
 def test_api(project):
-    assert passed(project.run("mvn --batch-mode --file plain test '-Dtest=ApiTest,ExtensionTest*'", **FAKE_BINARY)) == 9
+    assert passed(project.run("mvn -B -ntp --file plain test '-Dtest=ApiTest,ExtensionTest*'", **FAKE_BINARY)) == 9
 
 
 def test_a_missing_platform_jar_gives_a_hint(project):
-    output = project.run("mvn --batch-mode --file plain test -Dtest=OrdersTest -DargLine=-Dos.arch=riscv64", succeeds=False)
+    output = project.run("mvn -B -ntp --file plain test -Dtest=OrdersTest -DargLine=-Dos.arch=riscv64", succeeds=False)
     assert f"no Ottla binary for {OS}-riscv64" in output
     assert "set OTTLA_BINARY" in output
 
 
 def test_spring_boot_with_the_readme_test(project):
-    assert passed(project.run("mvn --batch-mode --file spring test")) == 6
+    assert passed(project.run("mvn -B -ntp --file spring test")) == 6
 
 
 def test_lint(tmp_path):
@@ -60,4 +60,4 @@ def test_lint(tmp_path):
         project.copy(source, f"src/main/java/orders/{source.name}")
     project.write("src/main/java/orders/OrdersTest.java", PLAIN_TEST)
     project.write("src/main/java/orders/SpringOrdersTest.java", SPRING_TEST)
-    assert "You have 0 Checkstyle violations" in project.run("mvn --batch-mode --no-transfer-progress checkstyle:check")
+    assert "You have 0 Checkstyle violations" in project.run("mvn -B -ntp checkstyle:check")

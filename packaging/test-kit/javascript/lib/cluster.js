@@ -59,7 +59,7 @@ class Cluster {
   #control;
 
   /**
-   * @param {ClusterProcess} child
+   * @param {InstanceType<typeof ClusterProcess>} child
    * @param {Record<string, string>} addresses
    * @param {number} timeoutMs
    */

@@ -19,7 +19,7 @@ class ClusterProcess {
   #timeoutMs;
   /** @type {string[]} */
   #log = [];
-  /** @type {Promise<OttlaError | undefined>} Resolves on exit, with an error unless the exit was clean. */
+  /** @type {Promise<Error | undefined>} Resolves on exit, with an error unless the exit was clean. */
   #exited;
   /** @type {Promise<void> | undefined} */
   #stopped;
@@ -67,7 +67,7 @@ class ClusterProcess {
       await Promise.allSettled([this.stop()]);
       throw this.#error(`did not start within ${this.#timeoutMs} ms`);
     }
-    if (outcome instanceof OttlaError) {
+    if (outcome instanceof Error) {
       throw outcome;
     }
     return outcome ?? "";

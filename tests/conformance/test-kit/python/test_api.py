@@ -118,6 +118,6 @@ def test_a_forked_child_does_not_keep_the_cluster_of_a_killed_parent(tmp_path):
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment) as parent:
         parent.stdout.readline()
-        assert any(tmp_path.iterdir())
+        assert any(tmp_path.glob("ottla*"))
         parent.send_signal(signal.SIGKILL)
         wait_until(lambda: not any(tmp_path.iterdir()))

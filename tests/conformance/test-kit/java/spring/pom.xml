@@ -33,6 +33,7 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <configuration>
+          <proc>none</proc>
           <compilerArgs>
             <arg>-Xlint:all</arg>
             <arg>-Werror</arg>
