@@ -165,7 +165,7 @@ impl Cluster {
         self.control.post("/clock/advance", Some(json!({ "ms": milliseconds(duration) }))).await
     }
 
-    /// Deletes all topics, groups, schemas and faults. The addresses stay the same.
+    /// Deletes all topics, groups, schemas and faults. Create new clients afterward.
     pub async fn reset(&self) -> Result<(), Error> {
         self.control.post("/reset", None).await
     }

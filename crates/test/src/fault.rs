@@ -30,7 +30,7 @@ impl Fault {
         Fault::new("error").with("error", name)
     }
 
-    /// Delays the request. The delay is rounded down to whole milliseconds.
+    /// Delays the response. The delay is rounded down to whole milliseconds.
     pub fn delay(delay: Duration) -> Fault {
         Fault::new("delay").with("ms", milliseconds(delay))
     }

@@ -119,7 +119,7 @@ func (c *Cluster) AdvanceClock(duration time.Duration) error {
 	return c.post("/clock/advance", map[string]int64{"ms": duration.Milliseconds()})
 }
 
-// Reset deletes all topics, groups, schemas and faults. The addresses stay the same.
+// Reset deletes all topics, groups, schemas and faults. Create new clients afterward.
 func (c *Cluster) Reset() error {
 	return c.post("/reset", nil)
 }

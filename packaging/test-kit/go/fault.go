@@ -12,7 +12,7 @@ type Action string
 const (
 	// ActionError responds with the fault's Error without handling the request.
 	ActionError Action = "error"
-	// ActionDelay delays the request by the fault's Delay.
+	// ActionDelay delays the response by the fault's Delay.
 	ActionDelay Action = "delay"
 	// ActionDisconnect closes the connection without handling the request.
 	ActionDisconnect Action = "disconnect"

@@ -65,7 +65,7 @@ export interface Cluster extends AsyncDisposable {
   expireGroup(group: string): Promise<void>;
   /** Advances the cluster's wall clock, and applies retention, compaction and expiration. */
   advanceClock(ms: number): Promise<void>;
-  /** Deletes all topics, groups, schemas and faults. The addresses stay the same. */
+  /** Deletes all topics, groups, schemas and faults. Create new clients afterward. */
   reset(): Promise<void>;
   /** Stops the cluster and removes its data. Rejects if the process crashed or had to be killed. */
   stop(): Promise<void>;
@@ -85,7 +85,7 @@ export type FaultOptions = FaultAction & FaultConditions;
 export type FaultAction =
   /** Responds with a Kafka error, such as `NOT_ENOUGH_REPLICAS`, without handling the request. */
   | { action: "error"; error: string }
-  /** Delays the request. */
+  /** Delays the response. */
   | { action: "delay"; ms: number }
   /** Closes the connection without handling the request. */
   | { action: "disconnect" }

@@ -59,11 +59,11 @@ func TestAPINodesLeadersGroupsClockAndReset(t *testing.T) {
 		}
 		must(t, cluster.StartNode(2))
 	}
-	wantError(t, cluster.RebalanceGroup("no such/group"), "no such/group")
-	wantError(t, cluster.ExpireGroup("no such/group"), "no such/group")
+	wantError(t, cluster.RebalanceGroup("no such/group"), "unknown group no such/group")
+	wantError(t, cluster.ExpireGroup("no such/group"), "unknown group no such/group")
 	must(t, cluster.AdvanceClock(time.Hour))
 	must(t, cluster.Reset())
-	wantError(t, cluster.MoveLeader("orders", 1, 3), "orders")
+	wantError(t, cluster.MoveLeader("orders", 1, 3), "unknown topic orders")
 }
 
 func TestAPIFaults(t *testing.T) {
@@ -80,8 +80,9 @@ func TestAPIFaults(t *testing.T) {
 	must(t, first.Remove())
 	_, err = first.Hits()
 	wantError(t, err, "404")
-	_, err = second.Hits()
-	must(t, err)
+	if hits, err := second.Hits(); err != nil || hits != 0 {
+		t.Errorf("got %d hits and error %v, want no hits", hits, err)
+	}
 	must(t, cluster.ClearFaults())
 	var rejection *ottlatest.ControlError
 	if _, err = second.Hits(); !errors.As(err, &rejection) || rejection.Status != http.StatusNotFound {

@@ -45,8 +45,8 @@ test("nodes, leaders, groups, clock and reset", async (t) => {
     assert.deepEqual((await cluster.nodes()).map((node) => node.running), [true, false, true]);
     await cluster.startNode(2);
   }
-  await assert.rejects(cluster.rebalanceGroup("no such/group"), /no such\/group/);
-  await assert.rejects(cluster.expireGroup("no such/group"), /no such\/group/);
+  await assert.rejects(cluster.rebalanceGroup("no such/group"), /unknown group no such\/group/);
+  await assert.rejects(cluster.expireGroup("no such/group"), /unknown group no such\/group/);
   await cluster.advanceClock(3_600_000);
   await cluster.reset();
   assert.ok(!(await withAdmin(cluster, (admin) => admin.listTopics())).includes("orders"));

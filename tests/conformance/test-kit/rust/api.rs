@@ -49,11 +49,11 @@ async fn nodes_leaders_groups_and_the_clock_can_be_controlled() -> Result<(), Er
     cluster.kill_node(3).await?;
     assert_eq!(running().await?, [true, true, false]);
     cluster.start_node(3).await?;
-    assert_error(cluster.rebalance_group("no such/group").await, &["no such/group"]);
-    assert_error(cluster.expire_group("no such/group").await, &["no such/group"]);
+    assert_error(cluster.rebalance_group("no such/group").await, &["unknown group no such/group"]);
+    assert_error(cluster.expire_group("no such/group").await, &["unknown group no such/group"]);
     cluster.advance_clock(Duration::from_secs(3600)).await?;
     cluster.reset().await?;
-    assert_error(cluster.move_leader("orders", 1, 3).await, &["orders"]);
+    assert_error(cluster.move_leader("orders", 1, 3).await, &["unknown topic orders"]);
     Ok(())
 }
 

@@ -115,7 +115,7 @@ class Cluster:
         """Make requests fail if they match every condition that is given.
 
         Args:
-            action: ``error`` responds with an error, ``delay`` delays the request, and ``disconnect`` closes the
+            action: ``error`` responds with an error, ``delay`` delays the response, and ``disconnect`` closes the
                 connection. ``lose-response`` handles the request, and then closes the connection instead of responding.
             api: Matches an API, such as ``Produce``.
             topic: Matches a topic.
@@ -180,7 +180,7 @@ class Cluster:
         self._control.request("POST", "/clock/advance", {"ms": duration // _MILLISECOND})
 
     def reset(self) -> None:
-        """Delete all topics, groups, schemas and faults. The addresses stay the same."""
+        """Delete all topics, groups, schemas and faults. Create new clients afterward."""
         self._control.request("POST", "/reset")
 
     def stop(self) -> None:

@@ -48,11 +48,11 @@ class ApiTest {
       cluster.killNode(3);
       assertEquals(List.of(true, true, false), running(cluster));
       cluster.startNode(3);
-      assertFails(() -> cluster.rebalanceGroup("no such/group"), "no such/group");
-      assertFails(() -> cluster.expireGroup("no such/group"), "no such/group");
+      assertFails(() -> cluster.rebalanceGroup("no such/group"), "unknown group no such/group");
+      assertFails(() -> cluster.expireGroup("no such/group"), "unknown group no such/group");
       cluster.advanceClock(Duration.ofHours(1));
       cluster.reset();
-      assertFails(() -> cluster.moveLeader("orders", 1, 3), "orders");
+      assertFails(() -> cluster.moveLeader("orders", 1, 3), "unknown topic orders");
     }
   }
 

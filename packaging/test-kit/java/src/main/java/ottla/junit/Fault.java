@@ -26,7 +26,7 @@ public final class Fault {
     return new Fault(Map.of("action", "error", "error", name));
   }
 
-  /** Delays the request. */
+  /** Delays the response. */
   public static Fault delay(Duration delay) {
     return new Fault(Map.of("action", "delay", "ms", delay.toMillis()));
   }

@@ -123,7 +123,7 @@ public final class OttlaCluster implements AutoCloseable {
     control.post("/clock/advance", Map.of("ms", duration.toMillis()));
   }
 
-  /** Deletes all topics, groups, schemas and faults. The addresses stay the same. */
+  /** Deletes all topics, groups, schemas and faults. Create new clients afterward. */
   public void reset() {
     control.post("/reset", Map.of());
   }
