@@ -69,8 +69,8 @@ test("failures", async () => {
   await assert.rejects(startCluster({ node: 3 }), /unknown option node/);
   await assert.rejects(startCluster({ settings: { "num.partitions": "many" } }), /error: .*num\.partitions/s);
   await assert.rejects(startCluster({ topics: ["wrong-output"] }), /hello.*instead of its addresses/);
-  await assert.rejects(startCluster({ topics: ["never-starts"], timeoutMs: 1000 }), /did not start.*still starting/s);
-  const cluster = await startCluster({ topics: ["never-stops"], timeoutMs: 1000 });
+  await assert.rejects(startCluster({ topics: ["never-starts"], timeoutMs: 3000 }), /did not start.*still starting/s);
+  const cluster = await startCluster({ topics: ["never-stops"], timeoutMs: 3000 });
   await assert.rejects(cluster.stop(), /did not stop/);
 });
 

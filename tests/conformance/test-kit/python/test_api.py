@@ -97,8 +97,8 @@ def test_faults_bypass_the_proxy(ottla_cluster, monkeypatch):
     ("topic", "timeout", "message"),
     [
         ("not a name", 60, "exit status .*error: .*not a name"),
-        ("never-starts", 1, "did not start within 1 s.*still starting"),
-        ("never-stops", 1, "did not stop within 1 s"),
+        ("never-starts", 3, "did not start within 3 s.*still starting"),
+        ("never-stops", 3, "did not stop within 3 s"),
         ("wrong-output", 60, "hello.*instead of its addresses"),
     ],
 )

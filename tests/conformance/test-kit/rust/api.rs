@@ -82,7 +82,7 @@ async fn a_failed_start_reports_the_cause() {
 
 #[tokio::test]
 async fn startup_and_shutdown_time_out() -> Result<(), Error> {
-    let builder = Cluster::builder().timeout(Duration::from_secs(1));
+    let builder = Cluster::builder().timeout(Duration::from_secs(3));
     let never_starts = builder.clone().topic("never-starts", 1);
     assert_error(never_starts.start().await, &["did not start", "still starting"]);
     let cluster = builder.topic("never-stops", 1).start().await?;

@@ -81,9 +81,9 @@ class ApiTest {
   @Test
   void startupAndShutdownTimeOut() {
     var neverStarts = OttlaCluster.builder().topic("never-starts", 1);
-    assertFails(neverStarts.timeout(Duration.ofSeconds(1))::start, "not start", "still starting");
+    assertFails(neverStarts.timeout(Duration.ofSeconds(3))::start, "not start", "still starting");
     var neverStops = OttlaCluster.builder().topic("never-stops", 1);
-    assertFails(neverStops.timeout(Duration.ofSeconds(1)).start()::close, "did not stop");
+    assertFails(neverStops.timeout(Duration.ofSeconds(3)).start()::close, "did not stop");
   }
 
   private static List<Boolean> running(OttlaCluster cluster) {
