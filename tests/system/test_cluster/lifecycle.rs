@@ -159,7 +159,6 @@ fn reset_empties_the_cluster_and_keeps_its_addresses() {
     assert_eq!(cluster.request("schema_registry", "POST", "/subjects/x/versions", &schema).0, 200);
     assert_eq!(statement(stream).0, 200);
     let fault = cluster.fault(json!({"action": "disconnect", "api": "Metadata", "count": -1}));
-    let producer_id = new_producer_id(&cluster);
     cluster.post("/nodes/2/kill");
 
     cluster.post("/reset");
@@ -170,9 +169,16 @@ fn reset_empties_the_cluster_and_keeps_its_addresses() {
     assert_eq!(cluster.request("schema_registry", "GET", "/subjects", ""), (200, json!([])));
     assert_eq!(statement("SHOW QUERIES;").1[0]["queries"], json!([]));
     assert_eq!(statement(stream).0, 200);
-    assert!(new_producer_id(&cluster) > producer_id);
     let console = request(cluster.http_address("console"), "GET", "/topics", "");
     assert_eq!(console.map(|(status, _)| status), Some(200));
+}
+
+#[test]
+fn producer_ids_are_not_reused_after_a_reset() {
+    let cluster = TestCluster::start("");
+    let before = new_producer_id(&cluster);
+    cluster.post("/reset");
+    assert!(new_producer_id(&cluster) > before);
 }
 
 #[test]
