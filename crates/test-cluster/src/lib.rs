@@ -7,7 +7,7 @@
 //! and the services. Faults apply only to the first.
 //!
 //! # Layout
-//! - `options`, `settings`: what the user asks for, and the resulting node configurations
+//! - `options`, `settings`: the options of the command, and the resulting node configurations
 //! - `cluster`: the operations of the control interface, each of which waits for its effect
 //! - `control`, `millis`: the HTTP routes and their durations
 //! - `faults`: fault definitions, and their application to requests

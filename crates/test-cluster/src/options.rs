@@ -9,7 +9,7 @@ use crate::error::Error;
 /// The maximum number of nodes.
 pub const NODES_MAX: u16 = 15;
 
-/// What to start.
+/// The nodes, topics and settings of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The number of brokers. Their IDs start at 1.

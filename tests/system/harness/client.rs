@@ -60,14 +60,9 @@ impl Client {
     /// # Errors
     /// Fails if the connection is closed.
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> io::Result<()> {
-        let bytes = self.frame(request, version);
-        self.stream.write_all(&bytes)
-    }
-
-    /// Encodes the connection's next request.
-    pub fn frame<R: Request>(&mut self, request: &R, version: i16) -> Bytes {
         self.next_correlation_id += 1;
-        framed(request, version, self.next_correlation_id)
+        let bytes = framed(request, version, self.next_correlation_id);
+        self.stream.write_all(&bytes)
     }
 
     /// Receives the response to the last request.

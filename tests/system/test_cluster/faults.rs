@@ -165,19 +165,23 @@ fn fetch_error_reaches_a_partition_that_only_the_session_lists() {
     assert_eq!(fetched(&response), [("a", 0, true), ("b", 0, true)]);
 }
 
-/// Sends a request, and returns once the broker has started to wait for its response.
-fn start_waiting<R: Request>(client: &mut Client, request: &R, version: i16) {
-    // The response to the first request is written when the second starts to wait.
-    let frames = [client.frame(&ApiVersionsRequest::default(), 0), client.frame(request, version)];
-    client.stream.write_all(&frames.concat()).expect("sent");
-    client.receive_frame().expect("a response");
+/// Sends a request, and returns once the broker is handling it.
+fn start_waiting<R: Request>(
+    cluster: &TestCluster,
+    client: &mut Client,
+    request: &R,
+    version: i16,
+) {
+    let marker = cluster.fault(json!({"api": R::API_KEY.name(), "action": "delay", "ms": 0}));
+    client.send(request, version).expect("sent");
+    until_true("the request arrives", || cluster.hits(&marker) == 1);
 }
 
 #[test]
 fn waiting_fetch_neither_escapes_nor_uses_up_a_new_fault() {
     let cluster = TestCluster::start("--topic a");
     let mut consumer = cluster.client(1);
-    start_waiting(&mut consumer, &fetch_request("a", 0, 60_000), 12);
+    start_waiting(&cluster, &mut consumer, &fetch_request("a", 0, 60_000), 12);
 
     let fault =
         cluster.fault(json!({"api": "Fetch", "action": "error", "error": "KAFKA_STORAGE_ERROR"}));
@@ -232,7 +236,7 @@ fn waiting_share_fetch_does_not_escape_a_new_fault() {
         has_delivered
     });
     request.max_wait_ms = 1_000;
-    start_waiting(&mut consumer, &request, 1);
+    start_waiting(&cluster, &mut consumer, &request, 1);
 
     cluster.fault(json!({"api": "ShareFetch", "action": "disconnect", "count": -1}));
     producer.produce("a", &[b"after"]).expect("a response").expect("appended");
@@ -245,7 +249,8 @@ fn removing_a_delay_releases_its_responses() {
     let cluster = TestCluster::start("--topic a");
     let fault = cluster.fault(json!({"api": "Produce", "action": "delay", "ms": 3.6e6}));
     let mut client = cluster.client(1);
-    start_waiting(&mut client, &produce_request("a", batch(&[b"value"])), 9);
+    client.send(&produce_request("a", batch(&[b"value"])), 9).expect("sent");
+    until_true("the response is held", || cluster.hits(&fault) == 1);
 
     cluster.control("DELETE", &fault, json!({}));
 

@@ -17,7 +17,7 @@ const INTERVAL_MAX: Duration = Duration::from_millis(10);
 
 /// Paces the checks of a condition.
 pub(super) struct Poller<'a> {
-    /// What the caller waits for, such as "node 1 to be fenced".
+    /// The awaited event, such as "node 1 to be fenced".
     subject: &'a str,
     started_at: Instant,
     timeout: Duration,

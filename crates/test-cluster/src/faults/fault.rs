@@ -40,7 +40,7 @@ enum ActionName {
     LoseResponse,
 }
 
-/// What happens to a matching request.
+/// The effect on a matching request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     /// Rejects the matching items without handling them.

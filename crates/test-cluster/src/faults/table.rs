@@ -60,7 +60,7 @@ pub(super) struct Arrival<'a> {
     pub image: &'a MetadataImage,
 }
 
-/// What to do with a request.
+/// The treatment of one request.
 #[derive(Debug, PartialEq)]
 pub(super) struct Plan {
     /// The part of the request that the broker handles, if any.
