@@ -93,6 +93,21 @@ fn a_directory_of_another_cluster_or_node() {
 }
 
 #[test]
+fn logs_of_a_zookeeper_broker_are_rejected_and_left_unchanged() {
+    const PROPERTIES: &str = "version=0\nbroker.id=1\ncluster.id=AAAAAAAAQACAAAAAAAAAAA\n";
+    let setup = Setup::new();
+    let log = setup.data.join("orders-0");
+    let properties = setup.data.join("meta.properties");
+    fs::create_dir_all(&log).expect("the directory is writable");
+    fs::write(&properties, PROPERTIES).expect("the directory is writable");
+
+    assert_startup_error(&setup.fail(), &["cannot open log directory", "ZooKeeper"]);
+
+    assert!(log.is_dir());
+    assert_eq!(fs::read_to_string(properties).expect("the file exists"), PROPERTIES);
+}
+
+#[test]
 fn a_second_process_is_kept_out_and_harms_nothing() {
     let setup = Setup::new();
     let node = setup.start();

@@ -39,6 +39,13 @@ impl MetaProperties {
         MetaProperties::parse(&text).map(Some).map_err(|detail| Error::Corrupt { path, detail })
     }
 
+    /// Returns true if the directory's `meta.properties` has version 0, which only a broker with
+    /// ZooKeeper writes.
+    pub(crate) fn is_from_zookeeper(disk: &dyn Disk, path: &Path) -> bool {
+        let bytes = read_file(disk, &path.join(FILE_NAME), FILE_BYTES_MAX).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).lines().any(|line| line.trim() == "version=0")
+    }
+
     fn parse(text: &str) -> Result<MetaProperties, String> {
         let mut properties = MetaProperties::default();
         for line in text.lines().map(str::trim) {

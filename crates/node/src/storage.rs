@@ -99,6 +99,7 @@ impl Storage {
         let separate = metadata.iter().map(|properties| (&*metadata_directory, properties));
         let agreed = common_cluster_id(properties.chain(separate), node_id)?;
         require_properties(disk.as_ref(), &found, agreed.as_deref())?;
+        reject_zookeeper_logs(disk.as_ref(), &found, &metadata_directory)?;
         if agreed.is_some() {
             require_metadata(disk.as_ref(), &found, &metadata_directory)?;
         }
@@ -261,6 +262,31 @@ fn require_properties(
         }
     }
     Ok(())
+}
+
+/// Rejects the logs of a broker that used ZooKeeper. Their topics are not in any metadata log, so
+/// the node would set them aside as stray logs.
+fn reject_zookeeper_logs(
+    disk: &dyn Disk,
+    found: &[FoundDirectory],
+    metadata_directory: &Path,
+) -> Result<(), StartError> {
+    // I/O errors are reported later, when the logs are opened.
+    if !matches!(disk.exists(&metadata_directory.join(METADATA_LOG)), Ok(false)) {
+        return Ok(());
+    }
+    let has_old_logs = |path: &&Path| {
+        MetaProperties::is_from_zookeeper(disk, path)
+            && count_logs(disk, path).is_ok_and(|count| count > 0)
+    };
+    let Some(path) = found.iter().map(FoundDirectory::path).find(has_old_logs) else {
+        return Ok(());
+    };
+    let detail = "it holds the logs of a broker that kept its metadata in ZooKeeper";
+    Err(StartError::directory(path, detail).hint(
+        "use an empty directory, or first migrate that cluster to KRaft with Apache Kafka; see \
+         docs/replace-kafka.md",
+    ))
 }
 
 fn count_logs(disk: &dyn Disk, path: &Path) -> std::io::Result<usize> {
