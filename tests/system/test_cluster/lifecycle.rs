@@ -2,12 +2,13 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{FindCoordinatorRequest, InitProducerIdRequest};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use serde_json::json;
 
 use super::{TestCluster, command, read_line};
@@ -93,7 +94,7 @@ fn twenty_clusters_leave_nothing_behind_when_their_parents_are_killed() {
         let mut parent = Command::new("bash");
         parent.args(["-c", PARENT]).arg(program()).arg((1 + number % 3).to_string());
         parent.env("TMPDIR", directory.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
-        parent.spawn().expect("bash starts")
+        parent.process_group(0).spawn().expect("bash starts")
     };
     let mut parents: Vec<_> = (0..20).map(start).collect();
     let clusters: Vec<_> = parents.iter_mut().map(read_line).collect();
@@ -104,8 +105,10 @@ fn twenty_clusters_leave_nothing_behind_when_their_parents_are_killed() {
         assert!(Client::connect(address).is_responsive());
     }
 
-    for parent in &mut parents {
-        parent.kill().expect("the parent is running");
+    for (number, parent) in parents.iter_mut().enumerate() {
+        // Tools such as `timeout` kill the whole group.
+        let kill = if number % 2 == 0 { kill_process } else { kill_process_group };
+        kill(Pid::from_child(parent), Signal::KILL).expect("the parent is running");
         parent.wait().expect("a status");
     }
 

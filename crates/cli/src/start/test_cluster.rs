@@ -5,7 +5,7 @@
 
 mod services;
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
@@ -96,6 +96,7 @@ fn serve(arguments: &Arguments, output: &Output) -> Result<()> {
     let options = options(arguments)?;
     let names = arguments.values("with").iter().flat_map(|list| list.split(','));
     let names: Vec<ServiceName> = names.map(str::parse).collect::<Result<_>>()?;
+    leave_process_group();
     let log_levels = Arc::new(log_levels::init_with_default(output, LevelFilter::WARN));
     let directory = Arc::new(OnceLock::new());
     let to_remove = Arc::clone(&directory);
@@ -132,6 +133,16 @@ fn serve(arguments: &Arguments, output: &Output) -> Result<()> {
         }
         Ok(cluster.shut_down().await?)
     })
+}
+
+/// Keeps signals for the parent's process group from reaching the cluster. SIGKILL would leave the
+/// data behind, and a debugger may handle Ctrl-C and continue. If such a signal ends the parent,
+/// standard input closes. A process that reads from a terminal must stay in its group.
+fn leave_process_group() {
+    if !io::stdin().is_terminal() {
+        // This fails only for a session leader, which already has its own group.
+        let _ = rustix::process::setpgid(None, None);
+    }
 }
 
 /// Returns a future that resolves when standard input is closed or unreadable.
