@@ -40,8 +40,8 @@ const USAGE: &str = "Runs a node in the container image, as described in docs/co
 Usage: ottla container entrypoint [COMMAND]...  Runs a subcommand or a program. Without one, runs
                                                 the three steps below.
        ottla container configure FILE           Writes the settings from the environment to FILE.
-       ottla container ensure FILE              Formats the storage, or verifies its cluster ID.
-       ottla container launch FILE              Starts the node.";
+       ottla container ensure FILE              Verifies the cluster ID of existing storage.
+       ottla container launch FILE              Formats new storage, and starts the node.";
 
 /// The environment variable that marks a node that was started by `launch`.
 const LAUNCHED: &str = "OTTLA_CONTAINER_LAUNCHED";
@@ -150,7 +150,7 @@ fn ensure(file: &Path) -> Result<()> {
              ID; to create a new cluster, use an empty volume"
         );
     }
-    storage.format_if_new(&variables)
+    Ok(())
 }
 
 fn launch(file: &Path) -> Result<()> {

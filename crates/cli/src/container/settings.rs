@@ -71,7 +71,9 @@ impl Settings {
         // A file in an unreadable directory is selected, so that the error is reported.
         let mut paths = MOUNTED_FILES.into_iter().map(Path::new);
         let file = paths.find(|path| path.try_exists().unwrap_or(true));
-        for path in volumes.mount_points() {
+        for mount_point in volumes.mount_points() {
+            let inside = mount_point.join("server.properties");
+            let path = if inside.is_file() { &inside } else { mount_point };
             if path.ends_with("server.properties") && Some(path) != file {
                 self.warnings.push(format!(
                     "the mounted file {} is not read; hint: mount it at {}",

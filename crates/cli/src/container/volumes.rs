@@ -12,6 +12,12 @@ use anyhow::{Context as _, Result, bail};
 
 const MOUNT_TABLE: &str = "/proc/self/mountinfo";
 
+/// The image's working directory, unless the user sets another one.
+const HOME: &str = "/var/lib/ottla";
+
+/// The log directory in `docker-compose.yml`.
+const COMPOSE_DIRECTORY: &str = "/var/lib/ottla/data";
+
 /// The log directory of `ottla start` without a file, relative to the working directory.
 const OWN_DIRECTORY: &str = "ottla-data";
 
@@ -35,10 +41,18 @@ impl Volumes {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             Err(error) => bail!("cannot read {MOUNT_TABLE}: {error}"),
         };
-        let own =
+        let relative =
             std::path::absolute(OWN_DIRECTORY).context("cannot find the working directory")?;
+        let home = Path::new(HOME);
+        let own = if home.is_dir() { home.join(OWN_DIRECTORY) } else { relative.clone() };
         let mut candidates = vec![own];
         candidates.extend(OTHER_DIRECTORIES.map(PathBuf::from));
+        // A new node never chooses these directories, but earlier ones may have used them.
+        for path in [relative, COMPOSE_DIRECTORY.into()] {
+            if path.join("meta.properties").exists() && !candidates.contains(&path) {
+                candidates.push(path);
+            }
+        }
         Ok(Self { mount_points: parse_mount_points(&String::from_utf8_lossy(&table)), candidates })
     }
 

@@ -11,6 +11,9 @@ pub const ALL: &[Scenario] = &[
     ("no arguments", starts_without_arguments),
     ("volume of an earlier release", opens_volume_of_an_earlier_release),
     ("other user and cluster ID", keeps_data_in_the_volume_of_another_user),
+    ("new volume on each log directory", uses_a_new_volume_on_each_log_directory),
+    ("volume of the Compose file", finds_the_data_of_the_compose_file),
+    ("format command appended to a script", runs_an_appended_format_command),
     ("subcommands and programs", runs_subcommands_and_programs),
 ];
 
@@ -29,7 +32,9 @@ fn starts_without_arguments(image: &Image) -> Result<()> {
         /opt/bitnami/kafka/bin/kafka-topics.sh {LOCAL} --list
         /usr/bin/kafka-broker-api-versions {LOCAL}
         nc -zv -w 5 localhost 9092
-        if nc -z localhost 9093; then exit 1; fi"
+        nc -4 localhost 9092 -z
+        if nc -z localhost 9093; then exit 1; fi
+        grep -q CERTIFICATE /etc/ssl/certs/ca-certificates.crt"
     ))?;
     let page = Container::start_client(&network)?.exec(
         r"exec 3<>/dev/tcp/ottla/9021
@@ -56,7 +61,7 @@ fn opens_volume_of_an_earlier_release(image: &Image) -> Result<()> {
     node.produce_and_consume(LOCAL)?;
     node.stop()?;
 
-    let node = Container::start_node(&network, options.clone())?;
+    let node = Container::start_node(&network, options.clone().working_directory("/tmp"))?;
     node.consume(LOCAL)?;
     node.stop()?;
 
@@ -87,6 +92,46 @@ fn keeps_data_in_the_volume_of_another_user(image: &Image) -> Result<()> {
     )?;
     Container::start(&network, default_user)?
         .wait_for_error("user 10001 cannot write to /var/lib/kafka/data")
+}
+
+fn uses_a_new_volume_on_each_log_directory(image: &Image) -> Result<()> {
+    let network = Network::new(image, &["kafka"])?;
+    for path in ["/bitnami/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"] {
+        let volume = image.new_volume(path)?;
+        Container::start_node(&network, Options::new("kafka").volume(&volume, path))?.stop()?;
+        ensure!(volume.join("meta.properties").is_file(), "the data is not in {path}");
+    }
+    Ok(())
+}
+
+fn finds_the_data_of_the_compose_file(image: &Image) -> Result<()> {
+    let network = Network::new(image, &["ottla"])?;
+    let volume = image.new_volume("/var/lib/ottla")?;
+    let options = Options::new("ottla").volume(&volume, "/var/lib/ottla");
+    let node = Container::start_node(&network, options.clone().variable("KAFKA_LOG_DIRS", "data"))?;
+    node.produce_and_consume(LOCAL)?;
+    node.stop()?;
+
+    Container::start_node(&network, options)?.consume(LOCAL)
+}
+
+/// Compose files for Confluent's image use this trick to create users.
+fn runs_an_appended_format_command(image: &Image) -> Result<()> {
+    let network = Network::new(image, &["kafka"])?;
+    let script = "echo kafka-storage format --ignore-formatted -t MkU3OEVBNTcwNTJENDM2Qk \
+        -c /etc/kafka/kafka.properties --add-scram 'SCRAM-SHA-256=[name=admin,password=secret]' \
+        >> /etc/confluent/docker/ensure && exec /etc/confluent/docker/run";
+    let options = Options::new("kafka").variables(
+        "KAFKA_NODE_ID=1
+        KAFKA_PROCESS_ROLES=broker,controller
+        KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093
+        KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+        KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093",
+    );
+    let node = Container::start_node(&network, options.shell_command(script))?;
+    let users = node.exec(&format!("kafka-configs {LOCAL} --describe --entity-type users"))?;
+    ensure!(users.contains("admin"), "the user was not created: {users}");
+    Ok(())
 }
 
 fn runs_subcommands_and_programs(image: &Image) -> Result<()> {

@@ -23,6 +23,7 @@ pub struct Options {
     /// One line of `MOUNT_POINT:DIRECTORY` per volume.
     volumes: String,
     user: Option<String>,
+    working_directory: Option<String>,
     entry_point: Option<String>,
     command: Vec<String>,
     is_read_only: bool,
@@ -51,6 +52,11 @@ impl Options {
 
     pub fn user(mut self, user: &str) -> Self {
         self.user = Some(user.to_owned());
+        self
+    }
+
+    pub fn working_directory(mut self, path: &str) -> Self {
+        self.working_directory = Some(path.to_owned());
         self
     }
 
@@ -111,6 +117,8 @@ impl Container {
     pub fn start_in(network: &Network<'_>, root: PathBuf, options: Options) -> Result<Self> {
         let image = network.image;
         fs::write(root.join("etc/hosts"), network.hosts_file())?;
+        let working_directory =
+            options.working_directory.as_ref().unwrap_or(&image.working_directory);
         let mut enter = vec![
             "chroot".to_owned(),
             format!("--userspec={}", options.user.as_ref().unwrap_or(&image.user)),
@@ -118,7 +126,7 @@ impl Container {
             root.display().to_string(),
             "/usr/bin/env".to_owned(),
             "--ignore-environment".to_owned(),
-            format!("--chdir={}", image.working_directory),
+            format!("--chdir={working_directory}"),
             format!("PATH={}", image.path),
         ];
         enter.extend(options.variables);
