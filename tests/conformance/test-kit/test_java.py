@@ -1,4 +1,4 @@
-"""The JUnit extension, with Maven: in a project without Spring, and in a Spring Boot project."""
+"""The JUnit extension, with Maven: in a project without Spring, and in Spring Boot projects."""
 
 import platform
 import re
@@ -18,11 +18,12 @@ DEPENDENCIES = code_blocks(README, "xml")[0].replace("linux-x86_64", CLASSIFIER)
 def project(empty_project):
     empty_project.run(code_blocks(README, "sh")[0], PLATFORM=CLASSIFIER)
     empty_project.environment["XDG_CACHE_HOME"] = str(empty_project.directory / "cache")
-    for name, readme_test, test_class in [("plain", PLAIN_TEST, "OrdersTest"), ("spring", SPRING_TEST, "SpringOrdersTest")]:
+    empty_project.write("plain/src/test/java/orders/OrdersTest.java", PLAIN_TEST)
+    empty_project.write("spring/src/test/java/orders/SpringOrdersTest.java", SPRING_TEST)
+    for name in ["plain", "spring", "spring-3.1"]:
         pom = (SUITE / "java" / name / "pom.xml").read_text()
         empty_project.write(f"{name}/pom.xml", pom.replace("<!-- The README's dependencies go here. -->", DEPENDENCIES))
-        empty_project.write(f"{name}/src/test/java/orders/{test_class}.java", readme_test)
-        for source in (SUITE / "java" / name).glob("*.java"):
+        for source in [*SUITE.glob(f"java/{name}/*.java"), *SUITE.glob("java/common/*.java")]:
             empty_project.copy(source, f"{name}/src/test/java/orders/{source.name}")
     return empty_project
 
@@ -38,7 +39,7 @@ def test_readme(project):
 
 
 def test_api(project):
-    assert passed(project.run("mvn -B -ntp --file plain test '-Dtest=ApiTest,ExtensionTest*'", **FAKE_BINARY)) == 9
+    assert passed(project.run("mvn -B -ntp --file plain test '-Dtest=ApiTest,ExtensionTest*,LifecycleTest'", **FAKE_BINARY)) == 10
 
 
 def test_a_missing_platform_jar_gives_a_hint(project):
@@ -48,7 +49,11 @@ def test_a_missing_platform_jar_gives_a_hint(project):
 
 
 def test_spring_boot_with_the_readme_test(project):
-    assert passed(project.run("mvn -B -ntp --file spring test")) == 6
+    assert passed(project.run("mvn -B -ntp --file spring test")) == 14
+
+
+def test_spring_boot_3_1(project):
+    assert passed(project.run("mvn -B -ntp --file spring-3.1 test")) == 2
 
 
 def test_lint(tmp_path):

@@ -10,14 +10,15 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
  * Runs a cluster for a test class. Constructors and methods can take an {@link OttlaCluster}
- * parameter. The attributes follow Spring's {@code @EmbeddedKafka}.
+ * parameter or, with spring-kafka-test 3.1 or later, an {@code EmbeddedKafkaBroker} parameter. The
+ * attributes follow Spring's {@code @EmbeddedKafka}.
  *
  * <p>Without Spring, the cluster starts before the class's first test and stops after its last.
  *
  * <p>In a Spring test, the cluster belongs to the application context, so classes that share a
  * cached context also share the cluster. The properties {@code spring.kafka.bootstrap-servers} and
  * {@code spring.embedded.kafka.brokers} hold the cluster's addresses. The context has the bean
- * {@code ottlaCluster} and, if spring-kafka-test is on the class path, the {@code
+ * {@code ottlaCluster} and, with spring-kafka-test 3.1 or later, the {@code
  * EmbeddedKafkaBroker} bean {@code embeddedKafka}. Property placeholders are resolved in {@link
  * #topics()} and {@link #brokerProperties()}.
  */
@@ -39,14 +40,17 @@ public @interface EmbeddedOttla {
   /** The ports of the first nodes. The other nodes, and nodes with port 0, use free ports. */
   int[] ports() default {};
 
-  /** Broker settings for every node, each in the form {@code name=value}. */
+  /**
+   * Broker settings for every node, each in the form {@code name=value}. A {@code port}, or one
+   * plaintext listener on localhost, sets the port of node 1. Log directories are ignored.
+   */
   String[] brokerProperties() default {};
 
   /**
-   * The name of an additional property that receives the cluster's addresses. It is a property of
-   * the environment in a Spring test, and otherwise a system property.
+   * The system property that holds the cluster's addresses while it runs, in addition to {@code
+   * spring.embedded.kafka.brokers}. A Spring test also has this property in its environment.
    */
-  String bootstrapServersProperty() default "";
+  String bootstrapServersProperty() default "spring.kafka.bootstrap-servers";
 
   /** The services to start next to the brokers. */
   Service[] services() default {};

@@ -9,7 +9,6 @@ import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.test.context.ContextCustomizer;
 import org.springframework.test.context.MergedContextConfiguration;
-import org.springframework.util.ClassUtils;
 
 /**
  * Starts a cluster for an application context, and stops it when the context closes.
@@ -21,8 +20,6 @@ import org.springframework.util.ClassUtils;
  */
 record OttlaContextCustomizer(EmbeddedOttla annotation) implements ContextCustomizer {
   private static final String BEAN_NAME = "ottlaCluster";
-  private static final String BROKER_INTERFACE =
-      "org.springframework.kafka.test.EmbeddedKafkaBroker";
 
   @Override
   public void customizeContext(
@@ -35,14 +32,14 @@ record OttlaContextCustomizer(EmbeddedOttla annotation) implements ContextCustom
     ConfigurableListableBeanFactory beans = context.getBeanFactory();
     beans.registerSingleton(BEAN_NAME, cluster);
     // Spring destroys beans in reverse order of registration, so the cluster outlives its clients.
-    ((DefaultSingletonBeanRegistry) beans).registerDisposableBean(BEAN_NAME, cluster::close);
-    if (ClassUtils.isPresent(BROKER_INTERFACE, getClass().getClassLoader())) {
+    ((DefaultSingletonBeanRegistry) beans).registerDisposableBean(BEAN_NAME, started::stop);
+    if (BrokerInterface.isPresent()) {
       beans.registerSingleton("embeddedKafka", new OttlaKafkaBroker(started, annotation));
     }
 
     Map<String, Object> properties = new HashMap<>();
-    properties.put("spring.kafka.bootstrap-servers", cluster.bootstrapServers());
-    properties.put("spring.embedded.kafka.brokers", cluster.bootstrapServers());
+    properties.put(AnnotatedCluster.BOOTSTRAP_SERVERS_PROPERTY, cluster.bootstrapServers());
+    properties.put(AnnotatedCluster.BROKERS_PROPERTY, cluster.bootstrapServers());
     if (!annotation.bootstrapServersProperty().isEmpty()) {
       properties.put(annotation.bootstrapServersProperty(), cluster.bootstrapServers());
     }

@@ -26,20 +26,20 @@ import org.springframework.kafka.test.EmbeddedKafkaBroker;
 final class OttlaKafkaBroker implements EmbeddedKafkaBroker {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
-  private final OttlaCluster cluster;
+  private final AnnotatedCluster started;
   private final EmbeddedOttla annotation;
   private final Set<String> topics = ConcurrentHashMap.newKeySet();
   private volatile int adminTimeoutSeconds = DEFAULT_ADMIN_TIMEOUT;
 
   OttlaKafkaBroker(AnnotatedCluster started, EmbeddedOttla annotation) {
-    this.cluster = started.cluster();
+    this.started = started;
     this.annotation = annotation;
     topics.addAll(started.topics());
   }
 
   @Override
   public String getBrokersAsString() {
-    return cluster.bootstrapServers();
+    return started.cluster().bootstrapServers();
   }
 
   @Override
@@ -75,7 +75,7 @@ final class OttlaKafkaBroker implements EmbeddedKafkaBroker {
 
   @Override
   public void destroy() {
-    cluster.close();
+    started.stop();
   }
 
   @Override
@@ -103,7 +103,7 @@ final class OttlaKafkaBroker implements EmbeddedKafkaBroker {
   public Map<String, Exception> addTopicsWithResults(NewTopic... newTopics) {
     Map<String, Exception> failures = new HashMap<>();
     Map<String, Object> config =
-        Map.of(AdminClientConfig.BOOTSTRAP_SERVERS_CONFIG, cluster.bootstrapServers());
+        Map.of(AdminClientConfig.BOOTSTRAP_SERVERS_CONFIG, getBrokersAsString());
     Admin admin = Admin.create(config);
     try {
       admin

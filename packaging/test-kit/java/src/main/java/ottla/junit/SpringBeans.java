@@ -8,8 +8,8 @@ import org.springframework.test.context.junit.jupiter.SpringExtension;
 final class SpringBeans {
   private SpringBeans() {}
 
-  static OttlaCluster cluster(ExtensionContext context) {
-    return SpringExtension.getApplicationContext(context).getBean(OttlaCluster.class);
+  static Object bean(ExtensionContext context, Class<?> type) {
+    return SpringExtension.getApplicationContext(context).getBean(type);
   }
 
   /** Returns whether Spring resolves this parameter itself. */
