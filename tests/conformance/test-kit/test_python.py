@@ -28,6 +28,11 @@ def test_api(project):
     project.run("pytest -W error test_api.py", **FAKE_BINARY)
 
 
+def test_faults_of_the_shared_cluster_end_with_each_test(project):
+    project.copy(SUITE / "python/test_shared.py", "test_shared.py")
+    assert "5 passed" in project.run("pytest -W error test_shared.py")
+
+
 def test_each_xdist_worker_has_a_cluster(project):
     project.write("test_workers.py", "def test_address(ottla_cluster):\n    open(ottla_cluster.cluster_id + '.id', 'x').close()\n")
     project.run("pytest --numprocesses 2 --dist each test_workers.py")

@@ -1,6 +1,7 @@
 """Tests the installed wheel. OTTLA_BINARY is `fake-ottla`."""
 
 import os
+import pickle
 import signal
 import socket
 import subprocess
@@ -105,6 +106,23 @@ def test_faults_bypass_the_proxy(ottla_cluster, monkeypatch):
 def test_failures(topic, timeout, message):
     with pytest.raises(ottla.OttlaError, match=f"(?s){message}"):
         ottla.Cluster(topics=[topic], timeout=timeout).stop()
+
+
+@pytest.mark.ottla(3, topics=["outer"])
+class TestMarkers:
+    @pytest.mark.ottla(topics=["inner"])
+    def test_outer_options_apply(self, ottla_fresh_cluster):
+        assert len(ottla_fresh_cluster.nodes()) == 3
+        assert {"inner", "outer"} & set(topics(ottla_fresh_cluster)) == {"inner"}
+
+    @pytest.mark.ottla(nodes=2)
+    def test_a_keyword_overrides_a_positional_option(self, ottla_fresh_cluster):
+        assert len(ottla_fresh_cluster.nodes()) == 2
+
+
+def test_a_control_error_can_be_pickled():
+    error = pickle.loads(pickle.dumps(ottla.ControlError("unknown topic", 404)))
+    assert (str(error), error.status) == ("unknown topic", 404)
 
 
 def test_a_missing_binary_gives_a_hint(monkeypatch, tmp_path):

@@ -11,3 +11,7 @@ class ControlError(OttlaError):
     def __init__(self, message: str, status: int) -> None:
         super().__init__(message)
         self.status = status
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Support pickling, which by default passes only the message to the constructor."""
+        return type(self), (str(self), self.status), self.__dict__

@@ -1,10 +1,15 @@
 """The pytest fixtures. pytest loads this module through the ``pytest11`` entry point."""
 
+import contextlib
+import inspect
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
-from ottla import Cluster
+from ottla import Cluster, OttlaError
+
+_SHARED_CLUSTER = pytest.StashKey[Cluster]()
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -13,17 +18,37 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture(scope="session")
-def ottla_cluster() -> Iterator[Cluster]:
-    """A one-node cluster that all tests share. Each pytest-xdist worker has a separate cluster."""
+def ottla_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
+    """A one-node cluster that all tests share. Its faults are removed after each test that uses it.
+
+    Each pytest-xdist worker has a separate cluster.
+    """
     with Cluster() as cluster:
+        pytestconfig.stash[_SHARED_CLUSTER] = cluster
         yield cluster
+
+
+@pytest.fixture(autouse=True)
+def _ottla_clear_faults(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Remove the shared cluster's faults after a test that used it, directly or through another fixture."""
+    yield
+    cluster = request.config.stash.get(_SHARED_CLUSTER, None)
+    if cluster is not None and "ottla_cluster" in request.fixturenames:
+        # The test may have stopped the cluster. A crash is reported when the session ends.
+        with contextlib.suppress(OttlaError):
+            cluster.clear_faults()
 
 
 @pytest.fixture
 def ottla_fresh_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """A new cluster for one test, with the options from ``@pytest.mark.ottla(...)``."""
-    marker = request.node.get_closest_marker("ottla")
-    with Cluster(*marker.args, **marker.kwargs) if marker else Cluster() as cluster:
+    """A new cluster for one test, with the options from ``@pytest.mark.ottla(...)``.
+
+    The markers of the test, its class and its module are merged. For each option, the closest marker wins.
+    """
+    options: dict[str, Any] = {}
+    for marker in request.node.iter_markers("ottla"):
+        options = inspect.signature(Cluster).bind(*marker.args, **marker.kwargs).arguments | options
+    with Cluster(**options) as cluster:
         yield cluster
 
 
