@@ -1,11 +1,15 @@
 // A running cluster: its options, addresses and control operations. index.d.ts documents the API.
 "use strict";
 
+const { isMap, isSet } = require("node:util/types");
 const { Control } = require("./control.js");
 const { OttlaError } = require("./errors.js");
 const { ClusterProcess } = require("./process.js");
 
 /** @import * as api from "./index.js" */
+
+// Node.js replaces a longer delay with 1 ms. This limit is almost 25 days.
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** @type {typeof api.startCluster} */
 async function startCluster(options = {}) {
@@ -17,17 +21,22 @@ async function startCluster(options = {}) {
     );
   }
   if (typeof topics === "string") {
-    throw new TypeError("topics takes an array or an object, not a single string");
+    throw new TypeError("topics takes a collection of names, not a single string");
   }
-  const topicArguments = Array.isArray(topics) ? topics : Object.entries(topics).map((topic) => topic.join(":"));
+  if (typeof timeoutMs !== "number" || !(timeoutMs > 0)) {
+    throw new TypeError("timeoutMs must be a positive number");
+  }
+  const timerMs = Math.min(Math.ceil(timeoutMs), TIMER_MS_MAX);
+  const topicArguments =
+    Array.isArray(topics) || isSet(topics) ? [...topics] : entries("topics", topics).map((topic) => topic.join(":"));
   const args = [
     `--nodes=${nodes}`,
     ...ports.map((port) => `--port=${port}`),
     ...services.map((service) => `--with=${service}`),
     ...topicArguments.map((topic) => `--topic=${topic}`),
-    ...Object.entries(settings).map(([name, value]) => `--override=${name}=${value}`),
+    ...entries("settings", settings).map(([name, value]) => `--override=${name}=${value}`),
   ];
-  const child = new ClusterProcess(args, timeoutMs);
+  const child = new ClusterProcess(args, timerMs);
   const line = await child.waitUntilReady();
   const addresses = parseAddresses(line);
   if (!addresses) {
@@ -37,7 +46,24 @@ async function startCluster(options = {}) {
         "hint: check that the binary is Ottla",
     );
   }
-  return new Cluster(child, addresses, timeoutMs);
+  return new Cluster(child, addresses, timerMs);
+}
+
+/**
+ * Returns the entries of an option that is a Map or a plain object.
+ *
+ * @param {string} option
+ * @param {object} value
+ * @returns {[unknown, unknown][]}
+ */
+function entries(option, value) {
+  if (isMap(value)) {
+    return [...value];
+  }
+  if (typeof value !== "object" || Symbol.iterator in value) {
+    throw new TypeError(`${option} has an unsupported type\nhint: use an object or a Map`);
+  }
+  return Object.entries(value);
 }
 
 /**

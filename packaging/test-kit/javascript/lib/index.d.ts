@@ -18,10 +18,10 @@ export interface ClusterOptions {
   /** The services to start next to the brokers. */
   services?: readonly Service[];
   /** The topics to create: names, which get one partition each, or partition counts by name. */
-  topics?: readonly string[] | Readonly<Record<string, number>>;
+  topics?: readonly string[] | ReadonlySet<string> | Readonly<Record<string, number>> | ReadonlyMap<string, number>;
   /** Broker settings for every node, such as `{ "auto.create.topics.enable": false }`. */
-  settings?: Readonly<Record<string, string | number | boolean>>;
-  /** The limit for startup, for shutdown and for each control request. The default is 60,000. */
+  settings?: Readonly<Record<string, string | number | boolean>> | ReadonlyMap<string, string | number | boolean>;
+  /** The limit for startup, for shutdown and for each control request, or `Infinity`. The default is 60,000. */
   timeoutMs?: number;
 }
 

@@ -6,6 +6,8 @@
 
 const { spawn } = require("node:child_process");
 const { createInterface } = require("node:readline");
+// These references keep the real timers when a test mocks them later.
+const { clearTimeout, setTimeout } = require("node:timers");
 const { findBinary } = require("./binary.js");
 const { OttlaError } = require("./errors.js");
 
@@ -45,12 +47,6 @@ class ClusterProcess {
       process.stderr.write(`${line}\n`);
       this.#log = [...this.#log, line].slice(-LOG_LINES_MAX);
     });
-    // A cluster that a test forgot to stop must not keep Node.js running. While this class waits for
-    // the process, its timer keeps the event loop alive.
-    this.#child.unref();
-    for (const pipe of [this.#child.stdin, this.#child.stdout, this.#child.stderr]) {
-      /** @type {Socket} */ (pipe).unref();
-    }
   }
 
   /**
@@ -97,11 +93,23 @@ class ClusterProcess {
    * @param {Promise<T>} promise
    * @returns {Promise<T | typeof TIMED_OUT>}
    */
-  #withTimeout(promise) {
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => resolve(TIMED_OUT), this.#timeoutMs);
-      promise.then(resolve, reject).finally(() => clearTimeout(timer));
+  async #withTimeout(promise) {
+    // The process keeps Node.js running only during a wait, so a test that forgets to stop it can exit.
+    const { stdin, stdout, stderr } = this.#child;
+    const handles = [this.#child, .../** @type {Socket[]} */ ([stdin, stdout, stderr])];
+    handles.forEach((handle) => handle.ref());
+    /** @type {NodeJS.Timeout | undefined} */
+    let timer;
+    /** @type {Promise<typeof TIMED_OUT>} */
+    const timeout = new Promise((resolve) => {
+      timer = setTimeout(() => resolve(TIMED_OUT), this.#timeoutMs);
     });
+    try {
+      return await Promise.race([promise, timeout]);
+    } finally {
+      clearTimeout(timer);
+      handles.forEach((handle) => handle.unref());
+    }
   }
 
   /** @param {string} problem */

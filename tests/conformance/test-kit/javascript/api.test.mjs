@@ -89,3 +89,33 @@ test("a cluster that is not stopped lets Node.js exit", () => {
   const script = 'require("ottla").startCluster().then((cluster) => console.log(cluster.bootstrapServers))';
   assert.match(execFileSync(process.execPath, ["-e", script], { encoding: "utf8", timeout: 60_000 }), /^127/);
 });
+
+test("topics and settings can be a Set or a Map", async (t) => {
+  for (const topics of [new Set(["orders"]), new Map([["orders", 2]])]) {
+    const cluster = await start(t, { topics });
+    assert.ok((await withAdmin(cluster, (admin) => admin.listTopics())).includes("orders"));
+  }
+  await assert.rejects(startCluster({ settings: new Map([["num.partitions", "many"]]) }), /num\.partitions/);
+});
+
+test("the timeout can be infinite, but must be positive", async (t) => {
+  const cluster = await start(t, { timeoutMs: Infinity });
+  assert.equal((await cluster.nodes()).length, 1);
+  for (const timeoutMs of [0, NaN, "1000"]) {
+    await assert.rejects(startCluster({ timeoutMs }), /timeoutMs must be a positive number/);
+  }
+});
+
+test("mocked timers affect neither operations nor timeouts", async (t) => {
+  t.mock.timers.enable();
+  const cluster = await startCluster();
+  await cluster.nodes();
+  await cluster.stop();
+  await assert.rejects(startCluster({ topics: ["never-starts"], timeoutMs: 100 }), /did not start/);
+});
+
+test("timers can be mocked before the package is loaded", () => {
+  const script = `globalThis.setTimeout = require("node:timers").setTimeout = () => {};
+    require("ottla").startCluster().then((cluster) => cluster.stop()).then(() => console.log("stopped"))`;
+  assert.equal(execFileSync(process.execPath, ["-e", script], { encoding: "utf8", timeout: 60_000 }), "stopped\n");
+});
