@@ -70,7 +70,7 @@ impl ClusterBuilder {
     }
 
     /// Limits the wait for startup, for shutdown and for each control request. The default is
-    /// 60 seconds.
+    /// 60 seconds. The limit is in real time, even if the test pauses tokio's clock.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self

@@ -13,6 +13,7 @@ use serde_json::Value;
 use tokio::net::TcpStream;
 
 use crate::Error;
+use crate::timeout::timeout;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
@@ -52,7 +53,7 @@ impl Control {
     ) -> Result<T, Error> {
         let request = format!("{method} {path}");
         let failed = |source: Cause| Error::Request { request: request.clone(), source };
-        let (status, response) = tokio::time::timeout(self.timeout, self.send(method, path, body))
+        let (status, response) = timeout(self.timeout, self.send(method, path, body))
             .await
             .map_err(|elapsed| failed(elapsed.into()))?
             .map_err(failed)?;

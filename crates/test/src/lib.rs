@@ -26,6 +26,7 @@ mod control;
 mod error;
 mod fault;
 mod process;
+mod timeout;
 
 pub use builder::{ClusterBuilder, Service};
 pub use cluster::{Cluster, Node};

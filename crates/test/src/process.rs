@@ -38,7 +38,7 @@ impl Process {
         let mut process = Process::spawn(arguments, timeout)?;
         let stdout = process.child.stdout.take().expect("standard output is piped");
         let first_line = spawn_blocking(move || BufReader::new(stdout).lines().next());
-        match tokio::time::timeout(timeout, first_line).await {
+        match crate::timeout::timeout(timeout, first_line).await {
             Ok(Ok(Some(Ok(line)))) => Ok((process, line)),
             Ok(_) => {
                 process.stop().await?;

@@ -32,7 +32,7 @@ def test_readme(project):
 
 
 def test_api(project):
-    assert "6 passed" in project.run("cargo test --test api", **FAKE_BINARY)
+    assert "7 passed" in project.run("cargo test --features tokio/test-util --test api", **FAKE_BINARY)
 
 
 def test_a_missing_binary_gives_a_hint(project):

@@ -89,3 +89,13 @@ async fn startup_and_shutdown_time_out() -> Result<(), Error> {
     assert_error(cluster.stop().await, &["did not stop"]);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn timeouts_ignore_a_paused_clock() -> Result<(), Error> {
+    let cluster = Cluster::start().await?;
+    assert_eq!(cluster.nodes().await?.len(), 1);
+    cluster.stop().await?;
+    let never_starts = Cluster::builder().timeout(Duration::from_secs(1)).topic("never-starts", 1);
+    assert_error(never_starts.start().await, &["did not start"]);
+    Ok(())
+}
