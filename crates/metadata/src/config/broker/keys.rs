@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::{
-    access, authorizer, client_metrics, consumer_groups, delegation_tokens, groups, log, network,
-    quotas, remote_storage, replication, sasl, server, share_coordinators, share_groups,
-    storage_credentials, streams_groups, tls, transactions, unsupported,
+    access, authorizer, balancer, client_metrics, consumer_groups, delegation_tokens, groups, log,
+    membership, network, quotas, remote_storage, replication, sasl, server, share_coordinators,
+    share_groups, storage_credentials, streams_groups, tls, transactions, unsupported,
 };
 use crate::config::topic::{Synonym, Unit};
 
@@ -58,7 +58,12 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
         .chain(share_groups::KEYS)
         .chain(share_coordinators::KEYS)
         .chain(streams_groups::KEYS);
-    let cluster = replication::KEYS.iter().chain(server::KEYS).chain(client_metrics::KEYS);
+    let cluster = replication::KEYS
+        .iter()
+        .chain(server::KEYS)
+        .chain(client_metrics::KEYS)
+        .chain(membership::KEYS)
+        .chain(balancer::KEYS);
     let access = access::KEYS
         .iter()
         .chain(authorizer::KEYS)

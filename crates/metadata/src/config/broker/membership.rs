@@ -1,0 +1,38 @@
+//! Settings for forming a cluster, joining it and leaving it.
+
+use ottla_settings::{Effect, Kind, Rule};
+
+use super::{BrokerKey, UpdateMode, key};
+
+/// The settings in this category.
+pub(super) static KEYS: &[BrokerKey] = &[
+    key(
+        "ottla.auto.format",
+        Kind::Boolean,
+        Some("false"),
+        Rule::Any,
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "Whether a node with empty directories formats them itself, by forming or joining a \
+         cluster with the seeds in controller.quorum.bootstrap.servers.",
+    ),
+    key(
+        "ottla.bootstrap.scram",
+        Kind::Password,
+        None,
+        Rule::Any,
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "The first SCRAM users of a cluster that is formed with ottla.auto.format, in the syntax \
+         of `ottla storage format --add-scram`.",
+    ),
+    key(
+        "ottla.decommission",
+        Kind::Boolean,
+        Some("false"),
+        Rule::Any,
+        UpdateMode::PerBroker,
+        Effect::Full,
+        "Whether the cluster is removing this node. `ottla cluster decommission` sets it.",
+    ),
+];
