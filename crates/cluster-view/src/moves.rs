@@ -10,6 +10,7 @@
 //! - `plan`: reassignments that drain a broker or spread partitions
 //! - `error`: planning errors
 //! - `drain`: the drain state machine
+//! - [`status`]: requests to the balancer on the active controller
 //! - [`throttle`]: replication throttles
 
 mod drain;
@@ -19,6 +20,7 @@ mod fixture;
 mod placement;
 mod plan;
 mod progress;
+pub mod status;
 pub mod throttle;
 
 use ottla_client::admin::{AlterConfigOp, ConfigResourceKind};

@@ -1,6 +1,6 @@
 //! Pure. Regular expressions in RE2 syntax, with the same error messages as Kafka's RE2 library.
 
-use regex::Regex;
+pub use regex::{Regex, escape};
 use regex_syntax::ast::{Ast, ErrorKind, RepetitionKind, RepetitionRange};
 
 /// Largest count in `{n}`.

@@ -28,8 +28,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("log", &["ids", "wire", "world", "wal"]),
     ("tiered", &["ids", "wire", "java", "world", "log", "object-store"]),
     ("diskless", &["ids", "wire", "world", "log", "object-store", "tiered"]),
-    ("metadata", &["ids", "wire", "java", "settings", "text-files"]),
-    ("controller", &["ids", "time", "wire", "java", "metadata", "state-machine", "security"]),
+    ("metadata", &["ids", "wire", "java", "settings", "text-files", "re2"]),
+    ("balancer", &["ids", "time", "wire", "re2"]),
+    (
+        "controller",
+        &["ids", "time", "wire", "java", "metadata", "state-machine", "security", "balancer"],
+    ),
     ("transaction-coordinator", &["time", "ids", "wire", "metadata", "state-machine"]),
     ("share-coordinator", &["ids", "time", "wire", "metadata", "state-machine"]),
     ("group-coordinator", &["ids", "time", "wire", "java", "metadata", "state-machine", "re2"]),
@@ -112,6 +116,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "coordinator-runtime",
             "broker",
             "controller",
+            "balancer",
             "raft",
             "object-store",
             "tiered",
@@ -158,6 +163,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "cluster-view",
         &[
+            "balancer",
             "time",
             "java",
             "security",

@@ -22,6 +22,7 @@ const PURE: [&str; 22] = [
     "registry",
     "connect-api",
     "raft",
+    "balancer",
     "share-partition",
     "security",
     "streams-core",

@@ -101,7 +101,7 @@ pub fn dynamic() -> Vec<&'static str> {
     let own = all()
         .filter(|entry| entry.update != UpdateMode::ReadOnly)
         .map(|entry| entry.key.name)
-        .filter(|name| !name.starts_with("ottla."));
+        .filter(|name| !name.starts_with("ottla.") && !balancer::is_balancer_setting(name));
     let others = [unsupported::DYNAMIC, &DYNAMIC_IN_KAFKA, &QUOTAS].concat();
     let mut names: Vec<_> = own.chain(others).collect();
     names.sort_unstable();

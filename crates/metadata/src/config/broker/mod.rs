@@ -10,7 +10,7 @@
 //! - [`unsupported`]: Apache Kafka settings that Ottla ignores
 mod access;
 pub mod authorizer;
-mod balancer;
+pub mod balancer;
 mod client_metrics;
 mod consumer_groups;
 mod delegation_tokens;

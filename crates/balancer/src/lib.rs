@@ -1,0 +1,5 @@
+//! Pure. The balancer.
+//!
+//! # Layout
+//! - [`status`]: the status that the active controller reports
+pub mod status;
