@@ -273,21 +273,19 @@ impl Machine for Controller {
 
     fn decide(&self, token: Token, request: Request, now: MonotonicMillis) -> Decision<Self> {
         let mut rng = SeededRng::new(request.seed);
-        let (body, version) = match request.body {
+        let ControllerResult { records, updates, response } = match request.body {
             RequestBody::Activate => return self.activate(token, now),
-            RequestBody::Call { body, version } => (body, version),
+            RequestBody::Balance(command) => self.balance(&command),
+            RequestBody::Call { body, version } => {
+                let api = body.api_key();
+                let Request { requester, mutations, .. } = request;
+                match self.call(body, version, &requester, mutations, &mut rng, now) {
+                    Some(result) => result,
+                    None => return Decision::answer(token, Response::UnsupportedApi(api)),
+                }
+            }
         };
-        let api = body.api_key();
-        let requester = &request.requester;
-        let mutations = request.mutations;
-        match self.call(body, version, requester, mutations, &mut rng, now) {
-            None => Decision::answer(token, Response::UnsupportedApi(api)),
-            Some(ControllerResult { records, updates, response }) => Decision {
-                records,
-                touches: updates,
-                ..Decision::answer(token, Response::Body(response))
-            },
-        }
+        Decision { records, touches: updates, ..Decision::answer(token, Response::Body(response)) }
     }
 
     fn expire(&self, now: MonotonicMillis) -> Decision<Self> {

@@ -9,6 +9,7 @@
 //! - [`request`]: requests, responses and settings
 //! - `topics`: topic creation and deletion, added partitions, name validation and replica placement
 //! - `partitions`: leaders and ISRs, elections, reassignments, directories and diskless failover
+//! - [`balancer`]: the balancer's moves, throttles and ledger
 //! - `brokers`: registration, heartbeats and fencing
 //! - `configs`: configuration changes and their validation
 //! - `access`: ACLs, SCRAM credentials, client quotas and delegation tokens
@@ -16,6 +17,7 @@
 //! - `quorum`: bootstrap records, features, producer IDs and controller registration
 mod access;
 mod api_error;
+pub mod balancer;
 mod brokers;
 mod configs;
 pub mod controller;

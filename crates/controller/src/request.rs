@@ -7,6 +7,7 @@ use ottla_security::Principal;
 use ottla_wire::ApiKey;
 use ottla_wire::messages::{MetadataRecord, RequestBody as WireRequest, ResponseBody};
 
+use crate::balancer::BalancerCommand;
 use crate::mutation_quota::MutationQuota;
 
 /// A request, together with the randomness that the deterministic controller cannot generate
@@ -30,6 +31,8 @@ pub enum RequestBody {
     Activate,
     /// A Kafka protocol request and its version.
     Call { body: WireRequest, version: i16 },
+    /// The result of one of the balancer's rounds.
+    Balance(Box<BalancerCommand>),
 }
 
 impl Request {
@@ -43,6 +46,12 @@ impl Request {
     #[must_use]
     pub fn activate(seed: [u64; 2]) -> Self {
         Self::new(RequestBody::Activate, seed)
+    }
+
+    /// Wraps a command from the balancer, which needs no randomness.
+    #[must_use]
+    pub fn balance(command: BalancerCommand) -> Self {
+        Self::new(RequestBody::Balance(Box::new(command)), [0; 2])
     }
 
     fn new(body: RequestBody, seed: [u64; 2]) -> Self {

@@ -11,6 +11,7 @@ use ottla_supervision::JobMonitor;
 use ottla_supervision::panics::Scope;
 
 use crate::authentication::{AuthCounters, ListenerAuthentication};
+use crate::controller::balancer::BalancerLink;
 use crate::http::{HealthSource, MetricsFuture};
 use crate::network::NodeLimits;
 use crate::quorum::{QuorumHandle, metrics};
@@ -26,6 +27,7 @@ pub(crate) struct NodeHealth {
     pub broker: Option<Arc<Broker>>,
     /// Authorizes requests to the controller.
     pub gate: Arc<AuthorizingController>,
+    pub balancer: Arc<BalancerLink>,
     pub limits: NodeLimits,
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub ready: Arc<AtomicBool>,
@@ -70,6 +72,7 @@ impl NodeHealth {
         let is_controller = self.is_controller;
         metrics::write(metrics, node_id, is_controller, &state, &self.quorum.image())?;
         self.quorum.write_metrics(metrics)?;
+        self.balancer.write_metrics(metrics)?;
         self.limits.write_metrics(metrics)?;
         AuthCounters::write(metrics, &self.listeners)?;
         self.tables.write_metrics(metrics)?;

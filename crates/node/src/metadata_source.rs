@@ -12,6 +12,7 @@ use ottla_raft::ReplicaKey;
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
 
+use crate::controller::balancer::{BalancerChannel, BalancerLink};
 use crate::controller::settings::controller_settings;
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::fatal_error::NodeStopper;
@@ -39,13 +40,14 @@ pub(crate) struct SourceParts<'a> {
 }
 
 /// Builds the gate that authorizes client requests to the controller.
-fn gate(quorum: &Arc<QuorumHandle>, config: &ServerConfig) -> AuthorizingController {
+fn gate(quorum: &Arc<QuorumHandle>, balancer: &Arc<BalancerLink>, config: &ServerConfig) -> AuthorizingController {
     let source = Arc::clone(quorum);
     let committed = move || {
         let is_complete = source.state().borrow().first_image.is_some();
         is_complete.then(|| source.image())
     };
-    AuthorizingController::new(Arc::clone(quorum) as _, Box::new(committed), config.values())
+    let controller = BalancerChannel { quorum: Arc::clone(quorum), link: Arc::clone(balancer) };
+    AuthorizingController::new(Arc::new(controller), Box::new(committed), config.values())
 }
 
 /// The source of the metadata.
@@ -55,6 +57,7 @@ pub(crate) struct MetadataSource {
     pub gate: Arc<AuthorizingController>,
     /// Set before the first subscription, on a controller that has object storage configured.
     pub controller_tasks: Option<ControllerTasks>,
+    pub balancer: Arc<BalancerLink>,
     controller: Arc<dyn ControllerChannel>,
     /// The configured list of controllers.
     controllers: String,
@@ -97,7 +100,8 @@ impl MetadataSource {
         let security = controller_security.clone();
         let quorum = quorum::start(replica, Arc::clone(&network), security.clone(), failed)?;
         let quorum = Arc::new(quorum);
-        let gate = Arc::new(gate(&quorum, config));
+        let balancer = Arc::new(BalancerLink::new(Arc::clone(&environment.clock)));
+        let gate = Arc::new(gate(&quorum, &balancer, config));
         let controller: Arc<dyn ControllerChannel> = if membership.may_have_peers {
             let heartbeat_timeout = millis(config.long("broker.session.timeout.ms")) / 2;
             Arc::new(ActiveControllerChannel::new(
@@ -115,7 +119,7 @@ impl MetadataSource {
         let mut named = named.into_iter().filter_map(|key| config.text(key));
         let controllers = named.find(|text| !text.trim().is_empty()).unwrap_or_default().to_owned();
         let is_standalone = membership.is_standalone;
-        Ok(Self { quorum, gate, controller_tasks: None, controller, controllers, is_standalone })
+        Ok(Self { quorum, gate, controller_tasks: None, balancer, controller, controllers, is_standalone })
     }
 
     /// Returns the channel to the active controller.
@@ -145,6 +149,7 @@ impl MetadataSource {
     }
 
     fn wrap_publish(&self, publish: Publish) -> Publish {
+        let publish = self.balancer.wrap_publish(publish);
         match &self.controller_tasks {
             Some(controller_tasks) => controller_tasks.wrap_publish(publish),
             None => publish,

@@ -24,8 +24,10 @@ use ottla_replicas::BrokerListener;
 use ottla_supervision::JobMonitor;
 use ottla_world::platform::uses_portable_io;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use crate::authentication::{NodeAuthentication, SecurityProtocol};
+use crate::controller::balancer::Balancer;
 use crate::environment::Environment;
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
@@ -78,6 +80,7 @@ pub struct Node {
     broker: Option<RunningBroker>,
     controller: Option<RunningController>,
     metadata: MetadataSource,
+    balancer: JoinSet<()>,
     bucket: Option<Bucket>,
     table_progress: Option<TableProgress>,
     jobs: JobMonitor,
@@ -168,6 +171,9 @@ impl Node {
         metadata.controller_tasks = log_store.filter(|_| membership.is_controller).map(|store| {
             ControllerTasks::start(node, &storage.cluster_id, &metadata.quorum, store)
         });
+        let listener =
+            BrokerListener { name: endpoints.inter_broker.clone(), security: peers.brokers.clone() };
+        let balancer = Balancer::start(node, &metadata.quorum, &metadata.balancer, listener);
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);
         let limits = NodeLimits::new(node, &endpoints);
@@ -241,6 +247,7 @@ impl Node {
             quorum: Arc::clone(&metadata.quorum),
             broker: serving.map(Arc::clone),
             gate: Arc::clone(&metadata.gate),
+            balancer: Arc::clone(&metadata.balancer),
             limits,
             listeners: authentication.listeners(),
             ready: Arc::clone(&ready),
@@ -259,6 +266,7 @@ impl Node {
             broker,
             controller,
             metadata,
+            balancer,
             bucket,
             table_progress,
             jobs: environment.jobs.clone(),
@@ -313,6 +321,7 @@ impl Node {
 
     async fn stop_inner(self) {
         self.ready.store(false, Ordering::Release);
+        drop(self.balancer);
         drop(self.table_progress);
         let stopping = match self.broker {
             Some(broker) => Some(broker.stop_serving().await),

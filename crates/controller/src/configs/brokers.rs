@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use ottla_metadata::config::broker::balancer::is_balancer_setting;
 use ottla_metadata::config::broker::{self, unsupported};
 use ottla_metadata::config::requirements::violations;
 use ottla_metadata::config::{
@@ -93,6 +94,10 @@ pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Resul
         let mut own = names_with_mode(UpdateMode::PerBroker);
         own.extend(values.keys().map(String::as_str).filter(|name| is_per_broker(name)));
         reject(what, &own)?;
+    } else {
+        let what = "The balancer's settings apply to the whole cluster; set them with --entity-default";
+        let names = values.keys().map(String::as_str);
+        reject(what, &names.filter(|name| is_balancer_setting(name)).collect::<Vec<_>>())?;
     }
     let proposed = match name {
         "" => Layers { cluster: Some(values), ..layers },

@@ -10,5 +10,7 @@ pub(crate) mod rules;
 mod tiering;
 mod write;
 
+pub(crate) use write::{VALUE_LENGTH_MAX, config_record};
+
 #[cfg(test)]
 mod tests;

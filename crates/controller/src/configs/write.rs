@@ -14,7 +14,7 @@ use crate::api_error::ApiError;
 use crate::controller::Controller;
 
 /// Maximum length of a value, in UTF-16 code units.
-const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
+pub(crate) const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
@@ -66,16 +66,9 @@ impl Controller {
             rules::check_cordoned(&self.settings.server, &values)?;
         }
         self.check_exists(resource)?;
-        let records = changes.into_iter().map(|(name, value)| {
-            MetadataRecord::Config(ConfigRecord {
-                resource_type: resource.kind.code(),
-                resource_name: resource.name.clone(),
-                name,
-                value,
-                ..Default::default()
-            })
-        });
-        Ok(records.chain(new_epochs).collect())
+        let disowned = self.disown_rates(resource, &changes);
+        let records = changes.into_iter().map(|(name, value)| config_record(resource, &name, value));
+        Ok(records.chain(new_epochs).chain(disowned).collect())
     }
 
     fn check_change(
@@ -175,4 +168,19 @@ impl Controller {
         });
         cleared.collect()
     }
+}
+
+/// Returns a record that sets a value, or deletes it if `value` is `None`.
+pub(crate) fn config_record(
+    resource: &ConfigResource,
+    name: &str,
+    value: Option<String>,
+) -> MetadataRecord {
+    MetadataRecord::Config(ConfigRecord {
+        resource_type: resource.kind.code(),
+        resource_name: resource.name.clone(),
+        name: name.to_owned(),
+        value,
+        ..ConfigRecord::default()
+    })
 }

@@ -1,6 +1,6 @@
 //! Partition state: leaders, ISRs and replica directories.
 mod batch;
-mod change;
+pub(crate) mod change;
 mod directories;
 mod elect;
 pub(crate) mod failover;

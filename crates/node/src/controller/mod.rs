@@ -6,12 +6,14 @@
 //! # Layout
 //! - [`active`]: runs the state machine while this node is the active controller
 //! - `apis`: the APIs on the controller listeners
+//! - `balancer`: runs the balancer's rounds, on a task of its own
 //! - `kraft_version`: the only feature that the quorum upgrades itself
 //! - `mutation_quotas`: quotas on creating and deleting partitions
 //! - `settings`: controller settings
 //! - [`bootstrap`]: the files that formatting writes for the first startup
 pub(crate) mod active;
 pub(crate) mod apis;
+pub(crate) mod balancer;
 pub mod bootstrap;
 pub(crate) mod kraft_version;
 pub(crate) mod mutation_quotas;

@@ -108,7 +108,8 @@ impl QuorumHandle {
         Ok(Request::call(body, version, seed).requested_by(principal).with_quota(quota))
     }
 
-    async fn submit(&self, request: Request) -> Result<ResponseBody, ErrorCode> {
+    /// Passes a request to the controller, and waits until its records are committed.
+    pub(crate) async fn submit(&self, request: Request) -> Result<ResponseBody, ErrorCode> {
         let (responder, receiver) = oneshot::channel();
         self.inbox.send_request(ControllerRequest { request, responder })?;
         let response: Response = receiver.await.unwrap_or(Err(ErrorCode::NotController))?;

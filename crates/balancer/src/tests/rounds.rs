@@ -1,0 +1,281 @@
+//! Tests of the rounds, against a model of the controller.
+
+use std::time::Duration;
+
+use ottla_time::MonotonicTime;
+use ottla_wire::Uuid;
+
+use super::fixture::{add_directory, broker, cluster, counts, fence, key, partition, targets};
+use crate::status::{Mode, State};
+use crate::{
+    Broker, BrokerState, Cluster, Departure, Exclusions, Ledger, NodeId, Outcome, OwnMove,
+    Partition, Round, Rounds, Settings,
+};
+
+const HEAL_AFTER: Duration = Duration::from_mins(15);
+
+/// Three partitions that are evenly spread over brokers 1 to 3.
+const EVEN: &[&[i32]] = &[&[1, 2], &[2, 3], &[3, 1]];
+
+struct Model {
+    cluster: Cluster,
+    settings: Settings,
+    ledger: Ledger,
+    rounds: Rounds,
+    is_requested: bool,
+    now: MonotonicTime,
+}
+
+impl Model {
+    fn new(mode: Mode, broker_count: usize, assignment: &[&[i32]]) -> Self {
+        Self {
+            cluster: cluster(&vec![""; broker_count], &[("t", assignment)]),
+            settings: Settings { mode, heal_after: Some(HEAL_AFTER), ..Settings::default() },
+            ledger: Ledger::default(),
+            rounds: Rounds::default(),
+            is_requested: false,
+            now: MonotonicTime::ZERO,
+        }
+    }
+
+    /// Runs a round and applies its actions.
+    fn round(&mut self) -> Outcome {
+        let round = Round {
+            settings: &self.settings,
+            ledger: &self.ledger,
+            is_requested: self.is_requested,
+            has_traffic: true,
+            now: self.now,
+        };
+        let outcome = self.rounds.run(self.cluster.clone(), round);
+        for key in &outcome.actions.cancels {
+            let partition = partition(&mut self.cluster, key);
+            partition.replicas.clone_from(&self.ledger.moves[key].from);
+            partition.adding.clear();
+            partition.removing.clear();
+        }
+        self.ledger.moves.retain(|key, _| self.cluster.partition(key).is_moving());
+        for (item, reason) in &outcome.actions.starts {
+            let partition = partition(&mut self.cluster, &item.partition);
+            partition.adding = item.added().collect();
+            partition.removing = item.removed().collect();
+            partition.replicas = [&item.to[..], &partition.removing].concat();
+            if item.copies_data() {
+                let own = OwnMove {
+                    topic_id: Uuid::ONE,
+                    reason: *reason,
+                    from: item.from.clone(),
+                    to: item.to.clone(),
+                    throttled: Default::default(),
+                };
+                self.ledger.moves.insert(item.partition.clone(), own);
+            } else {
+                partition.leader = Some(item.to[0]);
+            }
+        }
+        self.ledger.filled_brokers.clone_from(&outcome.actions.filled_brokers);
+        outcome
+    }
+
+    fn finish_moves(&mut self) {
+        for partition in self.cluster.partitions_mut().filter(|item| item.is_moving()) {
+            *partition = Partition::new(partition.key.clone(), partition.target_replicas().collect());
+        }
+    }
+
+    /// Runs rounds until nothing moves, and returns the state.
+    fn settle(&mut self) -> State {
+        for _ in 0..100 {
+            let state = self.round().status.state;
+            if state != State::Moving {
+                return state;
+            }
+            self.finish_moves();
+        }
+        panic!("the cluster is still moving");
+    }
+
+    fn wait(&mut self, duration: Duration) {
+        self.now = self.now.saturating_add(duration);
+    }
+
+    fn replicas(&self) -> Vec<usize> {
+        counts(&self.cluster, self.cluster.partitions(), usize::MAX)
+    }
+
+    fn add_broker(&mut self) {
+        let id = NodeId(self.cluster.brokers.len() as i32 + 1);
+        self.cluster.brokers.push(Broker::new(id, BrokerState::Live));
+    }
+}
+
+#[test]
+fn healing_waits_for_its_timer_which_a_new_controller_restarts() {
+    let mut model = Model::new(Mode::Membership, 3, EVEN);
+    fence(&mut model.cluster, 3);
+    let outcome = model.round();
+    assert_eq!(outcome.status.state, State::Balanced);
+    assert_eq!(outcome.deadline, Some(MonotonicTime(HEAL_AFTER)));
+    model.wait(HEAL_AFTER);
+    model.rounds = Rounds::default();
+    assert!(model.round().plan.is_empty());
+    model.wait(HEAL_AFTER);
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![3, 3, 0]));
+
+    broker(&mut model.cluster, 3).state = BrokerState::Live;
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![2, 2, 2]));
+}
+
+#[test]
+fn replicas_in_an_offline_directory_are_healed() {
+    let mut model = Model::new(Mode::Membership, 3, EVEN);
+    partition(&mut model.cluster, &key(0)).offline = vec![NodeId(2)];
+    assert!(model.round().plan.is_empty());
+    model.wait(HEAL_AFTER);
+    assert_eq!(targets(&model.round().plan), [(0, vec![1, 3])]);
+}
+
+#[test]
+fn healing_is_canceled_if_the_broker_returns_but_not_by_a_failover() {
+    let mut model = Model::new(Mode::Membership, 3, EVEN);
+    fence(&mut model.cluster, 3);
+    model.round();
+    model.wait(HEAL_AFTER);
+    assert_eq!(model.round().actions.starts.len(), 2);
+    model.rounds = Rounds::default();
+    let outcome = model.round();
+    assert_eq!((outcome.actions.cancels.len(), outcome.status.running_moves), (0, 2));
+    broker(&mut model.cluster, 3).state = BrokerState::Live;
+    assert_eq!(model.round().actions.cancels, [key(1), key(2)]);
+}
+
+#[test]
+fn decommission_runs_in_mode_off_and_replans_when_its_destination_dies() {
+    let mut model = Model::new(Mode::Off, 4, &[&[1, 2]]);
+    assert_eq!(model.round().status.state, State::Off);
+    broker(&mut model.cluster, 2).departure = Some(Departure::Decommissioned);
+    assert_eq!(targets(&model.round().plan), [(0, vec![1, 3])]);
+    fence(&mut model.cluster, 3);
+    assert_eq!(model.round().actions.cancels, [key(0)]);
+    assert_eq!(targets(&model.round().plan), [(0, vec![1, 4])]);
+    broker(&mut model.cluster, 2).departure = None;
+    assert_eq!(model.round().actions.cancels, [key(0)]);
+    assert_eq!(model.round().status.state, State::Off);
+}
+
+#[test]
+fn move_that_holds_the_only_copy_is_not_canceled() {
+    let mut model = Model::new(Mode::Off, 4, &[&[1, 2]]);
+    for id in [1, 2] {
+        broker(&mut model.cluster, id).departure = Some(Departure::Decommissioned);
+    }
+    model.round();
+    partition(&mut model.cluster, &key(0)).in_sync.push(NodeId(3));
+    for id in [1, 2, 4] {
+        fence(&mut model.cluster, id);
+    }
+    let outcome = model.round();
+    assert_eq!((outcome.actions.cancels.len(), outcome.status.state), (0, State::Stalled));
+    assert_eq!(outcome.status.obstacles[0].broker, Some(4));
+}
+
+#[test]
+fn membership_fills_new_brokers_across_a_failover_and_leaves_other_skew_alone() {
+    let mut model = Model::new(Mode::Membership, 2, &[&[1], &[1], &[1], &[1], &[1], &[2]]);
+    model.settings.moves_per_broker = 1;
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![5, 1]));
+    model.add_broker();
+    let status = model.round().status;
+    assert_eq!((status.running_moves, status.remaining_moves), (1, 2));
+    assert!(model.round().actions.starts.is_empty(), "broker 1 is at its limit");
+    model.finish_moves();
+    model.rounds = Rounds::default();
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![2, 2, 2]));
+}
+
+#[test]
+fn evening_out_pauses_while_a_broker_is_fenced_or_catching_up() {
+    let mut model = Model::new(Mode::Continuous, 3, &[&[1, 2], &[1, 2], &[1, 2]]);
+    fence(&mut model.cluster, 2);
+    let outcome = model.round();
+    assert!(outcome.plan.is_empty() && outcome.status.state == State::Moving);
+    broker(&mut model.cluster, 2).state = BrokerState::Live;
+    model.wait(Duration::from_mins(5));
+    let outcome = model.round();
+    assert!(outcome.plan.is_empty() && outcome.status.state == State::Stalled);
+    assert_eq!(outcome.status.obstacles[0].partition, Some(key(0)));
+    model.cluster.partitions_mut().for_each(|item| item.in_sync.push(NodeId(2)));
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![2, 2, 2]));
+}
+
+#[test]
+fn switching_off_cancels_only_the_balancers_automatic_moves() {
+    let mut model = Model::new(Mode::Continuous, 3, &[&[1], &[1], &[1], &[1]]);
+    let moved: Vec<_> = model.round().plan.moves.into_iter().map(|item| item.partition).collect();
+    assert_eq!(moved.len(), 2);
+    // An operator redirects one of the moves.
+    let redirected = partition(&mut model.cluster, &moved[0]);
+    redirected.adding = vec![NodeId(2), NodeId(3)];
+    redirected.replicas = NodeId::from_wire(&[2, 3, 1]);
+    model.settings.mode = Mode::Off;
+    assert_eq!(model.round().actions.cancels, moved[1..]);
+    assert_eq!(model.round().status.state, State::Off);
+
+    model.finish_moves();
+    model.is_requested = true;
+    assert!(!model.round().actions.starts.is_empty());
+    model.is_requested = false;
+    assert!(model.round().actions.cancels.is_empty(), "requested moves outlive the command");
+}
+
+#[test]
+fn replacement_preempts_an_optional_move() {
+    let mut model = Model::new(Mode::Continuous, 3, &[&[1], &[1], &[1], &[3]]);
+    model.settings.moves_per_broker = 1;
+    let optional = model.round().actions.starts.remove(0).0.partition;
+    broker(&mut model.cluster, 3).departure = Some(Departure::Decommissioned);
+    assert_eq!(model.round().actions.cancels, [optional]);
+    assert_eq!(targets(&model.round().plan), [(3, vec![2])]);
+}
+
+#[test]
+fn excluded_topics_match_whole_names() {
+    let mut model = Model::new(Mode::Continuous, 2, &[&[1], &[1]]);
+    model.settings.exclusions = Exclusions::new(vec!["[s-u]".to_owned()]);
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![2, 0]));
+    assert!(!model.settings.exclusions.contains("tt"));
+}
+
+#[test]
+fn busy_leaders_are_swapped_after_ten_measurements_and_then_rest() {
+    let mut model = Model::new(Mode::Continuous, 2, &[&[1, 2], &[1, 2], &[2, 1], &[2, 1]]);
+    let set_traffic = |model: &mut Model| {
+        for partition in model.cluster.partitions_mut() {
+            partition.bytes_in = if partition.leader == Some(NodeId(1)) { 1e6 } else { 1e3 };
+        }
+    };
+    set_traffic(&mut model);
+    assert!((0..9).all(|_| model.round().plan.is_empty()));
+    assert_eq!(targets(&model.round().plan), [(0, vec![2, 1]), (2, vec![1, 2])]);
+
+    set_traffic(&mut model);
+    assert!((0..20).all(|_| model.round().plan.is_empty()), "new leaders report too little");
+    model.wait(Duration::from_mins(1));
+    assert!((0..9).all(|_| model.round().plan.is_empty()));
+    assert_eq!(targets(&model.round().plan), [(1, vec![2, 1]), (3, vec![1, 2])]);
+}
+
+#[test]
+fn directory_is_not_relieved_twice_while_its_files_await_deletion() {
+    let mut model = Model::new(Mode::Continuous, 2, &[&[1], &[1], &[2], &[2]]);
+    add_directory(&mut model.cluster, 1, 850, &[(0, 100), (1, 90)]);
+    add_directory(&mut model.cluster, 2, 0, &[(2, 0), (3, 0)]);
+    let relieves = |outcome: Outcome| outcome.plan.moves.iter().any(|item| item.from == [NodeId(1)]);
+    assert!(relieves(model.round()));
+    assert!(!relieves(model.round()));
+    model.finish_moves();
+    broker(&mut model.cluster, 1).directories[0].logs.remove(&key(0));
+    assert!(!relieves(model.round()));
+    model.wait(Duration::from_mins(2));
+    assert!(relieves(model.round()));
+}

@@ -1,0 +1,313 @@
+//! Runs the balancer's rounds while this node is the active controller.
+//!
+//! A round asks the brokers for their sizes, plans on a blocking thread, and hands the result to the
+//! controller. It runs at every interval, and sooner when a broker or a setting changes. While there
+//! is work, a change to any partition starts a round too, so the next moves start as soon as earlier
+//! moves finish. Without work in the mode `off`, the task has no timer and reads no partitions.
+//!
+//! # Layout
+//! - `link`: the state that the task shares with the rest of the node
+//! - `channel`: answers the clients' requests for the balancer
+//! - `brokers`: requests to the brokers
+//! - `settings`: reads the settings
+
+mod brokers;
+mod channel;
+mod link;
+mod settings;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_balancer::status::{BalancerStatus, Mode, State};
+use ottla_balancer::{Actions, Ledger, Outcome, Round, Rounds, Settings};
+use ottla_controller::Request;
+use ottla_controller::balancer::{BalancerCommand, is_decommissioned, ledger, snapshot};
+use ottla_ids::NodeId;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::Values;
+use ottla_replicas::BrokerListener;
+use ottla_supervision::{Job, JobKind, JobMonitor};
+use ottla_time::MonotonicTime;
+use ottla_world::{Clock, worker};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use self::brokers::{BrokerAccess, Brokers, Measurements};
+pub(crate) use self::channel::BalancerChannel;
+pub(crate) use self::link::BalancerLink;
+use self::link::{PendingRequests, Report};
+use crate::node::NodeContext;
+use crate::quorum::{QuorumHandle, QuorumState};
+
+/// Minimum time between rounds. After slow planning, the task waits for as long as that took.
+const ROUND_GAP_MIN: Duration = Duration::from_millis(50);
+
+/// Backoff after a round has failed.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The longest sleep, which keeps a huge interval from overflowing a timer.
+const SLEEP_MAX: Duration = Duration::from_hours(24);
+
+const BALANCER: JobKind = JobKind {
+    name: "balancer",
+    summary: "The balancer cannot start its moves",
+    hint: "Replicas stay where they are until the cause is removed. Moves between directories need \
+           Alter on the cluster for the brokers' principal.",
+    grace: JobKind::GRACE,
+};
+
+/// The balancer's task.
+pub(crate) struct Balancer {
+    node_id: NodeId,
+    file: Values,
+    quorum: Arc<QuorumHandle>,
+    link: Arc<BalancerLink>,
+    access: BrokerAccess,
+    clock: Arc<dyn Clock>,
+    jobs: JobMonitor,
+}
+
+/// The balancer's state during one term as the active controller.
+struct Term<'a> {
+    balancer: &'a Balancer,
+    rounds: Rounds,
+    settings: Settings,
+    brokers: Brokers<'a>,
+    /// When the traffic was last measured.
+    traffic_at: Option<MonotonicTime>,
+    job: Job,
+}
+
+/// When the next round runs, unless a broker or a setting changes first.
+#[derive(Clone, Copy, Default)]
+struct NextRound {
+    gap: Duration,
+    deadline: Option<MonotonicTime>,
+    watches_partitions: bool,
+}
+
+impl Balancer {
+    /// Starts the task, which is aborted when the result is dropped. `listener` is this node's
+    /// inter-broker listener, whose name is empty on a controller-only node.
+    pub(crate) fn start(
+        node: NodeContext<'_>,
+        quorum: &Arc<QuorumHandle>,
+        link: &Arc<BalancerLink>,
+        listener: BrokerListener,
+    ) -> JoinSet<()> {
+        let mut task = JoinSet::new();
+        if node.membership.is_controller {
+            let balancer = Self {
+                node_id: node.node_id,
+                file: node.config.values().clone(),
+                quorum: Arc::clone(quorum),
+                link: Arc::clone(link),
+                access: BrokerAccess::new(node, listener),
+                clock: Arc::clone(&node.environment.clock),
+                jobs: node.environment.jobs.clone(),
+            };
+            task.spawn(balancer.run());
+        }
+        task
+    }
+
+    async fn run(self) {
+        let own_epoch = |state: &QuorumState| {
+            let active = state.controller.as_ref().filter(|_| state.first_image.is_some());
+            active.filter(|active| active.id == self.node_id).map(|active| active.epoch)
+        };
+        let mut state = self.quorum.state();
+        while state.wait_for(|state| own_epoch(state).is_some()).await.is_ok() {
+            let Some(epoch) = own_epoch(&state.borrow()) else { continue };
+            let term_end =
+                async { state.wait_for(|state| own_epoch(state) != Some(epoch)).await.is_err() };
+            let has_stopped = tokio::select! {
+                biased;
+                has_stopped = term_end => has_stopped,
+                () = Term::new(&self).run() => false,
+            };
+            self.link.resign();
+            if has_stopped {
+                return;
+            }
+        }
+    }
+
+    /// Returns the newest committed metadata. The link learns of a change before the quorum does.
+    fn image(&self) -> Arc<MetadataImage> {
+        let shared = self.quorum.image();
+        let published = self.link.image();
+        if published.provenance.offset > shared.provenance.offset { published } else { shared }
+    }
+}
+
+impl<'a> Term<'a> {
+    fn new(balancer: &'a Balancer) -> Self {
+        Self {
+            balancer,
+            rounds: Rounds::default(),
+            settings: Settings::default(),
+            brokers: Brokers::new(&balancer.access),
+            traffic_at: None,
+            job: balancer.jobs.job(&BALANCER),
+        }
+    }
+
+    async fn run(mut self) {
+        let Balancer { link, clock, .. } = self.balancer;
+        loop {
+            let next = self.next_round().await;
+            if !next.gap.is_zero() {
+                sleep(next.gap).await;
+            }
+            let left = next.deadline.map(|due| due.duration_since(clock.monotonic_time()));
+            tokio::select! {
+                biased;
+                () = link.urgent_change() => {}
+                () = link.partition_change(), if next.watches_partitions => {}
+                () = sleep(left.unwrap_or_default().min(SLEEP_MAX)), if left.is_some() => {}
+            }
+        }
+    }
+
+    /// Runs a round if there may be work.
+    async fn next_round(&mut self) -> NextRound {
+        let Balancer { link, clock, file, .. } = self.balancer;
+        let now = clock.monotonic_time();
+        let requests = link.pending_requests(now);
+        let image = self.balancer.image();
+        settings::update(&mut self.settings, file, &image);
+        let has_work = self.settings.mode != Mode::Off
+            || !requests.ids.is_empty()
+            || image.brokers.keys().any(|id| is_decommissioned(&image, *id))
+            || ledger(&image) != Ledger::default();
+        if has_work {
+            // Boxed, so that an idle task stays small.
+            return Box::pin(self.round(&image, &requests, now)).await;
+        }
+        let fenced = image.brokers.values().filter(|broker| !broker.is_active());
+        self.rounds.skip(fenced.map(|broker| broker.id), now);
+        self.brokers = Brokers::new(&self.balancer.access);
+        self.job.retain(|_| false);
+        let status = BalancerStatus::idle(&self.settings);
+        link.report(Report { status, offset: image.provenance.offset, at: now }, &requests);
+        NextRound::default()
+    }
+
+    async fn round(
+        &mut self,
+        image: &MetadataImage,
+        requests: &PendingRequests,
+        started_at: MonotonicTime,
+    ) -> NextRound {
+        let Balancer { link, clock, file, .. } = self.balancer;
+        let interval = self.settings.interval;
+        let has_traffic = self.settings.mode == Mode::Continuous
+            && self.traffic_at.is_none_or(|at| started_at.duration_since(at) >= interval);
+        if has_traffic {
+            self.traffic_at = Some(started_at);
+        }
+        let measurements = self.brokers.measure(image, has_traffic).await;
+
+        // The metadata may have changed while the brokers were responding.
+        let basis = self.balancer.image();
+        settings::update(&mut self.settings, file, &basis);
+        let now = clock.monotonic_time();
+        let is_requested = !requests.ids.is_empty();
+        let Outcome { actions, mut status, deadline, .. } =
+            self.plan(&basis, measurements, is_requested, now).await;
+        let planning_time = clock.monotonic_time().duration_since(now);
+        status.notices.extend(self.brokers.notices());
+
+        let throttle = requests.throttle.unwrap_or(self.settings.throttle);
+        let errors = self.carry_out(&basis, actions, throttle).await;
+        let gap = if errors.is_empty() { ROUND_GAP_MIN } else { RETRY_BACKOFF };
+        let retry_at = (!errors.is_empty()).then_some(now);
+        self.job.finish_round(errors);
+
+        let watches_partitions = status.state != State::Balanced;
+        link.report(Report { status, offset: basis.provenance.offset, at: now }, requests);
+        let last_tick = self.traffic_at.filter(|_| self.settings.mode == Mode::Continuous);
+        let tick = last_tick.unwrap_or(started_at).saturating_add(self.settings.interval);
+        let deadline = [Some(tick), deadline, retry_at].into_iter().flatten().min();
+        NextRound { gap: gap.max(planning_time), deadline, watches_partitions }
+    }
+
+    async fn plan(
+        &mut self,
+        basis: &Arc<MetadataImage>,
+        measurements: Measurements,
+        is_requested: bool,
+        now: MonotonicTime,
+    ) -> Outcome {
+        let mut rounds = std::mem::take(&mut self.rounds);
+        let settings = self.settings.clone();
+        let image = Arc::clone(basis);
+        let planning = worker::spawn_blocking(move || {
+            let mut cluster = snapshot(&image);
+            let has_traffic = measurements.add_to(&mut cluster);
+            let ledger = ledger(&image);
+            let round = Round { settings: &settings, ledger: &ledger, is_requested, has_traffic, now };
+            let outcome = rounds.run(cluster, round);
+            (rounds, outcome)
+        });
+        // A panic terminates the process, so the work can only be canceled, by a shutdown.
+        let Ok((rounds, outcome)) = planning.await else { return std::future::pending().await };
+        self.rounds = rounds;
+        outcome
+    }
+
+    /// Hands the actions to the controller and the brokers. Returns the failures by subject.
+    async fn carry_out(
+        &mut self,
+        basis: &Arc<MetadataImage>,
+        actions: Actions,
+        throttle: i64,
+    ) -> Vec<(String, String)> {
+        log_actions(&actions);
+        let directory_moves = actions.directory_moves.clone();
+        let command = BalancerCommand { basis: Arc::clone(basis), actions, throttle };
+        if let Err(code) = self.balancer.quorum.submit(Request::balance(command)).await {
+            return vec![(String::new(), format!("the controller returned {}", code.name()))];
+        }
+        // The controller has set a broker's throttle only if the plan was still current.
+        let image = self.balancer.image();
+        let throttled = ledger(&image).copying_brokers;
+        let mut errors = Vec::new();
+        for item in directory_moves.iter().filter(|item| throttled.contains(&item.broker)) {
+            let topic = &item.partition.topic;
+            if image.topics.id_of(topic) == basis.topics.id_of(topic)
+                && let Err(error) = self.brokers.move_log(&image, item).await
+            {
+                errors.push((item.partition.to_string(), error));
+            }
+        }
+        errors
+    }
+}
+
+fn log_actions(actions: &Actions) {
+    for partition in &actions.cancels {
+        tracing::info!(%partition, "the balancer is canceling one of its moves");
+    }
+    for (item, _) in &actions.starts {
+        tracing::info!(
+            partition = %item.partition,
+            from = ?item.from,
+            to = ?item.to,
+            bytes = item.bytes,
+            "the balancer is moving a partition to {}",
+            item.goal.description()
+        );
+    }
+    for item in &actions.directory_moves {
+        tracing::info!(
+            partition = %item.partition,
+            broker = item.broker.0,
+            directory = item.directory,
+            bytes = item.bytes,
+            "the balancer is moving a log to another directory to relieve a full disk"
+        );
+    }
+}

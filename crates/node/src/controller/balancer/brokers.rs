@@ -1,0 +1,314 @@
+//! The balancer's requests to the brokers: for sizes, for traffic, and to move logs between
+//! directories.
+//!
+//! A combined node connects to the inter-broker listener with its broker's credentials. A
+//! controller-only node has no such credentials, so it can use only a plaintext listener. The
+//! balancer works without the sizes of a broker that it cannot reach, and reports that it does.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ottla_balancer::{Cluster, Directory, DirectoryMove};
+use ottla_connection::{Connection, ConnectionOptions, Network};
+use ottla_ids::NodeId;
+use ottla_metadata::{BrokerImage, Endpoint, MetadataImage};
+use ottla_raft::Address;
+use ottla_replicas::BrokerListener;
+use ottla_wire::additions::{Addition as _, Rates};
+use ottla_wire::api::Request;
+use ottla_wire::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic,
+};
+use ottla_wire::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_wire::messages::{
+    AlterReplicaLogDirsRequest, DescribeLogDirsRequest, ListOffsetsRequest,
+};
+use ottla_wire::{ErrorCode, TopicPartition};
+
+use crate::node::NodeContext;
+use crate::quorum::host_and_port;
+
+/// Timeout for connecting, and for each request.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The protocol's code for a listener without TLS or SASL.
+const PLAINTEXT: i16 = 0;
+
+/// The timestamp that selects the end of a log in ListOffsets.
+const LATEST: i64 = -1;
+
+/// Maximum number of brokers that are reported individually as unreachable.
+const NOTICES_MAX: usize = 10;
+
+/// The means to connect to brokers.
+pub(super) struct BrokerAccess {
+    network: Arc<dyn Network>,
+    options: ConnectionOptions,
+    /// The name of the inter-broker listener, or empty if it is unknown.
+    listener: String,
+    has_credentials: bool,
+}
+
+/// The connections to the brokers, and what was last learned through them.
+pub(super) struct Brokers<'a> {
+    access: &'a BrokerAccess,
+    peers: BTreeMap<NodeId, Peer>,
+}
+
+#[derive(Default)]
+struct Peer {
+    connection: Option<Connection>,
+    /// The last successful measurement, which is better than none if the next one fails.
+    directories: Arc<[Directory]>,
+    /// Why the last measurement failed.
+    error: Option<String>,
+}
+
+/// Produced bytes per second, by partition.
+type Traffic = Vec<(TopicPartition, f64)>;
+
+/// What the brokers reported for one round.
+pub(super) struct Measurements {
+    directories: BTreeMap<NodeId, Arc<[Directory]>>,
+    /// `None` unless every leader reported its traffic. A silent broker would look idle.
+    traffic: Option<Vec<Traffic>>,
+}
+
+impl BrokerAccess {
+    pub fn new(node: NodeContext<'_>, listener: BrokerListener) -> Self {
+        let has_credentials = node.membership.is_broker;
+        let configured = node.config.text("inter.broker.listener.name").unwrap_or_default();
+        Self {
+            network: Arc::clone(&node.environment.network) as _,
+            options: ConnectionOptions {
+                client_id: format!("balancer-{}", node.node_id),
+                connect_timeout: TIMEOUT,
+                request_timeout: TIMEOUT,
+                security: listener.security,
+                ..ConnectionOptions::default()
+            },
+            listener: if has_credentials { listener.name } else { configured.to_ascii_uppercase() },
+            has_credentials,
+        }
+    }
+
+    fn endpoint<'b>(&self, broker: &'b BrokerImage) -> Result<&'b Endpoint, String> {
+        let named = broker.endpoint(&self.listener);
+        if self.has_credentials {
+            return named.ok_or_else(|| format!("the broker has no listener {}", self.listener));
+        }
+        let mut endpoints = named.into_iter().chain(&broker.endpoints);
+        endpoints.find(|endpoint| endpoint.security_protocol == PLAINTEXT).ok_or_else(|| {
+            "a controller-only node has no credentials for the broker's listeners".to_owned()
+        })
+    }
+}
+
+impl<'a> Brokers<'a> {
+    pub fn new(access: &'a BrokerAccess) -> Self {
+        Self { access, peers: BTreeMap::new() }
+    }
+
+    /// Asks all live brokers for their directories and, if `has_traffic` is set, for their traffic.
+    pub async fn measure(&mut self, image: &MetadataImage, has_traffic: bool) -> Measurements {
+        let live = image.brokers.values().filter(|broker| broker.is_active());
+        let mut previous = std::mem::take(&mut self.peers);
+        let mut queries = if has_traffic { traffic_queries(image) } else { BTreeMap::new() };
+        let access = self.access;
+        let mut measuring = Vec::new();
+        for broker in live {
+            let mut peer = previous.remove(&broker.id).unwrap_or_default();
+            let query = queries.remove(&broker.id);
+            measuring.push(async move {
+                peer.measure_directories(access, broker).await;
+                let traffic = match query {
+                    Some(_) if peer.error.is_some() => None,
+                    Some(query) => peer.traffic(access, broker, query).await,
+                    None => Some(Vec::new()),
+                };
+                ((broker.id, peer), traffic)
+            });
+        }
+        let (peers, traffic): (_, Vec<_>) = join_all(measuring).await.into_iter().unzip();
+        self.peers = peers;
+        let directories = self.peers.iter().map(|(id, peer)| (*id, Arc::clone(&peer.directories)));
+        let traffic: Option<Vec<Traffic>> = traffic.into_iter().collect();
+        Measurements { directories: directories.collect(), traffic: traffic.filter(|_| has_traffic) }
+    }
+
+    /// Describes the measurements that failed.
+    pub fn notices(&self) -> impl Iterator<Item = String> {
+        let errors = self.peers.iter().filter_map(|(id, peer)| Some((id, peer.error.as_ref()?)));
+        errors.take(NOTICES_MAX).map(|(id, error)| {
+            format!(
+                "the sizes and disk space of broker {id} are unknown, so its disks and traffic are \
+                 not balanced: {error}"
+            )
+        })
+    }
+
+    /// Starts moving a log to another directory.
+    pub async fn move_log(
+        &mut self,
+        image: &MetadataImage,
+        item: &DirectoryMove,
+    ) -> Result<(), String> {
+        let (Some(broker), Some(peer)) = (image.broker(item.broker), self.peers.get_mut(&item.broker))
+        else {
+            return Ok(());
+        };
+        let topic = AlterReplicaLogDirTopic {
+            name: item.partition.topic.to_string(),
+            partitions: vec![item.partition.partition],
+            ..AlterReplicaLogDirTopic::default()
+        };
+        let directory = AlterReplicaLogDir {
+            path: item.directory.clone(),
+            topics: vec![topic],
+            ..AlterReplicaLogDir::default()
+        };
+        let request = AlterReplicaLogDirsRequest { dirs: vec![directory], ..Default::default() };
+        let response = peer.call(self.access, broker, &request).await?;
+        let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
+        results.try_for_each(|result| check(result.error_code))
+    }
+}
+
+impl Peer {
+    async fn measure_directories(&mut self, access: &BrokerAccess, broker: &BrokerImage) {
+        let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
+        let response = self.call(access, broker, &request).await;
+        match response.and_then(|response| check(response.error_code).map(|()| response.results)) {
+            Ok(results) => {
+                let online = results.into_iter().filter(|result| check(result.error_code).is_ok());
+                self.directories = online.map(directory).collect();
+                self.error = None;
+            }
+            Err(error) => {
+                if self.error.is_none() {
+                    let broker = broker.id.0;
+                    tracing::warn!(broker, error, "the balancer cannot read a broker's log sizes");
+                }
+                self.error = Some(error);
+            }
+        }
+    }
+
+    /// Returns the traffic of the partitions in `topics`. Apache Kafka's brokers do not report it.
+    async fn traffic(
+        &mut self,
+        access: &BrokerAccess,
+        broker: &BrokerImage,
+        topics: Vec<ListOffsetsTopic>,
+    ) -> Option<Traffic> {
+        let request = ListOffsetsRequest {
+            replica_id: -1,
+            topics,
+            unknown_tagged_fields: vec![Rates::question()],
+            ..ListOffsetsRequest::default()
+        };
+        let mut traffic = Vec::new();
+        for topic in self.call(access, broker, &request).await.ok()?.topics {
+            let name: Arc<str> = topic.name.into();
+            for partition in topic.partitions {
+                let rates = Rates::find(&partition.unknown_tagged_fields).ok()??;
+                let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                traffic.push((key, rates.bytes_in));
+            }
+        }
+        Some(traffic)
+    }
+
+    async fn call<R: Request>(
+        &mut self,
+        access: &BrokerAccess,
+        broker: &BrokerImage,
+        request: &R,
+    ) -> Result<R::Response, String> {
+        let Endpoint { host, port, .. } = access.endpoint(broker)?;
+        let address = host_and_port(&Address { host: host.clone(), port: *port });
+        let known = self.connection.take();
+        let known = known.filter(|known| !known.is_closed() && known.address() == address);
+        let exchange = async {
+            let connection = match known {
+                Some(connection) => connection,
+                None => Connection::open(access.network.as_ref(), &address, &access.options).await?,
+            };
+            let version = connection.newest_version::<R>(&(0..=i16::MAX))?;
+            let response = connection.call(request, version, TIMEOUT).await?;
+            Ok::<_, ottla_connection::Error>((connection, response))
+        };
+        let (connection, response) = exchange.await.map_err(|error| error.to_string())?;
+        self.connection = Some(connection);
+        Ok(response)
+    }
+}
+
+impl Measurements {
+    /// Adds the measurements to a snapshot. Returns whether they include the traffic.
+    pub fn add_to(self, cluster: &mut Cluster) -> bool {
+        for broker in &mut cluster.brokers {
+            if let Some(directories) = self.directories.get(&broker.id) {
+                broker.directories = directories.to_vec();
+            }
+        }
+        let Some(traffic) = self.traffic else { return false };
+        let traffic: BTreeMap<TopicPartition, f64> = traffic.into_iter().flatten().collect();
+        for partition in cluster.partitions_mut() {
+            let bytes_in = traffic.get(&partition.key).filter(|bytes| bytes.is_finite());
+            partition.bytes_in = bytes_in.map_or(0.0, |bytes| bytes.max(0.0));
+        }
+        true
+    }
+}
+
+/// Returns the partitions that each broker leads.
+fn traffic_queries(image: &MetadataImage) -> BTreeMap<NodeId, Vec<ListOffsetsTopic>> {
+    let mut queries: BTreeMap<NodeId, Vec<ListOffsetsTopic>> = BTreeMap::new();
+    for topic in image.topics.iter() {
+        for (index, partition) in &topic.partitions {
+            let query = ListOffsetsPartition {
+                partition_index: *index,
+                current_leader_epoch: -1,
+                timestamp: LATEST,
+                ..ListOffsetsPartition::default()
+            };
+            let topics = queries.entry(partition.leader).or_default();
+            match topics.last_mut().filter(|last| *last.name == *topic.name) {
+                Some(last) => last.partitions.push(query),
+                None => topics.push(ListOffsetsTopic {
+                    name: topic.name.to_string(),
+                    partitions: vec![query],
+                    ..ListOffsetsTopic::default()
+                }),
+            }
+        }
+    }
+    queries
+}
+
+fn directory(result: DescribeLogDirsResult) -> Directory {
+    let mut directory = Directory {
+        path: result.log_dir,
+        is_cordoned: result.is_cordoned,
+        ..Directory::with_volume(result.total_bytes, result.usable_bytes)
+    };
+    for topic in result.topics {
+        let name: Arc<str> = topic.name.into();
+        for log in topic.partitions {
+            let key = TopicPartition::new(Arc::clone(&name), log.partition_index);
+            directory.add_log(key, log.partition_size, log.is_future_key);
+        }
+    }
+    directory
+}
+
+fn check(code: i16) -> Result<(), String> {
+    match ErrorCode::from_code(code) {
+        ErrorCode::None => Ok(()),
+        code => Err(format!("the broker returned {}", code.name())),
+    }
+}
