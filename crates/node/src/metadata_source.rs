@@ -15,7 +15,7 @@ use ottla_world::SteadyClock;
 use crate::controller::settings::controller_settings;
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::fatal_error::NodeStopper;
-use crate::membership::ActiveControllerChannel;
+use crate::membership::{AUTO_FORMAT, ActiveControllerChannel};
 use crate::metadata_log::{LogError, Publish};
 use crate::network::Endpoint;
 use crate::node::{NodeContext, millis};
@@ -59,6 +59,8 @@ pub(crate) struct MetadataSource {
     /// The configured list of controllers.
     controllers: String,
     is_standalone: bool,
+    /// True if startup waits for the controllers without a timeout.
+    waits_indefinitely: bool,
 }
 
 impl MetadataSource {
@@ -115,7 +117,18 @@ impl MetadataSource {
         let mut named = named.into_iter().filter_map(|key| config.text(key));
         let controllers = named.find(|text| !text.trim().is_empty()).unwrap_or_default().to_owned();
         let is_standalone = membership.is_standalone;
-        Ok(Self { quorum, gate, controller_tasks: None, controller, controllers, is_standalone })
+        // Nodes that form a cluster by themselves may be started at any time and in any order.
+        let waits_indefinitely = config.flag(AUTO_FORMAT)
+            && !config.is_configured("initial.broker.registration.timeout.ms");
+        Ok(Self {
+            quorum,
+            gate,
+            controller_tasks: None,
+            controller,
+            controllers,
+            is_standalone,
+            waits_indefinitely,
+        })
     }
 
     /// Returns the channel to the active controller.
@@ -207,6 +220,7 @@ impl MetadataSource {
         &self,
         wait_max: Duration,
     ) -> Result<Arc<MetadataImage>, StartError> {
+        let wait_max = if self.waits_indefinitely { millis(-1) } else { wait_max };
         let mut state = self.quorum.state();
         let known = state.wait_for(|state| {
             state.first_image.is_some() || state.rejection == Some(ErrorCode::InconsistentClusterId)

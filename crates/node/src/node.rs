@@ -1,5 +1,6 @@
 //! Starts a node's components in sequence and stops them in reverse order.
 //!
+//! With `ottla.auto.format`, a node with empty directories first finds its cluster.
 //! Storage, the metadata log and the controller listeners start first, because the other
 //! controllers may need this node to elect a leader. The broker's partitions follow, and then its
 //! listeners, so clients are accepted only once the broker can serve them. Shutdown stops the
@@ -32,7 +33,7 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::health::NodeHealth;
 use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
-use crate::membership::{Membership, node_id, require_controllers};
+use crate::membership::{FormingParts, Membership, format_if_empty, node_id, require_controllers};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{
     BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
@@ -121,7 +122,7 @@ impl Node {
     async fn start_inner(
         config: ServerConfig,
         environment: Environment,
-        stopped: Boxed<'_, ()>,
+        mut stopped: Boxed<'_, ()>,
     ) -> Result<Option<Self>, StartError> {
         if uses_portable_io() {
             tracing::info!(
@@ -146,15 +147,30 @@ impl Node {
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
         let authentication = NodeAuthentication::load(&node, &endpoints)?;
         let peers = authentication.peers(&config, &endpoints, membership)?;
+        let advertised = advertised(&endpoints.advertised, &broker_bound);
+        let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
+        let controller_endpoints =
+            self::advertised(&endpoints.advertised_controller, &controller_bound);
+        let mut controller_bound = authentication.secure(controller_bound);
+        let limits = NodeLimits::new(node, &endpoints);
+        let network_options = network_options(&config, node_id);
+        let forming = FormingParts {
+            node,
+            listeners: &mut controller_bound,
+            limits: &limits.controller,
+            options: &network_options,
+            security: &peers.controllers,
+        };
+        tokio::select! {
+            biased;
+            formatted = format_if_empty(forming) => formatted?,
+            () = &mut stopped => return Ok(None),
+        }
         let bootstraps_cluster = membership.is_standalone && membership.is_broker;
         let disk = &environment.disk;
         let random = environment.random.as_ref();
         let storage = Storage::open(&config, node_id, bootstraps_cluster, disk, random)?;
         let storage = UntouchedStorage::new(storage);
-        let advertised = advertised(&endpoints.advertised, &broker_bound);
-        let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
-        let controller_endpoints =
-            self::advertised(&endpoints.advertised_controller, &controller_bound);
         let (stopper, mut fatal) = NodeStopper::new();
         let source = SourceParts {
             node,
@@ -170,14 +186,11 @@ impl Node {
         });
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);
-        let limits = NodeLimits::new(node, &endpoints);
-        let network_options = network_options(&config, node_id);
         let controller = (!controller_bound.is_empty()).then(|| {
-            let bound = authentication.secure(controller_bound);
             RunningController::start(
                 &source,
                 &metadata,
-                bound,
+                controller_bound,
                 &limits.controller,
                 &network_options,
             )

@@ -4,6 +4,8 @@
 //! `meta.properties` identifies the cluster, the node and the directory. A directory without this
 //! file is formatted, and a directory from another cluster or node is rejected.
 
+mod empty;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,6 +16,7 @@ use ottla_replicas::OpenDirectory;
 use ottla_wire::Uuid;
 use ottla_world::{Disk, Random};
 
+pub(crate) use self::empty::EmptyStorage;
 use crate::error::StartError;
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::network::descriptors_for_logs;
@@ -111,7 +114,7 @@ impl Storage {
             let detail =
                 "No `meta.properties` found: the directories do not identify the cluster to join";
             return Err(StartError::new("cannot open the log directories", detail).hint(
-                "format them with the cluster's id: `ottla storage format --config FILE --cluster-id ID \
+                "set ottla.auto.format=true, or format them with the cluster's id: `ottla storage format --config FILE --cluster-id ID \
                  --no-initial-controllers`; `kafka-cluster.sh cluster-id --bootstrap-server HOST:PORT` prints it. The \
                  first controllers of a new cluster are named by --initial-controllers",
             ));

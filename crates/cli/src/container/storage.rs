@@ -59,7 +59,7 @@ impl Storage {
 
     /// Describes the conflict if the variables request another cluster ID than the data has.
     pub(super) fn cluster_id_conflict(&self, variables: &Variables) -> Option<String> {
-        let (name, requested) = variables.cluster_id()?;
+        let (name, requested) = variables.cluster_id().filter(|_| !self.formats_itself())?;
         self.directories.iter().find_map(|directory| {
             // The node reports an unreadable file.
             let existing = MetaProperties::read(&RealDisk, directory).ok()??.cluster_id?;
@@ -70,8 +70,16 @@ impl Storage {
         })
     }
 
-    /// Formats the directories if none of them has been used before.
+    /// Formats the directories if none of them has been used before, unless the node does so itself.
     pub(super) fn format_if_new(&self, variables: &Variables) -> Result<()> {
+        if self.formats_itself() {
+            let cluster_id = variables.cluster_id().map(|(name, _)| name);
+            let controllers = variables.get(INITIAL_CONTROLLERS).map(|_| INITIAL_CONTROLLERS);
+            for name in cluster_id.into_iter().chain(controllers) {
+                warn(format_args!("{name} has no effect with ottla.auto.format=true"));
+            }
+            return Ok(());
+        }
         if !self.directories.iter().all(|directory| is_new(directory)) {
             return Ok(());
         }
@@ -95,6 +103,10 @@ impl Storage {
         Ok(())
     }
 
+    fn formats_itself(&self) -> bool {
+        self.config.flag("ottla.auto.format")
+    }
+
     fn warn_about_missing_voters(&self) {
         if has_role(&self.config, "controller")
             && self.config.list("controller.quorum.voters").is_empty()
@@ -102,7 +114,7 @@ impl Storage {
         {
             warn(format_args!(
                 "this controller waits to join an existing quorum; hint: to create a cluster, set \
-                 KAFKA_CONTROLLER_QUORUM_VOTERS or {INITIAL_CONTROLLERS} and use empty volumes"
+                 KAFKA_OTTLA_AUTO_FORMAT=true, KAFKA_CONTROLLER_QUORUM_VOTERS or {INITIAL_CONTROLLERS} and use empty volumes"
             ));
         }
     }

@@ -27,15 +27,15 @@ use ottla_wire::messages::{
 };
 use ottla_wire::{ApiKey, EncodeError, ErrorCode, Writer};
 
-use crate::membership::Liveness;
 use crate::membership::envelope::{EnvelopeError, unwrap_request};
+use crate::membership::{Liveness, SeedReport};
 use crate::quorum::QuorumHandle;
 
 /// Per-request memory limit for decoded array elements.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
 
 /// The `EndpointType` code for controllers.
-const CONTROLLERS: i8 = 2;
+pub(crate) const CONTROLLERS: i8 = 2;
 
 /// Handles requests on the controller listeners.
 pub(crate) struct ControllerApis {
@@ -104,6 +104,12 @@ impl ControllerApis {
                 if request.include_cluster_authorized_operations && described.error_code == 0 {
                     described.cluster_authorized_operations =
                         self.gate.authorized_operations(sender);
+                }
+                if SeedReport::is_asked_for(&request.unknown_tagged_fields) {
+                    let state = self.quorum.state().borrow().clone();
+                    let report = SeedReport::from_quorum(self.node_id, &self.cluster_id, &state);
+                    let field = report.field().map_err(|error| error.to_string())?;
+                    described.unknown_tagged_fields.push(field);
                 }
                 described.into()
             }
@@ -271,14 +277,14 @@ fn is_node_api(api: ApiKey) -> bool {
 
 /// The request that a response belongs to.
 #[derive(Clone, Copy)]
-struct ReplyTo {
-    api: ApiKey,
-    version: i16,
-    correlation_id: i32,
+pub(crate) struct ReplyTo {
+    pub api: ApiKey,
+    pub version: i16,
+    pub correlation_id: i32,
 }
 
 impl ReplyTo {
-    fn reply(self, response: &ResponseBody) -> Result<Frame, String> {
+    pub(crate) fn reply(self, response: &ResponseBody) -> Result<Frame, String> {
         let Self { api, version, correlation_id } = self;
         let mut writer = Writer::contiguous(256);
         let written: Result<(), EncodeError> = write_frame(&mut writer, |writer| {

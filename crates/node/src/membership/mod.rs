@@ -2,6 +2,7 @@
 //!
 //! # Layout
 //! - `roles`: the node's roles and its relation to the other configured nodes
+//! - `forming`: forms or joins a cluster if the directories are empty
 //! - `admission`: rejects clusters that this node is incompatible with
 //! - `peer_listeners`, `lost_replicas`: startup steps before and after broker registration
 //! - `registration`: endpoints and features, shared by broker and controller registration
@@ -17,6 +18,7 @@ mod broker_registration;
 pub mod controller_channel;
 mod controller_registration;
 pub(crate) mod envelope;
+mod forming;
 mod in_sync_changes;
 mod liveness;
 mod log_starts;
@@ -29,6 +31,7 @@ pub(crate) use admission::check_cluster;
 pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeouts};
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
+pub(crate) use forming::{AUTO_FORMAT, FormingApis, FormingParts, SeedReport, format_if_empty};
 pub(crate) use in_sync_changes::InSyncChanges;
 pub(crate) use liveness::Liveness;
 pub(crate) use log_starts::LogStarts;

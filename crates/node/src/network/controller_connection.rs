@@ -14,10 +14,35 @@ use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
 use super::socket::Socket;
 use crate::controller::apis::ControllerApis;
+use crate::membership::FormingApis;
 
-impl Service for Arc<ControllerApis> {
+/// The request handlers of a controller listener.
+#[derive(Clone)]
+pub(super) enum ControllerService {
+    /// The node has no cluster yet.
+    Forming(Arc<FormingApis>),
+    Running(Arc<ControllerApis>),
+}
+
+impl ControllerService {
+    async fn handle(
+        &self,
+        connection: &Arc<Connection>,
+        frame: Bytes,
+    ) -> Result<Option<Bytes>, String> {
+        match self {
+            Self::Forming(apis) => apis.handle(&frame),
+            Self::Running(apis) => apis.handle(connection, frame).await,
+        }
+    }
+}
+
+impl Service for ControllerService {
     fn broker(&self) -> Option<&Broker> {
-        self.broker.get().map(|broker| &**broker)
+        match self {
+            Self::Forming(_) => None,
+            Self::Running(apis) => apis.broker.get().map(|broker| &**broker),
+        }
     }
 
     async fn serve(
@@ -47,7 +72,9 @@ impl Service for Arc<ControllerApis> {
             Channel::Plain(mut stream) => serving.run(stream.split()).await,
             Channel::Tls(mut stream) => serving.run(stream.split()).await,
         };
-        self.liveness.connection_closed(id);
+        if let Self::Running(apis) = &self {
+            apis.liveness.connection_closed(id);
+        }
         end
     }
 
@@ -56,13 +83,13 @@ impl Service for Arc<ControllerApis> {
         connection: &Arc<Connection>,
         frame: Bytes,
     ) -> Result<Bytes, String> {
-        let response = ControllerApis::handle(self, connection, frame).await?;
+        let response = self.handle(connection, frame).await?;
         response.ok_or_else(|| "the controller has shut down".to_owned())
     }
 }
 
 struct ControllerConnection<'a> {
-    apis: &'a ControllerApis,
+    apis: &'a ControllerService,
     connection: Arc<Connection>,
     limits: Arc<ConnectionLimits>,
     read_buffer: ReadBuffer,

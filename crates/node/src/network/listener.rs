@@ -4,6 +4,8 @@
 //! `max.connections.per.ip` is closed immediately. If file descriptors run out, accepting pauses
 //! briefly and then resumes.
 
+use std::borrow::BorrowMut;
+use std::convert::Infallible;
 use std::future::Future;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
@@ -12,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use ottla_broker::{Broker, Connection, Mute};
 use ottla_ids::NodeId;
 use ottla_security::Principal;
@@ -24,6 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::connection::{self, CloseReason, ConnectionLimits};
+use super::controller_connection::ControllerService;
 use super::endpoint::Endpoint;
 use super::handshake_slots::HandshakeSlots;
 use super::host::{HostNetwork, SocketOptions};
@@ -33,6 +37,7 @@ use super::socket::{Listener, Socket};
 use crate::authentication::{AuthOutcome, ListenerAuthentication, SecurityProtocol};
 use crate::controller::apis::{ControllerApis, call_broker};
 use crate::error::{LIST_SOCKETS, StartError};
+use crate::membership::FormingApis;
 
 /// Interval between warnings about connections that can't be accepted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -202,13 +207,7 @@ impl Network {
         options: &NetworkOptions,
     ) -> Self {
         let (stop, stopping) = watch::channel(false);
-        let connection_limits = Arc::new(ConnectionLimits {
-            request_bytes_max: options.request_bytes_max,
-            idle_timeout: options.idle_timeout,
-            first_reserved: super::descriptors::raise_limit(),
-            budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
-            stopping,
-        });
+        let connection_limits = connection_limits(options, stopping);
         let mut accepting = JoinSet::new();
         // Separate pools, so that clients cannot prevent other brokers from authenticating.
         let client_slots = Arc::<HandshakeSlots>::default();
@@ -248,7 +247,7 @@ impl Network {
         limits: &Arc<Limits>,
         options: &NetworkOptions,
     ) -> Self {
-        Self::serve(bound, apis, limits, options)
+        Self::serve(bound, &ControllerService::Running(Arc::clone(apis)), limits, options)
     }
 
     /// Stops accepting, and waits up to `wait_max` until every connection has finished its requests.
@@ -262,6 +261,45 @@ impl Network {
     }
 }
 
+/// Serves the controller listeners of a node that has no cluster yet. Dropping the future closes its
+/// connections, but the listeners stay bound for the controller.
+pub(crate) async fn serve_while_forming(
+    bound: &mut SecuredListeners,
+    apis: &Arc<FormingApis>,
+    limits: &Arc<Limits>,
+    options: &NetworkOptions,
+) -> Infallible {
+    let (_stop, stopping) = watch::channel(false);
+    let connection_limits = connection_limits(options, stopping);
+    let slots = Arc::<HandshakeSlots>::default();
+    let mut accepting = Vec::new();
+    for (listener, security) in bound {
+        let guard = ListenerSecurity {
+            security: Arc::clone(security),
+            slots: Arc::clone(&slots),
+            node_id: options.node_id,
+        };
+        let service = ControllerService::Forming(Arc::clone(apis));
+        let limits = Arc::clone(limits);
+        accepting.push(accept(listener, guard, service, limits, Arc::clone(&connection_limits)));
+    }
+    join_all(accepting).await;
+    std::future::pending().await
+}
+
+fn connection_limits(
+    options: &NetworkOptions,
+    stopping: watch::Receiver<bool>,
+) -> Arc<ConnectionLimits> {
+    Arc::new(ConnectionLimits {
+        request_bytes_max: options.request_bytes_max,
+        idle_timeout: options.idle_timeout,
+        first_reserved: super::descriptors::raise_limit(),
+        budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
+        stopping,
+    })
+}
+
 static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);
 
 /// A listener's authentication state, and context for its log messages.
@@ -273,13 +311,13 @@ struct ListenerSecurity {
 }
 
 async fn accept<S: Service>(
-    bound: BoundListener,
+    mut bound: impl BorrowMut<BoundListener>,
     guard: ListenerSecurity,
     service: S,
     limits: Arc<Limits>,
     connection_limits: Arc<ConnectionLimits>,
 ) {
-    let BoundListener { endpoint, is_controller, mut listener, .. } = bound;
+    let BoundListener { endpoint, is_controller, listener, .. } = bound.borrow_mut();
     let mut stopping = connection_limits.stopping.clone();
     let mut connections = JoinSet::new();
     let mut warnings = AcceptWarnings::default();
@@ -288,18 +326,18 @@ async fn accept<S: Service>(
             biased;
             _ = stopping.wait_for(|stopping| *stopping) => break,
             Some(_) = connections.join_next() => continue,
-            next = accept_within_limits(&mut listener, &endpoint.name, &limits) => next,
+            next = accept_within_limits(listener, &endpoint.name, &limits) => next,
         };
         let (stream, peer) = match next {
             Ok(next) => next,
             Err(error) => {
-                warnings.warn(&endpoint, &error);
+                warnings.warn(endpoint, &error);
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
         if stream.descriptor().is_some_and(|number| number >= connection_limits.first_reserved) {
-            warnings.warn(&endpoint, &"the last file descriptors are reserved for the logs");
+            warnings.warn(endpoint, &"the last file descriptors are reserved for the logs");
             continue;
         }
         let address = canonical(peer.ip());
@@ -335,7 +373,7 @@ async fn accept<S: Service>(
             listener: endpoint.name.clone(),
             principal: Principal::anonymous(),
             is_delegated: false,
-            is_controller_listener: is_controller,
+            is_controller_listener: *is_controller,
             mute: Mute::default(),
             software: Default::default(),
         });
@@ -359,7 +397,7 @@ async fn accept<S: Service>(
             Scope::Connection.contain(serving).await;
         });
     }
-    drop(listener);
+    drop(bound);
     while connections.join_next().await.is_some() {}
 }
 

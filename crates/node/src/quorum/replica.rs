@@ -34,6 +34,7 @@ use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest, Wakeup};
 use super::requests::{QuorumRequests, host_and_port};
 use super::state::{ControllerAddress, QuorumState};
 use crate::controller::active::{ActiveController, Responder, STALL_MS};
+use crate::controller::bootstrap::Voter;
 use crate::controller::kraft_version::{error_response, take_upgrade};
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::metadata_log::feature_check::first_unsupported;
@@ -226,7 +227,11 @@ impl Replica {
         self.channels.image.store(Arc::new(image.clone()));
         if self.quorum.log().kraft_version() > 0 {
             let voters = self.other_controllers().into();
-            self.channels.state.send_modify(|state| state.recorded_voters = voters);
+            let first_voters = self.first_voters();
+            self.channels.state.send_modify(|state| {
+                state.recorded_voters = voters;
+                state.first_voters = first_voters;
+            });
         }
         self.share_quorum_state();
         self.execute_effects(first.effects)?;
@@ -311,6 +316,21 @@ impl Replica {
             Some(ControllerAddress { id: voter.key.id, epoch, address })
         });
         known.collect()
+    }
+
+    /// Returns the voters in the initial snapshot, unless the log has superseded them.
+    fn first_voters(&self) -> Vec<Voter> {
+        let log = self.quorum.log();
+        let voters = log.voters().iter().filter(|_| log.end() == 0).filter_map(|voter| {
+            let address = voter.endpoints.get(&self.parts.quorum.listener)?;
+            Some(Voter {
+                id: voter.key.id,
+                directory: voter.key.directory_id,
+                host: address.host.clone(),
+                port: address.port,
+            })
+        });
+        voters.collect()
     }
 
     /// Returns the time until the next deadline.
@@ -432,6 +452,7 @@ impl Replica {
     fn share_quorum_state(&self) {
         let has_lost_majority = self.quorum.has_lost_majority();
         self.channels.state.send_if_modified(|state| {
+            state.has_records |= self.quorum.log().end() > 0;
             state.voters.clear();
             state.voters.extend(self.quorum.log().voters().iter().map(|voter| voter.key.id));
             std::mem::replace(&mut state.has_lost_majority, has_lost_majority) != has_lost_majority

@@ -40,14 +40,6 @@ pub(crate) fn quorum_config(
     own: &LocalReplica<'_>,
 ) -> Result<(QuorumConfig, VoterSet), StartError> {
     let listener = listener_name(config);
-    let key = "controller.quorum.bootstrap.servers";
-    let servers = config.list(key);
-    let bootstrap_servers = servers.iter().map(|server| {
-        address(server).ok_or_else(|| {
-            StartError::config(key, format!("{server} is not in the form host:port"))
-                .hint("specify the addresses of the controllers, for example controller-1:9093")
-        })
-    });
     let quorum = QuorumConfig {
         cluster_id: own.cluster_id.to_owned(),
         replica: own.key,
@@ -56,7 +48,7 @@ pub(crate) fn quorum_config(
         kraft_versions: KRAFT_VERSIONS,
         is_controller: own.membership.is_controller,
         auto_join: config.flag("controller.quorum.auto.join.enable"),
-        bootstrap_servers: bootstrap_servers.collect::<Result<_, _>>()?,
+        bootstrap_servers: bootstrap_servers(config)?,
         timeouts: timeouts(config),
     };
     let mut voters = static_voters(config)?;
@@ -86,7 +78,21 @@ fn endpoints(config: &ServerConfig, own: &LocalReplica<'_>) -> Endpoints {
     }
 }
 
-fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Address)>, StartError> {
+/// Parses `controller.quorum.bootstrap.servers`.
+pub(crate) fn bootstrap_servers(config: &ServerConfig) -> Result<Vec<Address>, StartError> {
+    let key = "controller.quorum.bootstrap.servers";
+    let servers = config.list(key);
+    let parsed = servers.iter().map(|server| {
+        address(server).ok_or_else(|| {
+            StartError::config(key, format!("{server} is not in the form host:port"))
+                .hint("specify the addresses of the controllers, for example controller-1:9093")
+        })
+    });
+    parsed.collect()
+}
+
+/// Parses `controller.quorum.voters`.
+pub(crate) fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Address)>, StartError> {
     let key = "controller.quorum.voters";
     let voters = config.list(key);
     let parsed = voters.iter().map(|voter| {

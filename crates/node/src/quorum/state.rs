@@ -6,6 +6,8 @@ use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_wire::ErrorCode;
 
+use crate::controller::bootstrap::Voter;
+
 /// A controller's ID, epoch and address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerAddress {
@@ -20,6 +22,11 @@ pub struct ControllerAddress {
 pub struct QuorumState {
     /// The latest voter set in this node's log. Changes do not notify receivers.
     pub voters: Vec<NodeId>,
+    /// The voters that this node was formatted with, if its log was empty when it was opened.
+    pub first_voters: Vec<Voter>,
+    /// True once this node's log has had a record, which proves that an election took place.
+    /// Changes do not notify receivers.
+    pub has_records: bool,
     /// The active controller, once known. A local controller may still be writing its activation
     /// records.
     pub controller: Option<ControllerAddress>,

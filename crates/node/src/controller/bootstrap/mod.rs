@@ -6,10 +6,12 @@
 //! - `encode`: encodes both files
 //! - `format`: writes the files when the node formats a directory itself
 //! - `directory`: formats a directory for `ottla storage format`
+//! - [`scram`]: parses the first SCRAM credentials
 mod directory;
 mod encode;
 mod format;
 mod read;
+pub mod scram;
 
 pub use directory::DirectoryFormat;
 pub use encode::{Voter, bootstrap_checkpoint, voters};

@@ -1,0 +1,222 @@
+//! `ottla.auto.format`: a node with empty directories joins the cluster of its seeds, or forms a
+//! cluster with them.
+//!
+//! The node polls all seeds in rounds until it can decide. There is no timeout, because a missing
+//! seed may be the one that holds the cluster.
+//!
+//! # Layout
+//! - `decision`: the rules, and why they never produce a second cluster
+//! - `report`: what a seed tells other nodes about itself
+//! - `apis`: the controller listener of a node that has no cluster yet
+
+mod apis;
+mod decision;
+mod report;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ottla_connection::{Connection, ConnectionOptions, Network, Security};
+use ottla_metadata::config::ServerConfig;
+use ottla_raft::{Address, ReplicaKey};
+use ottla_time::ExponentialBackoff;
+use ottla_wire::ErrorCode;
+use ottla_wire::additions::Addition as _;
+use ottla_wire::messages::{DescribeClusterRequest, UserScramCredentialRecord};
+use ottla_world::Random;
+use parking_lot::Mutex;
+
+pub(crate) use self::apis::FormingApis;
+use self::decision::{Decision, Forming, SeedResponse};
+use self::report::Member;
+pub(crate) use self::report::SeedReport;
+use crate::controller::apis::CONTROLLERS;
+use crate::controller::bootstrap::{Voter, own_voter, scram};
+use crate::error::StartError;
+use crate::network::{Limits, NetworkOptions, SecuredListeners, serve_while_forming};
+use crate::node::NodeContext;
+use crate::quorum::host_and_port;
+use crate::quorum::settings::{bootstrap_servers, static_voters};
+use crate::storage::EmptyStorage;
+use crate::waits::log_while_waiting;
+
+pub(crate) const AUTO_FORMAT: &str = "ottla.auto.format";
+const FIRST_USERS: &str = "ottla.bootstrap.scram";
+const SEEDS: &str = "controller.quorum.bootstrap.servers";
+const STATIC_VOTERS: &str = "controller.quorum.voters";
+
+/// Initial and maximum delay between rounds.
+const ROUND_BACKOFF: Duration = Duration::from_millis(25);
+const ROUND_BACKOFF_MAX: Duration = Duration::from_millis(400);
+
+/// Timeout for each step of a request to a seed.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Far more than any response from a controller needs.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// Inputs for forming or joining a cluster.
+pub(crate) struct FormingParts<'a> {
+    pub node: NodeContext<'a>,
+    /// The controller listeners, which are empty on a broker-only node.
+    pub listeners: &'a mut SecuredListeners,
+    pub limits: &'a Arc<Limits>,
+    pub options: &'a NetworkOptions,
+    /// TLS and SASL configuration for connections to the seeds.
+    pub security: &'a Security,
+}
+
+/// Formats the node's directories if they are empty and `ottla.auto.format` is enabled. The future
+/// can be dropped at any time.
+///
+/// # Errors
+/// The configuration does not allow forming, or the directories cannot be used.
+pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), StartError> {
+    let NodeContext { config, environment, node_id, membership } = parts.node;
+    if !config.flag(AUTO_FORMAT) {
+        if config.is_configured(FIRST_USERS) {
+            tracing::warn!("{FIRST_USERS} has no effect without {AUTO_FORMAT}=true");
+        }
+        return Ok(());
+    }
+    let random = environment.random.as_ref();
+    let Some(storage) = EmptyStorage::open(config, node_id, &environment.disk, random)? else {
+        return Ok(());
+    };
+    let users = first_users(config, random)?;
+    let seeds = seeds(parts.node)?;
+    let key = ReplicaKey { id: node_id, directory_id: storage.directory_id() };
+    let (cluster_id, voters) = if membership.is_standalone {
+        let voters = vec![own_voter(config, node_id, key.directory_id)];
+        let is_static = !config.list(STATIC_VOTERS).is_empty();
+        (decision::cluster_id(&voters), if is_static { Vec::new() } else { voters })
+    } else {
+        let names = users.iter().map(|user| (user.mechanism, user.name.as_str()));
+        wait_for_cluster(parts, Forming::new(key, seeds, names)).await
+    };
+    storage.format(config, &cluster_id, &voters, users, environment.clock.now_ms())?;
+    let is_first_voter = !voters.is_empty();
+    tracing::info!(cluster_id, is_first_voter, "formatted the metadata directory");
+    Ok(())
+}
+
+fn first_users(
+    config: &ServerConfig,
+    random: &dyn Random,
+) -> Result<Vec<UserScramCredentialRecord>, StartError> {
+    let entries = scram::split(config.text(FIRST_USERS).unwrap_or_default());
+    let parsed = entries.into_iter().zip(1..).map(|(entry, number): (&str, u32)| {
+        // The parser's message may quote a password.
+        scram::parse(entry, random).map_err(|_| {
+            StartError::config(FIRST_USERS, format!("entry {number} is not valid")).hint(
+                "separate entries such as SCRAM-SHA-512=[name=admin,password=secret] with \
+                 commas; a password cannot contain a comma, and iterations must be between 4096 \
+                 and 16384",
+            )
+        })
+    });
+    parsed.collect()
+}
+
+/// Returns the addresses to poll.
+fn seeds(node: NodeContext<'_>) -> Result<Vec<Address>, StartError> {
+    let NodeContext { config, membership, .. } = node;
+    let mut seeds = bootstrap_servers(config)?;
+    let voters = static_voters(config)?;
+    if !seeds.is_empty() && !membership.may_have_peers {
+        let detail = format!("{SEEDS} lists a seed, but this node has no controller listener");
+        return Err(StartError::config(AUTO_FORMAT, detail).hint(
+            "add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 to listeners",
+        ));
+    }
+    // A static quorum cannot tell a voter that lost its disk from the voter that it used to be.
+    if !voters.is_empty() && membership.is_controller && !membership.is_standalone {
+        let detail = format!("a controller in {STATIC_VOTERS} cannot be formatted automatically");
+        return Err(StartError::config(AUTO_FORMAT, detail).hint(format!(
+            "for a new cluster, list the controllers in {SEEDS} instead; otherwise run `ottla \
+             storage format`"
+        )));
+    }
+    if seeds.is_empty() {
+        seeds.extend(voters.into_iter().map(|(_, address)| address));
+    }
+    Ok(seeds)
+}
+
+/// Polls the seeds, and responds to their polls, until this node knows its cluster. Returns the
+/// cluster ID, and the first voters if this node is one of them.
+async fn wait_for_cluster(parts: FormingParts<'_>, mut forming: Forming) -> (String, Vec<Voter>) {
+    let FormingParts { node, listeners, limits, options, security } = parts;
+    let network: &dyn Network = node.environment.network.as_ref();
+    let connection = ConnectionOptions {
+        client_id: format!("forming-{}", node.node_id),
+        security: security.clone(),
+        connect_timeout: REQUEST_TIMEOUT,
+        request_timeout: REQUEST_TIMEOUT,
+        response_bytes_max: RESPONSE_BYTES_MAX,
+        ..ConnectionOptions::default()
+    };
+    let apis = Arc::new(FormingApis::new(forming.report()));
+    let missing = Mutex::new("the seeds to respond".to_owned());
+    let polling = async {
+        let mut backoff = ExponentialBackoff::new(ROUND_BACKOFF, ROUND_BACKOFF_MAX);
+        loop {
+            let polls = forming.seeds().iter().map(|seed| poll_seed(network, seed, &connection));
+            let responses = join_all(polls).await;
+            match forming.finish_round(&responses) {
+                Decision::Format { cluster_id, voters } => return (cluster_id, voters),
+                Decision::Wait(reason) => *missing.lock() = reason,
+            }
+            if apis.publish(forming.report()) {
+                backoff.reset();
+            }
+            tokio::time::sleep(backoff.next_delay()).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        formed = log_while_waiting(|| missing.lock().clone(), polling) => formed,
+        never = serve_while_forming(listeners, &apis, limits, options) => match never {},
+    }
+}
+
+async fn poll_seed(
+    network: &dyn Network,
+    seed: &Address,
+    options: &ConnectionOptions,
+) -> SeedResponse {
+    let request = DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        unknown_tagged_fields: vec![SeedReport::question()],
+        ..DescribeClusterRequest::default()
+    };
+    let exchange = async {
+        let connection = Connection::open(network, &host_and_port(seed), options).await?;
+        let version = connection.newest_version::<DescribeClusterRequest>(&(1..=i16::MAX))?;
+        connection.call(&request, version, REQUEST_TIMEOUT).await
+    };
+    let response = exchange.await.map_err(|error| match error.authentication() {
+        Some(_) => format!(
+            "{error}; a new cluster has no SCRAM users yet, so its seeds need PLAIN or certificates"
+        ),
+        None => error.to_string(),
+    })?;
+    let code = ErrorCode::from_code(response.error_code);
+    if code != ErrorCode::None {
+        let message = response.error_message.as_deref().unwrap_or(code.message());
+        return Err(format!("{}: {message}", code.name()));
+    }
+    match SeedReport::find(&response.unknown_tagged_fields) {
+        Ok(Some(report)) => Ok(report),
+        Ok(None) if response.cluster_id.is_empty() => Err("it reports no cluster ID".to_owned()),
+        // Apache Kafka and earlier releases are always formatted by hand, with a final cluster ID.
+        Ok(None) => Ok(SeedReport::Member(Member {
+            node_id: None,
+            cluster_id: response.cluster_id,
+            has_elected: true,
+            first_voters: Vec::new(),
+        })),
+        Err(error) => Err(format!("its response is malformed: {error}")),
+    }
+}
