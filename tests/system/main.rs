@@ -18,6 +18,7 @@
 //! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
 //! - `voters`: controllers that join and leave; `elections`: partition leader elections, including
 //!   unclean elections
+//! - `membership`: nodes that form, join and leave a cluster by themselves
 //! - `transactions`: several producers while a node hangs
 //! - `queues`: share groups with per-key ordering and a dead-letter queue, while the leader is
 //!   killed
@@ -79,6 +80,7 @@ mod kept;
 mod life;
 mod logins;
 mod manual;
+mod membership;
 mod moves;
 mod mutations;
 mod new_topics;

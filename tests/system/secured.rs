@@ -62,7 +62,7 @@ fn plain(user: &str, password: &str) -> String {
     login("PLAIN", "plain.Plain", &format!("username=\"{user}\" password=\"{password}\""))
 }
 
-fn scram(user: &str, password: &str, extra: &str) -> String {
+pub fn scram(user: &str, password: &str, extra: &str) -> String {
     let options = format!("username=\"{user}\" password=\"{password}\"{extra}");
     login("SCRAM-SHA-256", "scram.Scram", &options)
 }
@@ -261,7 +261,7 @@ fn errors_in_settings_are_reported_at_the_start() {
 }
 
 /// Returns the settings for TLS and password authentication between nodes.
-fn between_nodes() -> String {
+pub fn between_nodes() -> String {
     format!(
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL\n\
          sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\

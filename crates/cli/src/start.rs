@@ -213,6 +213,7 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             }
             tokio::select! {
                 signal = signals.wait_for_stop() => tracing::info!(signal, "stopping"),
+                () = node.decommissioned() => tracing::info!("stopping"),
                 error = node.failed() => {
                     tracing::info!("stopping");
                     failure = Some(error);

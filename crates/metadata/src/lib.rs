@@ -7,7 +7,9 @@
 //! - [`version`]: feature levels, and the record versions that each metadata.version writes
 //! - [`topic_name`]: topic name validation
 //! - [`config`]: the definitions of configuration settings
+//! - [`decommission`]: the stages of a node's removal
 pub mod config;
+pub mod decommission;
 pub mod delta;
 pub mod image;
 pub mod replayer;

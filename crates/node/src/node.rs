@@ -33,7 +33,9 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::health::NodeHealth;
 use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
-use crate::membership::{FormingParts, Membership, format_if_empty, node_id, require_controllers};
+use crate::membership::{
+    Departure, FormingParts, Membership, format_if_empty, node_id, require_controllers,
+};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{
     BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
@@ -85,6 +87,7 @@ pub struct Node {
     http_server: Option<MetricsServer>,
     ready: Arc<AtomicBool>,
     fatal: mpsc::Receiver<FatalError>,
+    departure: Departure,
     /// Held by a node without a broker, whose directories have no other owner.
     _storage: Option<Storage>,
 }
@@ -102,12 +105,17 @@ impl Node {
         environment: Environment,
     ) -> Boxed<'static, Result<Self, StartError>> {
         let started = Self::start_until(config, environment, std::future::pending());
-        Box::pin(async { started.await.map(|node| node.expect("this startup cannot be aborted")) })
+        Box::pin(async {
+            started.await?.ok_or_else(|| {
+                StartError::new("cannot start the node", "it has been decommissioned")
+                    .hint("to add it to a cluster again, empty its directories")
+            })
+        })
     }
 
     /// Like [`Node::start`], but aborts when `stopped` resolves. Startup can be slow, because it
-    /// waits for the controllers and for log recovery. Returns `None` if startup was aborted, after
-    /// closing everything.
+    /// waits for the controllers and for log recovery. Returns `None`, after closing everything,
+    /// if startup was aborted or the node has been decommissioned.
     ///
     /// # Errors
     /// The same as for `start`.
@@ -131,6 +139,9 @@ impl Node {
         }
         let node_id = node_id(&config)?;
         require_controllers(&config)?;
+        if Departure::is_complete(&config, environment.disk.as_ref())? {
+            return Ok(None);
+        }
         let network = environment.network.as_ref();
         let endpoints = Endpoints::from_config(&config, network)?;
         let membership = Membership::from_config(&config, node_id, &endpoints, network)?;
@@ -198,6 +209,7 @@ impl Node {
         let directories =
             storage.directories.iter().map(|open| open.log_directory.path().to_owned()).collect();
         let cluster_id = storage.cluster_id.clone();
+        let departure = Departure::new(node, &storage, &metadata.quorum);
         let starting = async {
             if membership.is_broker {
                 if let (Some(bucket), Some(tiering)) = (&bucket, &mut tiering) {
@@ -211,6 +223,7 @@ impl Node {
                     network_options: &network_options,
                     stopper: &stopper,
                     authentication: &authentication,
+                    departure: &departure,
                 };
                 let listeners = BrokerListeners {
                     bound: broker_bound,
@@ -231,6 +244,10 @@ impl Node {
         let (broker, storage) = tokio::select! {
             biased;
             () = stopped => {
+                abort_startup(metadata, controller).await;
+                return Ok(None);
+            }
+            () = departure.clone().wait() => {
                 abort_startup(metadata, controller).await;
                 return Ok(None);
             }
@@ -278,6 +295,7 @@ impl Node {
             http_server,
             ready,
             fatal,
+            departure,
             _storage: storage,
         }))
     }
@@ -288,6 +306,13 @@ impl Node {
             Some(error) => error,
             None => std::future::pending().await,
         }
+    }
+
+    /// Resolves when the cluster has decommissioned the node. The caller then stops the node and
+    /// exits successfully.
+    #[must_use]
+    pub fn decommissioned(&self) -> Boxed<'static, ()> {
+        Box::pin(self.departure.clone().wait())
     }
 
     /// Returns this node's view of the cluster's topics.

@@ -30,7 +30,7 @@ use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
-    BrokerRegistration, Heartbeats, InSyncChanges, LogStarts, Membership, RetryTimeouts,
+    BrokerRegistration, Departure, Heartbeats, InSyncChanges, LogStarts, Membership, RetryTimeouts,
     check_cluster, report_lost_replicas, wait_for_matching_listeners,
 };
 use crate::metadata_log::Publish;
@@ -76,6 +76,7 @@ pub(crate) struct BrokerStart<'a> {
     pub network_options: &'a NetworkOptions,
     pub stopper: &'a NodeStopper,
     pub authentication: &'a NodeAuthentication,
+    pub departure: &'a Departure,
 }
 
 /// A broker's listeners.
@@ -129,6 +130,10 @@ impl RunningBroker {
         let wait_max = millis(config.long("initial.broker.registration.timeout.ms"));
         let mut image =
             log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
+        // A decommissioned broker must not register again. Its startup is about to be aborted.
+        while start.departure.is_due() {
+            tokio::time::sleep(LOGS_INTERVAL).await;
+        }
         let session_expiry =
             2 * millis(config.long("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
         if !membership.is_standalone {

@@ -1,4 +1,4 @@
-//! The controller's listeners, and the task that keeps it registered.
+//! The controller's listeners, and the tasks that keep it registered and maintain the membership.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use crate::controller::apis::ControllerApis;
 use crate::membership::registration::registration_request;
-use crate::membership::{Liveness, keep_registered};
+use crate::membership::{Departure, Liveness, keep_registered, upkeep};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Limits, Network, NetworkOptions, SecuredListeners};
 use crate::node::NodeContext;
@@ -25,6 +25,7 @@ pub(crate) struct RunningController {
     network: Network,
     apis: Arc<ControllerApis>,
     registering: JoinHandle<()>,
+    upkeep: JoinHandle<()>,
 }
 
 impl RunningController {
@@ -60,8 +61,11 @@ impl RunningController {
                 SUPPORTED_FEATURES.iter()
             )
         };
-        let registering = keep_registered(registration, Arc::clone(quorum), metadata.channel());
-        Self { network, apis, registering }
+        let departure = Departure::new(source.node, source.storage, quorum);
+        let registering =
+            keep_registered(registration, Arc::clone(quorum), metadata.channel(), departure);
+        let upkeep = upkeep::start(source.node, Arc::clone(quorum));
+        Self { network, apis, registering, upkeep }
     }
 
     /// Routes client requests on the controller listeners to this node's broker.
@@ -70,9 +74,10 @@ impl RunningController {
         let _ = self.apis.broker.set(Arc::clone(broker));
     }
 
-    /// Ends the task that keeps the controller registered.
+    /// Ends the tasks that keep the controller registered and maintain the membership.
     pub(crate) fn stop_registering(&self) {
         self.registering.abort();
+        self.upkeep.abort();
     }
 
     /// Closes the listeners.

@@ -188,10 +188,16 @@ impl Quorum {
     ///
     /// A removed voter must keep participating until its removal is committed. The other voters may
     /// lack that record, in which case they cannot win an election against its longer log.
-    pub(crate) fn can_be_candidate(&self) -> bool {
+    pub fn can_be_candidate(&self) -> bool {
         let is_open = self.log.voters_offset() >= self.high_watermark;
         let replaced = self.log.replaced_voters().filter(|_| is_open);
         self.is_voter() || replaced.is_some_and(|voters| voters.contains(self.config.replica))
+    }
+
+    /// Changes `controller.quorum.auto.join.enable`, so that a controller that is leaving the
+    /// cluster does not add itself to the voters again.
+    pub fn set_auto_join(&mut self, is_enabled: bool) {
+        self.config.auto_join = is_enabled;
     }
 
     /// Returns true while so many voters refuse connections that the rest cannot form a majority,

@@ -112,6 +112,7 @@ async fn serve(mut node: Node, stopped: oneshot::Receiver<()>) {
     tokio::select! {
         // A dropped sender precedes a kill, which must not turn into a clean shutdown.
         Ok(()) = stopped => {}
+        () = node.decommissioned() => {}
         error = node.failed() => {
             tracing::error!("node {id} had to stop: {error}; hint: {}", error.hint());
         }

@@ -1,5 +1,7 @@
 //! A test cluster of combined broker and controller nodes.
 
+mod seeds;
+
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;

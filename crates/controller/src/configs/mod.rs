@@ -2,6 +2,7 @@
 mod alter;
 mod brokers;
 mod client_metrics;
+mod decommission;
 mod diskless;
 mod groups;
 mod java_pattern;

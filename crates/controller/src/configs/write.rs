@@ -17,7 +17,7 @@ use crate::controller::Controller;
 const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
 
 const MIN_ISR: &str = "min.insync.replicas";
-const CORDONED: &str = "cordoned.log.dirs";
+pub(super) const CORDONED: &str = "cordoned.log.dirs";
 
 impl Controller {
     /// Returns the configuration layers beneath a topic's overrides, as seen by this node.
@@ -39,8 +39,9 @@ impl Controller {
     pub(super) fn config_records(
         &self,
         resource: &ConfigResource,
-        changes: Vec<(String, Option<String>)>,
+        mut changes: Vec<(String, Option<String>)>,
     ) -> Result<Vec<MetadataRecord>, ApiError> {
+        let is_decommissioning = self.check_decommission(resource, &mut changes)?;
         let mut values = self.current_overrides(resource);
         for (name, value) in &changes {
             self.check_change(resource, name, value.as_deref())?;
@@ -65,7 +66,9 @@ impl Controller {
         if resource.kind == ResourceType::Broker && !is_elsewhere {
             rules::check_cordoned(&self.settings.server, &values)?;
         }
-        self.check_exists(resource)?;
+        if !is_decommissioning {
+            self.check_exists(resource)?;
+        }
         let records = changes.into_iter().map(|(name, value)| {
             MetadataRecord::Config(ConfigRecord {
                 resource_type: resource.kind.code(),

@@ -96,6 +96,13 @@ impl Configs {
         self.by_resource.iter()
     }
 
+    /// Iterates over the nodes that have their own values.
+    pub fn nodes(&self) -> impl Iterator<Item = (NodeId, &Arc<Values>)> {
+        let following = self.by_resource.range(ConfigResource::all_brokers()..);
+        let brokers = following.take_while(|(resource, _)| resource.kind == ResourceType::Broker);
+        brokers.filter_map(|(resource, values)| Some((resource.name.parse().ok()?, values)))
+    }
+
     pub(crate) fn differing(&self, next: &Self) -> Vec<ConfigResource> {
         let items = self.by_resource.diff(&next.by_resource);
         items.map(|item| super::topic::diff_key(item).clone()).collect()

@@ -6,22 +6,26 @@ use std::time::Duration;
 
 use ottla_broker::{ControllerChannel, Requester};
 use ottla_ids::NodeId;
+use ottla_metadata::MetadataImage;
 use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{ControllerRegistrationRequest, RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::task::JoinHandle;
 
+use super::Departure;
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum retry backoff.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(120);
 
-/// Registers the controller whenever the metadata does not list this incarnation.
+/// Registers the controller whenever the metadata does not list this incarnation, unless the node
+/// has been decommissioned.
 pub(crate) fn keep_registered(
     request: ControllerRegistrationRequest,
     quorum: Arc<QuorumHandle>,
     controller: Arc<dyn ControllerChannel>,
+    departure: Departure,
 ) -> JoinHandle<()> {
     let node_id = NodeId(request.controller_id);
     let incarnation_id = request.incarnation_id;
@@ -29,9 +33,17 @@ pub(crate) fn keep_registered(
     tokio::spawn(async move {
         let mut backoff = ExponentialBackoff::new(BACKOFF_MIN, BACKOFF_MAX);
         let mut state = quorum.state();
+        // Stale metadata would not show a decommission.
+        if state.wait_for(|state| state.first_image.is_some()).await.is_err() {
+            return;
+        }
         loop {
             state.mark_unchanged();
-            if is_registered(&quorum, node_id, incarnation_id) {
+            let image = quorum.image();
+            let is_settled =
+                is_registered(&image, node_id, incarnation_id) || departure.is_retired(&image);
+            drop(image);
+            if is_settled {
                 backoff.reset();
                 // The quorum thread signals changes to the registered controllers.
                 if state.changed().await.is_err() {
@@ -59,8 +71,7 @@ pub(crate) fn keep_registered(
 }
 
 /// Returns true if the metadata lists this incarnation or does not support controller registration.
-fn is_registered(quorum: &QuorumHandle, node_id: NodeId, incarnation_id: Uuid) -> bool {
-    let image = quorum.image();
+fn is_registered(image: &MetadataImage, node_id: NodeId, incarnation_id: Uuid) -> bool {
     let level = image.metadata_version();
     let known = image.controllers.get(&node_id);
     level.is_none_or(|level| !level.registers_controllers())

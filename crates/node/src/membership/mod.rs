@@ -3,6 +3,8 @@
 //! # Layout
 //! - `roles`: the node's roles and its relation to the other configured nodes
 //! - `forming`: forms or joins a cluster if the directories are empty
+//! - `upkeep`: maintains the voters and completes decommissions, on the active controller
+//! - `departure`: makes a decommissioned node exit
 //! - `admission`: rejects clusters that this node is incompatible with
 //! - `peer_listeners`, `lost_replicas`: startup steps before and after broker registration
 //! - `registration`: endpoints and features, shared by broker and controller registration
@@ -17,6 +19,7 @@ mod admission;
 mod broker_registration;
 pub mod controller_channel;
 mod controller_registration;
+mod departure;
 pub(crate) mod envelope;
 mod forming;
 mod in_sync_changes;
@@ -26,11 +29,13 @@ mod lost_replicas;
 mod peer_listeners;
 pub(crate) mod registration;
 mod roles;
+pub(crate) mod upkeep;
 
 pub(crate) use admission::check_cluster;
 pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeouts};
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
+pub(crate) use departure::Departure;
 pub(crate) use forming::{AUTO_FORMAT, FormingApis, FormingParts, SeedReport, format_if_empty};
 pub(crate) use in_sync_changes::InSyncChanges;
 pub(crate) use liveness::Liveness;

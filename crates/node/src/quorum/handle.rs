@@ -8,9 +8,11 @@ use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
 use ottla_controller::{Request, Response};
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::decommission::DecommissionReport;
 use ottla_raft::SERVED_APIS;
 use ottla_security::Principal;
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_world::{Random, Worker};
 use tokio::sync::{oneshot, watch};
@@ -18,6 +20,7 @@ use tokio::sync::{oneshot, watch};
 use super::inbox::{ControllerRequest, Inbox, Message, QuorumRequest};
 use super::state::QuorumState;
 use crate::controller::mutation_quotas::ControllerMutationQuotas;
+use crate::membership::upkeep::{self, Obstacles};
 use crate::metadata_log::Publish;
 
 /// A handle to the quorum thread.
@@ -29,6 +32,8 @@ pub struct QuorumHandle {
     pub(super) listener: String,
     pub(super) random: Arc<dyn Random>,
     pub(super) mutation_quotas: ControllerMutationQuotas,
+    /// What blocks decommissions and voter changes while this node is the active controller.
+    pub(crate) obstacles: parking_lot::Mutex<Obstacles>,
     pub(super) worker: parking_lot::Mutex<Option<Worker>>,
 }
 
@@ -73,9 +78,17 @@ impl QuorumHandle {
     ) -> Result<ResponseBody, ErrorCode> {
         let (responder, receiver) = oneshot::channel();
         let listener = listener.to_owned();
+        let requests_decommissions = matches!(&body, RequestBody::DescribeQuorum(request)
+            if DecommissionReport::is_asked_for(&request.unknown_tagged_fields));
         let request = QuorumRequest { body, version, listener, responder };
         self.inbox.send(Message::Request(request))?;
-        receiver.await.map_err(|_| ErrorCode::NotController)
+        let mut response = receiver.await.map_err(|_| ErrorCode::NotController)?;
+        if requests_decommissions && let ResponseBody::DescribeQuorum(described) = &mut response {
+            let report = upkeep::report(&self.image(), &self.obstacles.lock());
+            // The strings are short, so encoding cannot fail.
+            described.unknown_tagged_fields.extend(report.field().ok());
+        }
+        Ok(response)
     }
 
     /// Passes a request to the controller in this process.

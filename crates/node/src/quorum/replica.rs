@@ -17,6 +17,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use ottla_controller::Settings;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::decommission::{Decommission, Stage};
 use ottla_metadata::{MetadataImage, Provenance};
 use ottla_raft::{
     Effect, Event, InboundRequest, Leadership, LogPosition, Payload, Quorum, QuorumConfig,
@@ -225,6 +226,7 @@ impl Replica {
         let index = self.quorum.log();
         self.log.committed(first.replayed_bytes, image, index, monotonic_ms);
         self.channels.image.store(Arc::new(image.clone()));
+        self.share_decommissions();
         if self.quorum.log().kraft_version() > 0 {
             let voters = self.other_controllers().into();
             let first_voters = self.first_voters();
@@ -453,6 +455,7 @@ impl Replica {
         let has_lost_majority = self.quorum.has_lost_majority();
         self.channels.state.send_if_modified(|state| {
             state.has_records |= self.quorum.log().end() > 0;
+            state.is_needed_to_vote = self.quorum.can_be_candidate();
             state.voters.clear();
             state.voters.extend(self.quorum.log().voters().iter().map(|voter| voter.key.id));
             std::mem::replace(&mut state.has_lost_majority, has_lost_majority) != has_lost_majority
@@ -540,7 +543,7 @@ impl Replica {
     }
 
     /// Shares the committed image with the rest of the process.
-    fn share_image(&self) {
+    fn share_image(&mut self) {
         let image = self.publisher.image();
         let before = self.channels.image.swap(Arc::new(image.clone()));
         if before.controllers != image.controllers
@@ -549,6 +552,21 @@ impl Replica {
             let offset = image.provenance.offset;
             self.channels.state.send_modify(|state| state.controllers_changed_at = offset);
         }
+        self.share_decommissions();
+    }
+
+    fn share_decommissions(&mut self) {
+        let decommissions = Decommission::all(self.publisher.image());
+        let QuorumConfig { replica, auto_join, .. } = &self.parts.quorum;
+        let is_departing = decommissions.get(&replica.id).is_some_and(|own| {
+            own.stage == Stage::Draining || own.retires(&[replica.directory_id])
+        });
+        self.quorum.set_auto_join(*auto_join && !is_departing);
+        self.channels.state.send_if_modified(|state| {
+            let has_changed = state.decommissions != decommissions;
+            state.decommissions = decommissions;
+            has_changed
+        });
     }
 
     fn respond(&mut self, token: Token, mut response: ResponseBody, chunk: Option<Payload>) {

@@ -70,6 +70,7 @@ pub fn start(
         listener: parts.quorum.listener.clone(),
         random: Arc::clone(&parts.random),
         mutation_quotas: ControllerMutationQuotas::new(&parts.config, parts.monotonic.clone()),
+        obstacles: parking_lot::Mutex::default(),
         worker: parking_lot::Mutex::default(),
     };
     let body = async move {

@@ -1,9 +1,11 @@
 //! This node's view of the quorum, shared with the rest of the process.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::decommission::Decommission;
 use ottla_wire::ErrorCode;
 
 use crate::controller::bootstrap::Voter;
@@ -27,6 +29,11 @@ pub struct QuorumState {
     /// True once this node's log has had a record, which proves that an election took place.
     /// Changes do not notify receivers.
     pub has_records: bool,
+    /// True while this node is a voter or its removal is not committed. Changes do not notify
+    /// receivers.
+    pub is_needed_to_vote: bool,
+    /// The decommissions in the committed metadata.
+    pub decommissions: BTreeMap<NodeId, Decommission>,
     /// The active controller, once known. A local controller may still be writing its activation
     /// records.
     pub controller: Option<ControllerAddress>,

@@ -1,8 +1,9 @@
 //! `ottla cluster`: shows the cluster ID and the brokers, and unregisters nodes, like
 //! `kafka-cluster.sh`.
 //!
-//! `drain`, which moves all replicas off a broker, is an Ottla extension.
+//! `drain`, which moves all replicas off a broker, and `decommission` are Ottla extensions.
 
+mod decommission;
 mod drain;
 
 use std::process::ExitCode;
@@ -37,6 +38,7 @@ fn cluster(arguments: &[String]) -> Result<(), EarlyExit> {
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
         let result = match arguments.subcommand {
+            Some("decommission") => return decommission::decommission(&admin, &arguments).await,
             Some("drain") => return drain::drain(&admin, &arguments).await,
             Some("unregister") => unregister(&admin, &arguments).await,
             Some("unregister-controller") => {
@@ -64,7 +66,9 @@ fn command() -> Command {
         .description("The Kafka cluster tool.");
     let ottla_subcommands =
         (Mode::current() != Mode::Apache).then_some(("drain", "Move all replicas off a broker."));
-    for (name, help) in subcommands.into_iter().chain(ottla_subcommands) {
+    let decommission = (Mode::current() != Mode::Apache)
+        .then_some(("decommission", "Remove a node from the cluster."));
+    for (name, help) in subcommands.into_iter().chain(ottla_subcommands).chain(decommission) {
         let mut subcommand = Command::new(name)
             .help_code(1)
             .help(help)
@@ -100,6 +104,9 @@ fn command() -> Command {
             let help = "Whether to include fenced brokers when listing broker endpoints";
             let fenced = Argument::new(&["--include-fenced-brokers"], help).flag();
             subcommand = subcommand.argument(fenced);
+        }
+        if name == "decommission" {
+            subcommand = decommission::with_options(subcommand);
         }
         if name == "drain" {
             subcommand = drain::with_options(subcommand);

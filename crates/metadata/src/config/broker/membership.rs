@@ -24,7 +24,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         UpdateMode::ReadOnly,
         Effect::Full,
         "The first SCRAM users of a cluster that is formed with ottla.auto.format, in the syntax \
-         of `ottla storage format --add-scram`.",
+         of `ottla storage format --add-scram` and separated by commas.",
     ),
     key(
         "ottla.decommission",
@@ -34,5 +34,15 @@ pub(super) static KEYS: &[BrokerKey] = &[
         UpdateMode::PerBroker,
         Effect::Full,
         "Whether the cluster is removing this node. `ottla cluster decommission` sets it.",
+    ),
+    key(
+        "ottla.retired.directories",
+        Kind::List,
+        Some(""),
+        Rule::Any,
+        UpdateMode::PerBroker,
+        Effect::Full,
+        "The directory IDs of a decommissioned node, which exits if it starts with one of these \
+         directories. The active controller sets it.",
     ),
 ];

@@ -340,10 +340,10 @@ fn connection(arguments: &Arguments) -> String {
     options.join(" ")
 }
 
-fn error_with_hint(reason: impl Display, hint: &str) -> EarlyExit {
+pub(super) fn error_with_hint(reason: impl Display, hint: &str) -> EarlyExit {
     EarlyExit::error(format!("error: {reason}\n  hint: {hint}"))
 }
 
-fn client_error(error: Error) -> EarlyExit {
+pub(super) fn client_error(error: Error) -> EarlyExit {
     EarlyExit::error(connect::message(&error))
 }

@@ -1,0 +1,301 @@
+//! `ottla cluster decommission`: asks the cluster to remove a node, and reports the progress. The
+//! active controller does the work, so the command can be interrupted and repeated. The Apache tool
+//! has no such command.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ottla_client::admin::Admin;
+use ottla_client::cluster::Topics;
+use ottla_client::{ApiError, Error, ErrorCode, Target};
+use ottla_cluster_view::format::{bytes, pluralize};
+use ottla_cluster_view::moves::status;
+use ottla_cluster_view::timeouts::with_timeout;
+use ottla_metadata::ResourceType;
+use ottla_metadata::decommission::{DecommissionReport, Progress, REQUESTED, Stage};
+use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
+use ottla_tool_options::{connect, output};
+use ottla_wire::additions::Addition as _;
+use ottla_wire::messages::describe_quorum_request::{PartitionData, TopicData};
+use ottla_wire::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest};
+use tokio::time::{Instant, sleep};
+
+use super::drain::{client_error, error_with_hint};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often progress is printed at most, and how often even if it has not changed.
+const PROGRESS_INTERVAL_MIN: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// How long the cluster may be unavailable, for example while nodes restart.
+const OUTAGE_MAX: Duration = Duration::from_secs(120);
+/// The number of the balancer's obstacles that are printed.
+const OBSTACLES_MAX: usize = 10;
+
+/// The active controller's view of one node.
+struct NodeState {
+    /// `None` if the node has no decommission.
+    progress: Option<Progress>,
+    is_static_voter: bool,
+}
+
+/// Adds the `decommission` options to the options that all subcommands share.
+pub(super) fn with_options(command: Command) -> Command {
+    let id = Argument::new(&["--id", "-i"], "The ID of the node to remove.");
+    let cancel = "Cancel the decommission. Replicas that have already moved do not move back.";
+    command
+        .description(
+            "Removes a running or dead node: the cluster moves its replicas to other brokers, \
+             removes it from the controller quorum, shuts it down and unregisters it. Exits with \
+             status 0 once the node is gone. If the command is interrupted, the cluster \
+             continues; run it again to keep waiting.",
+        )
+        .argument(id.number::<i32>("Integer").required())
+        .argument(Argument::new(&["--cancel"], cancel).flag())
+}
+
+/// Runs the command.
+pub(super) async fn decommission(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
+    let id = arguments.number("id").unwrap_or(-1);
+    let Some(state) = describe_with_retries(admin, id).await.map_err(client_error)? else {
+        return Err(error_with_hint(
+            "the active controller does not support decommissioning",
+            "upgrade the controllers to this release of Ottla, or use `ottla cluster drain`",
+        ));
+    };
+    let stage = state.progress.map(|progress| progress.stage);
+    let is_running = matches!(stage, Some(Stage::Draining | Stage::Leaving));
+    if arguments.has("cancel") {
+        return cancel(admin, id, stage).await;
+    }
+    if is_running {
+        output::line(format_args!("Node {id} is already being decommissioned."))?;
+        return wait(admin, id).await;
+    }
+    if state.is_static_voter {
+        return Err(error_with_hint(
+            format!("cannot decommission node {id}: it is a voter in a static quorum"),
+            "convert the quorum with `ottla features upgrade --feature kraft.version=1` and \
+             controller.quorum.bootstrap.servers, or move only the replicas with `ottla cluster \
+             drain`",
+        ));
+    }
+    match request(admin, id, true).await {
+        Ok(()) => {}
+        Err(error) if error.code() == Some(ErrorCode::BrokerIdNotRegistered) && stage.is_some() => {
+            return output::line(format_args!("Node {id} is already decommissioned."));
+        }
+        Err(error) => return Err(rejection(id, error)),
+    }
+    output::line(format_args!(
+        "Decommissioning node {id}. The cluster continues if this command is interrupted."
+    ))?;
+    wait(admin, id).await
+}
+
+async fn cancel(admin: &Admin, id: i32, stage: Option<Stage>) -> Result<(), EarlyExit> {
+    match stage {
+        None => output::line(format_args!("Node {id} is not being decommissioned.")),
+        Some(Stage::Done) => Err(error_with_hint(
+            format!("node {id} is already decommissioned"),
+            "to add it again, start it with empty directories",
+        )),
+        Some(Stage::Draining | Stage::Leaving) => {
+            request(admin, id, false).await.map_err(|error| {
+                let reason = reason(&error);
+                EarlyExit::error(format!("error: cannot cancel the decommission: {reason}"))
+            })?;
+            output::line(format_args!("Canceled the decommission of node {id}."))
+        }
+    }
+}
+
+fn rejection(id: i32, error: Error) -> EarlyExit {
+    let hint = match error.code() {
+        Some(ErrorCode::InvalidConfig) => "nothing was changed; add a node first",
+        Some(ErrorCode::BrokerIdNotRegistered) => "`ottla status` lists the nodes",
+        _ => return client_error(error),
+    };
+    error_with_hint(format!("cannot decommission node {id}: {}", reason(&error)), hint)
+}
+
+fn reason(error: &Error) -> String {
+    match error {
+        Error::Api(ApiError { message: Some(message), .. }) => message.clone(),
+        other => connect::message(other),
+    }
+}
+
+/// Sets or deletes the setting. [`Admin::alter_configs`] would send the request to the node itself,
+/// which may be dead or have no broker.
+async fn request(admin: &Admin, id: i32, is_requested: bool) -> Result<(), Error> {
+    const SET: i8 = 0;
+    const DELETE: i8 = 1;
+    let config = AlterableConfig {
+        name: REQUESTED.to_owned(),
+        config_operation: if is_requested { SET } else { DELETE },
+        value: is_requested.then(|| "true".to_owned()),
+        ..AlterableConfig::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type: ResourceType::Broker.code(),
+        resource_name: id.to_string(),
+        configs: vec![config],
+        ..AlterConfigsResource::default()
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let mut retry = admin.cluster().retry("IncrementalAlterConfigs");
+    loop {
+        let response = admin.cluster().send(&Target::Any, &request).await?;
+        let mut results = response.responses.into_iter();
+        match results
+            .try_for_each(|result| ApiError::check(result.error_code, result.error_message))
+        {
+            Ok(()) => return Ok(()),
+            Err(error) => retry.again(error.into()).await?,
+        }
+    }
+}
+
+/// Prints the progress until the node is gone.
+async fn wait(admin: &Admin, id: i32) -> Result<(), EarlyExit> {
+    let mut printer = Printer::default();
+    let mut is_leaving = false;
+    loop {
+        let state = describe_with_retries(admin, id).await.map_err(|error| {
+            let hint = "the decommission continues; repeat this command to keep waiting";
+            error_with_hint(connect::message(&error), hint)
+        })?;
+        let Some(state) = state else {
+            printer.obstacle("the active controller does not support decommissioning".to_owned());
+            sleep(POLL_INTERVAL).await;
+            continue;
+        };
+        let progress = match state.progress {
+            Some(progress) if progress.stage != Stage::Done => progress,
+            None if !is_leaving => {
+                return Err(error_with_hint(
+                    format!("the decommission of node {id} was canceled"),
+                    "repeat this command to start it again",
+                ));
+            }
+            // Without progress, a new node has already taken the ID.
+            _ => return output::line(format_args!("Node {id} is decommissioned.")),
+        };
+        is_leaving = progress.stage == Stage::Leaving;
+        if progress.replicas > 0 {
+            print_moves(admin, &progress, &mut printer).await?;
+        } else {
+            printer.progress(format!("Node {id} has no replicas. Waiting for it to leave."))?;
+        }
+        if let Some(obstacle) = progress.obstacle {
+            printer.obstacle(obstacle);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn print_moves(
+    admin: &Admin,
+    progress: &Progress,
+    printer: &mut Printer,
+) -> Result<(), EarlyExit> {
+    let id = progress.node_id;
+    let left = format!("Node {id} has {} left", pluralize(progress.replicas, "replica"));
+    let Ok(balancer) = with_timeout("the balancer's status", status::fetch(admin)).await else {
+        return printer.progress(format!("{left}."));
+    };
+    let obstacles = balancer.obstacles.iter();
+    let relevant = obstacles.filter(|obstacle| {
+        balancer.state == status::State::Stalled || obstacle.broker.is_none_or(|other| other == id)
+    });
+    for obstacle in relevant.take(OBSTACLES_MAX) {
+        printer.obstacle(format!("{obstacle}\n  hint: {}", obstacle.hint));
+    }
+    printer.progress(format!(
+        "{left}. Balancer: {}, {} running, {} to copy.",
+        balancer.state.name(),
+        pluralize(balancer.running_moves, "move"),
+        bytes(balancer.bytes_left)
+    ))
+}
+
+/// Like [`describe`], but outlasts elections and the exit of the broker that it is connected to.
+async fn describe_with_retries(admin: &Admin, id: i32) -> Result<Option<NodeState>, Error> {
+    let started_at = Instant::now();
+    loop {
+        // This tells the client about the other brokers before its bootstrap server exits.
+        admin.cluster().refresh(Topics::None).await?;
+        match with_timeout("DescribeQuorum", describe(admin, id)).await {
+            Err(error)
+                if (error.is_retriable() || matches!(error, Error::Timeout { .. }))
+                    && started_at.elapsed() < OUTAGE_MAX =>
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Returns `None` if the active controller does not support decommissioning.
+async fn describe(admin: &Admin, id: i32) -> Result<Option<NodeState>, Error> {
+    let topic = TopicData {
+        topic_name: "__cluster_metadata".to_owned(),
+        partitions: vec![PartitionData::default()],
+        ..TopicData::default()
+    };
+    let request = DescribeQuorumRequest {
+        topics: vec![topic],
+        unknown_tagged_fields: vec![DecommissionReport::question()],
+    };
+    let response = admin.cluster().send(&Target::Any, &request).await?;
+    ApiError::check(response.error_code, response.error_message)?;
+    let quorum = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let Some(quorum) = quorum else { return Ok(None) };
+    ApiError::check(quorum.error_code, quorum.error_message)?;
+    if quorum.high_watermark < 0 {
+        // The new leader does not know yet which records are committed.
+        return Err(ErrorCode::NotLeaderOrFollower.into());
+    }
+    let report = DecommissionReport::find(&response.unknown_tagged_fields).map_err(|error| {
+        let message = Some(format!("the controller's report is malformed: {error}"));
+        ApiError { code: ErrorCode::UnknownServerError, message }
+    })?;
+    let voter = quorum.current_voters.iter().find(|voter| voter.replica_id == id);
+    Ok(report.map(|report| NodeState {
+        progress: report.nodes.into_iter().find(|node| node.node_id == id),
+        is_static_voter: voter.is_some_and(|voter| voter.replica_directory_id.is_zero()),
+    }))
+}
+
+/// Limits repeated output.
+#[derive(Default)]
+struct Printer {
+    last: Option<(String, Instant)>,
+    obstacles: BTreeSet<String>,
+}
+
+impl Printer {
+    fn progress(&mut self, line: String) -> Result<(), EarlyExit> {
+        let is_due = self.last.as_ref().is_none_or(|(last, at)| {
+            at.elapsed()
+                >= if *last == line { PROGRESS_INTERVAL_MAX } else { PROGRESS_INTERVAL_MIN }
+        });
+        if is_due {
+            output::line(&line)?;
+            self.last = Some((line, Instant::now()));
+        }
+        Ok(())
+    }
+
+    fn obstacle(&mut self, text: String) {
+        if !self.obstacles.contains(&text) {
+            output::warn(&text);
+            self.obstacles.insert(text);
+        }
+    }
+}
