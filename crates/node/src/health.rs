@@ -3,18 +3,25 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use ottla_broker::{AuthorizingController, Broker, CoordinatorSnapshots};
 use ottla_coordinator_runtime::metrics::{MetricsWriter, render_page};
 use ottla_ids::NodeId;
 use ottla_supervision::JobMonitor;
 use ottla_supervision::panics::Scope;
+use ottla_world::worker;
 
 use crate::authentication::{AuthCounters, ListenerAuthentication};
+use crate::catch_up;
 use crate::http::{HealthSource, MetricsFuture};
 use crate::network::NodeLimits;
+use crate::process_metrics::ProcessMetrics;
 use crate::quorum::{QuorumHandle, metrics};
 use crate::table_progress::TableReports;
+
+/// How often a node checks whether it has caught up, until it has.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The components that supply metrics and health status.
 #[derive(Clone)]
@@ -29,6 +36,8 @@ pub(crate) struct NodeHealth {
     pub limits: NodeLimits,
     pub listeners: Vec<Arc<ListenerAuthentication>>,
     pub ready: Arc<AtomicBool>,
+    /// Never reset, so that a failure elsewhere in the cluster cannot make every node unready.
+    pub has_caught_up: Arc<AtomicBool>,
     pub jobs: JobMonitor,
     pub tables: TableReports,
 }
@@ -45,16 +54,52 @@ impl HealthSource for NodeHealth {
             Err("the broker is starting or stopping".to_owned())
         }
     }
+
+    fn caught_up(&self) -> Result<(), String> {
+        if !self.has_caught_up.load(Ordering::Acquire) {
+            self.check_catch_up()?;
+            self.has_caught_up.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
 }
 
 impl NodeHealth {
+    /// Starts a task that notices when the node catches up, so that the result does not depend on
+    /// when it is probed. The task ends then, or when the returned source is dropped.
+    pub(crate) fn watch_catch_up(self) -> Arc<dyn HealthSource> {
+        let health = Arc::new(self);
+        let watched = Arc::downgrade(&health);
+        tokio::spawn(async move {
+            while watched.upgrade().is_some_and(|health| health.caught_up().is_err()) {
+                tokio::time::sleep(CATCH_UP_INTERVAL).await;
+            }
+        });
+        health
+    }
+
+    fn check_catch_up(&self) -> Result<(), String> {
+        if self.quorum.state().borrow().first_image.is_none() {
+            return Err("the metadata log has not caught up with the active controller".to_owned());
+        }
+        let Some(broker) = &self.broker else { return Ok(()) };
+        if broker.replicas.loading_progress().any(|progress| progress.remaining_logs > 0) {
+            return Err("logs are being recovered".to_owned());
+        }
+        catch_up::check_replicas(&broker.image(), self.node_id)
+    }
+
     async fn page(&self) -> String {
         let snapshots = match &self.broker {
             Some(broker) => Some(broker.snapshots().await),
             None => None,
         };
+        let process = worker::spawn_blocking(ProcessMetrics::read).await.unwrap_or_default();
         let health = self.clone();
-        render_page(move |metrics| health.write(metrics, snapshots.as_ref()))
+        render_page(move |metrics| {
+            health.write(metrics, snapshots.as_ref())?;
+            process.write(metrics)
+        })
     }
 
     fn write(

@@ -22,11 +22,13 @@
 //! - `waits`, `starting_logs`: slow or aborted startup
 //! - `scheduler`: periodic retention, flushes and checkpoints
 //! - [`http`]: metrics and health checks
+//! - `health`, `catch_up`, `process_metrics`: the contents of those endpoints
 //! - `otlp`: forwards client metrics to a collector
 //! - [`error`]: startup errors
 //! - `fatal_error`: errors that shut down a running node
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 pub mod authentication;
+mod catch_up;
 pub mod controller;
 mod directories;
 mod environment;
@@ -41,6 +43,7 @@ mod metadata_source;
 pub mod network;
 pub mod node;
 mod otlp;
+mod process_metrics;
 mod properties;
 pub mod quorum;
 mod relay;

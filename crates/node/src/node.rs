@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_broker::Broker;
-use ottla_http_server::{HttpListener, tls_settings};
+use ottla_http_server::tls_settings;
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_object_store::ObjectStore;
@@ -141,7 +141,7 @@ impl Node {
         // Bind first, so that a port conflict is reported before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
             bind(&config, &endpoints, network)?.into_iter().partition(|bound| bound.is_controller);
-        let http_bound = bind_http(&config).await?;
+        let http_server = start_http(&config).await?;
         let first = broker_bound.first().map(|bound| bound.endpoint.protocol);
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
         let authentication = NodeAuthentication::load(&node, &endpoints)?;
@@ -244,10 +244,13 @@ impl Node {
             limits,
             listeners: authentication.listeners(),
             ready: Arc::clone(&ready),
+            has_caught_up: Arc::default(),
             jobs: environment.jobs.clone(),
             tables,
         };
-        let http_server = http_bound.map(|bound| MetricsServer::serve(bound, Arc::new(health)));
+        if let Some(server) = &http_server {
+            server.attach(health.watch_catch_up());
+        }
         Ok(Some(Self {
             listening,
             directories,
@@ -428,7 +431,8 @@ fn network_options(config: &ServerConfig, node_id: NodeId) -> NetworkOptions {
     }
 }
 
-async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartError> {
+/// Starts the HTTP server, which answers liveness probes during the rest of the startup.
+async fn start_http(config: &ServerConfig) -> Result<Option<MetricsServer>, StartError> {
     let Some(listener) = config.text("ottla.http.listener").filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
@@ -440,7 +444,7 @@ async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartE
     // Listener-specific settings take precedence.
     let all = named("").chain(named("listener.name.http."));
     let ssl = tls_settings(all.map(|(key, value)| (key.to_owned(), value.clone())).collect());
-    MetricsServer::bind(listener, ssl).await.map(Some)
+    MetricsServer::start(listener, ssl).await.map(Some)
 }
 
 /// Converts milliseconds to a duration, capped at one year. A negative value means no limit and

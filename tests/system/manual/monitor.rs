@@ -43,7 +43,7 @@ impl Scraped {
     fn lacks(&self, query: &str) -> Vec<String> {
         let mut missing = Vec::new();
         let mut known = BTreeSet::new();
-        for name in matches(r"\b((?:kafka|ottla)_\w+\*?)", query) {
+        for name in matches(r"\b((?:kafka|ottla|process)_\w+\*?)", query) {
             let fits = |found: &str| {
                 name.strip_suffix('*').map_or(found == name, |family| found.starts_with(family))
             };
@@ -138,7 +138,7 @@ fn each_metric_and_label_of_the_page_the_dashboard_and_the_alerts_is_on_a_node()
     let sources = [
         dashboard_queries(),
         alerts.split("- alert: ").skip(1).map(str::to_owned).collect(),
-        matches(r"`([^`\n]*(?:kafka|ottla)_[^`\n]*)`", &read("docs/monitor.md")),
+        matches(r"`([^`\n]*(?:kafka|ottla|process)_[^`\n]*)`", &read("docs/monitor.md")),
     ];
     assert!(sources.iter().all(|queries| queries.len() >= 10), "{sources:?}");
     let mut missing = Vec::new();
