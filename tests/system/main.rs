@@ -42,6 +42,7 @@
 //! - `client_metrics`: client metrics on the metrics page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and
 //!   logging to a full disk
+//! - `rolling_restart`: `ottla cluster safe-to-stop`, and the health checks
 //! - `test_cluster`: `ottla test-cluster` and its control interface
 //! - `portable`: the implementations that macOS uses
 //! - `commands`, `errors`, `completion`: the command line
@@ -87,6 +88,7 @@ mod portable;
 mod queues;
 mod quotas;
 mod restore;
+mod rolling_restart;
 mod schemas;
 mod secured;
 mod security_page;

@@ -12,6 +12,7 @@
 //! - [`traffic`]: partition rates and node history
 //! - [`activity`]: changes and denied requests
 //! - [`moves`]: brokers and partition reassignments
+//! - [`stop_safety`]: whether a node can be stopped without an outage
 //! - [`transactions`]: open transactions
 //! - [`records`]: reading, decoding, filtering and producing records
 //! - [`authorized_operations`]: a user's authorized operations
@@ -34,6 +35,7 @@ pub mod partitions;
 pub mod permissions;
 pub mod records;
 pub mod services;
+pub mod stop_safety;
 pub mod text;
 pub mod timeouts;
 pub mod topics;

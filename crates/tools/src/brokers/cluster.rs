@@ -4,6 +4,7 @@
 //! `drain`, which moves all replicas off a broker, is an Ottla extension.
 
 mod drain;
+mod safe_to_stop;
 
 use std::process::ExitCode;
 
@@ -38,6 +39,7 @@ fn cluster(arguments: &[String]) -> Result<(), EarlyExit> {
         let admin = connect::admin(None, properties)?;
         let result = match arguments.subcommand {
             Some("drain") => return drain::drain(&admin, &arguments).await,
+            Some("safe-to-stop") => return safe_to_stop::run(&admin, &arguments).await,
             Some("unregister") => unregister(&admin, &arguments).await,
             Some("unregister-controller") => {
                 unregister_controller(&admin, arguments.number("id").unwrap_or(-1)).await
@@ -64,7 +66,9 @@ fn command() -> Command {
         .description("The Kafka cluster tool.");
     let ottla_subcommands =
         (Mode::current() != Mode::Apache).then_some(("drain", "Move all replicas off a broker."));
-    for (name, help) in subcommands.into_iter().chain(ottla_subcommands) {
+    let safe_to_stop = (Mode::current() != Mode::Apache)
+        .then_some(("safe-to-stop", "Check whether a node can be stopped without an outage."));
+    for (name, help) in subcommands.into_iter().chain(ottla_subcommands).chain(safe_to_stop) {
         let mut subcommand = Command::new(name)
             .help_code(1)
             .help(help)
@@ -95,6 +99,9 @@ fn command() -> Command {
             let help = format!("The ID of the {kind} to unregister.");
             let id = Argument::new(&["--id", "-i"], help);
             subcommand = subcommand.argument(id.number::<i32>("Integer").required());
+        }
+        if name == "safe-to-stop" {
+            subcommand = safe_to_stop::with_options(subcommand);
         }
         if name == "list-endpoints" {
             let help = "Whether to include fenced brokers when listing broker endpoints";
