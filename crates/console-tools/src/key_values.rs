@@ -21,7 +21,7 @@ pub(crate) fn collect(
 /// Reads the properties file named by the `file` option. The result is empty if the option is
 /// absent.
 pub(crate) fn read_file(options: &Options<'_>, file: &str) -> Result<Properties, EarlyExit> {
-    options.value(file)?.map_or_else(|| Ok(Properties::new()), connect::properties_file)
+    connect::command_config(options.value(file)?)
 }
 
 /// Parses `key=value` entries. As in the Apache tools, an entry without `=` has an empty value.

@@ -41,6 +41,6 @@ pub(crate) fn read(
         ))?;
     }
     let file = parsed.value("command-config").or_else(|| parsed.value(old));
-    let properties = file.map_or_else(|| Ok(Properties::new()), connect::properties_file)?;
+    let properties = connect::command_config(file)?;
     Ok((parsed, properties))
 }

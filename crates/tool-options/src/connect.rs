@@ -22,12 +22,21 @@ const CONTROLLERS: &str = "bootstrap.controllers";
 /// Client properties by name.
 pub type Properties = BTreeMap<String, String>;
 
-/// Reads the client settings from the `--command-config` file, if there is one.
+/// Reads the client settings from the `--command-config` file, if there is one. Resolves
+/// placeholders such as `${env:PASSWORD}` with the config providers that the file defines.
 pub fn command_config(path: Option<&str>) -> Result<Properties, EarlyExit> {
-    path.map_or_else(|| Ok(Properties::new()), properties_file)
+    let Some(path) = path else { return Ok(Properties::new()) };
+    let mut properties = properties_file(path)?;
+    // A file without placeholders may name a Java provider that is never needed.
+    if properties.values().any(|value| value.contains("${")) {
+        ottla_config_providers::look_up(&mut properties)
+            .map_err(|error| EarlyExit::error(format_args!("{path}: {error}")))?;
+        properties.remove("config.providers");
+    }
+    Ok(properties)
 }
 
-/// Reads a `.properties` file of client settings.
+/// Reads a `.properties` file without resolving placeholders.
 pub fn properties_file(path: &str) -> Result<Properties, EarlyExit> {
     // The Java exception's message is just the path.
     let entries = files::properties(path).map_err(|error| EarlyExit::error(error.message(path)))?;

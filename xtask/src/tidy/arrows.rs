@@ -154,7 +154,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["settings", "registry", "http-client", "client", "state-topic", "tls", "http-server"],
     ),
     ("serializers", &["wire", "registry", "registry-client"]),
-    ("tool-options", &["wire", "java", "text-files", "client"]),
+    ("tool-options", &["wire", "java", "text-files", "config-providers", "client"]),
     (
         "cluster-view",
         &[

@@ -367,7 +367,7 @@ fn properties(parsed: &Arguments) -> Result<Properties, EarlyExit> {
         }
     }
     let file = parsed.value("command-config").or_else(|| parsed.value("producer.config"));
-    let mut properties = file.map_or_else(|| Ok(Properties::new()), connect::properties_file)?;
+    let mut properties = connect::command_config(file)?;
     for name in ["command-property", "producer-props"] {
         for pair in parsed.values(name) {
             let Some((key, value)) = pair.split_once('=') else {

@@ -30,7 +30,7 @@ fn metadata_quorum(arguments: &[String]) -> Result<(), EarlyExit> {
         Some(path) if !Path::new(path).exists() => {
             return Err(EarlyExit::error(format!("Properties file {path} does not exist.")));
         }
-        Some(path) => connect::properties_file(path)?,
+        Some(path) => connect::command_config(Some(path))?,
     };
     connect::block_on(async {
         let mut client_properties = properties.clone();

@@ -24,7 +24,7 @@ fn delegation_tokens(arguments: &[String]) -> Result<(), EarlyExit> {
     let options = parser.parse(arguments)?;
     let action = cli::action(&options)?;
     let path = options.value("command-config")?.unwrap_or_default();
-    let properties = connect::properties_file(path)?;
+    let properties = connect::command_config(Some(path))?;
     connect::block_on(async {
         let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
         let result = match action {
