@@ -120,6 +120,8 @@ enum UnixTask {
     Clients(clients::Options),
     /// Install the packages for Python, JavaScript, Java, Go and Rust in empty projects, and test them
     TestKit(clients::test_kit::Options),
+    /// Test the Helm chart against a real Kubernetes API server and controllers (as root)
+    Kubernetes(clients::kubernetes::Options),
 }
 
 fn main() -> ExitCode {
@@ -160,6 +162,7 @@ fn run_unix_task(
         UnixTask::Test(options) => test::run(root, &options),
         UnixTask::Clients(options) => clients::run(root, &options),
         UnixTask::TestKit(options) => clients::test_kit::run(root, &options),
+        UnixTask::Kubernetes(options) => clients::kubernetes::run(root, &options),
         UnixTask::Bench(_) => programs::exec_program(root, programs::BENCH, &args[1..]),
         UnixTask::Conformance(_)
         | UnixTask::Differ(_)

@@ -10,7 +10,9 @@
 //! - `properties`: the escaping rules for values
 //! - `volumes`: the default log directory, and warnings about unused volumes
 //! - `storage`: formats new log directories and checks the cluster ID of existing ones
+//! - `load_balancer`: the address of a Kubernetes load balancer, for the Helm chart
 
+mod load_balancer;
 mod properties;
 mod settings;
 mod storage;
@@ -41,7 +43,9 @@ Usage: ottla container entrypoint [COMMAND]...  Runs a subcommand or a program. 
                                                 the three steps below.
        ottla container configure FILE           Writes the settings from the environment to FILE.
        ottla container ensure FILE              Verifies the cluster ID of existing storage.
-       ottla container launch FILE              Formats new storage, and starts the node.";
+       ottla container launch FILE              Formats new storage, and starts the node.
+       ottla container load-balancer NAME FILE  Waits until the Kubernetes service NAME has an
+                                                external address, and writes it to FILE.";
 
 /// The environment variable that marks a node that was started by `launch`.
 const LAUNCHED: &str = "OTTLA_CONTAINER_LAUNCHED";
@@ -59,6 +63,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         ["configure", file] => configure(Path::new(file)),
         ["ensure", file] => ensure(Path::new(file)),
         ["launch", file] => launch(Path::new(file)),
+        ["load-balancer", service, file] => load_balancer::write_address(service, Path::new(file)),
         ["-h" | "--help"] => return finish(output::line(USAGE)),
         _ => return finish(Err(EarlyExit::with_usage(USAGE, "expected a step and its file"))),
     };

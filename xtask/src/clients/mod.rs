@@ -10,7 +10,9 @@
 //! - `suites`: the lists of suites
 //! - `runner`: runs suites
 //! - `test_kit`: the suite for the packages that applications use in their tests
+//! - `kubernetes`: the suite for the Helm chart
 
+pub mod kubernetes;
 pub mod runner;
 pub mod suite;
 pub mod suites;

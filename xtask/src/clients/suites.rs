@@ -55,6 +55,7 @@ pub fn short() -> Vec<TestSuite> {
             &["package", "--only", "server", "--trial", "--folder", "package-trial"],
         ),
         TestSuite::xtask("test-kit", 6.0, &["test-kit"]),
+        TestSuite::xtask("kubernetes", 2.0, &["kubernetes", "--only", "not long"]),
         crash_test("java", "2"),
     ]
 }
@@ -77,6 +78,7 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         TestSuite::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
         TestSuite::new("notes", 0.5, &["pipeline", "--notes"]),
         TestSuite::xtask("clouds", 4.0, &["clouds"]),
+        TestSuite::xtask("kubernetes-long", 2.5, &["kubernetes", "--only", "long"]),
     ];
     for part in ["controller", "quorum", "voters"] {
         let name = format!("mixed-cluster-{part}");

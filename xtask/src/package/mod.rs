@@ -6,11 +6,13 @@
 //! - `debian`: the package with a systemd unit
 //! - `windows`: the zip with the command-line tools
 //! - `image`: the Containerfile for all Linux architectures
+//! - `chart`: the Helm chart
 //! - `test_kit`: the packages for Python, JavaScript, Java, Go and Rust test suites
 //! - `glibc`: the version of the C library that a binary requires
 //! - `trial`: installs each Linux package in a scratch root and follows the README there
 
 mod archive;
+mod chart;
 mod debian;
 mod glibc;
 mod image;
@@ -210,6 +212,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     }
     if options.includes(Group::Server) {
         image::write_files(&packages)?;
+        chart::write_archive(&packages)?;
     }
     if has_test_kit {
         test_kit::write(&packages)?;

@@ -9,7 +9,7 @@
 //! - `wheel`, `npm`, `maven`: the packages for Python, JavaScript and Java
 
 mod binary;
-mod files;
+pub(super) mod files;
 mod maven;
 mod npm;
 mod wheel;

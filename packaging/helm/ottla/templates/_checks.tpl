@@ -1,0 +1,28 @@
+{{/* Rejects values that would leave the pods unable to start or to reach each other. */}}
+{{- define "ottla.check" -}}
+{{- $name := include "ottla.name" . -}}
+{{- $protocol := include "ottla.protocol" . -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $current := dig "metadata" "annotations" "ottla/protocol" $protocol $statefulSet -}}
+{{- if ne $current $protocol -}}
+{{- fail (printf "a rolling upgrade cannot change the security protocol from %s to %s; to restart all nodes at once and keep their volumes, run `kubectl delete statefulset %s --cascade=foreground` first" $current $protocol $name) -}}
+{{- end -}}
+
+{{- /* A secret that does not exist yet may be created later, for example by cert-manager. */ -}}
+{{- range $value, $keys := dict "tls" (list "tls.crt" "tls.key" "ca.crt") "auth" (list "username" "password") -}}
+{{- with $secretName := (get $.Values $value).secretName -}}
+{{- with $secret := lookup "v1" "Secret" $.Release.Namespace $secretName -}}
+{{- range $key := $keys -}}
+{{- $text := dig "data" $key "" $secret | b64dec -}}
+{{- if not $text -}}
+{{- fail (printf "the secret %s in %s.secretName has no %s" $secretName $value $key) -}}
+{{- else if and (eq $key "username") (not (regexMatch "^[A-Za-z0-9_-]+$" $text)) -}}
+{{- fail (printf "the username in the secret %s may contain only letters, digits, _ and -" $secretName) -}}
+{{- else if and (eq $key "password") (regexMatch "[\\s\",\\\\]" $text) -}}
+{{- fail (printf "the password in the secret %s must not contain white space, double quotes, commas or backslashes" $secretName) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,12 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "ottla.name" . }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "ottla.selectorLabels" . | nindent 6 }}

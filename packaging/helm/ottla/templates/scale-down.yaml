@@ -1,0 +1,61 @@
+{{- $name := include "ottla.name" . -}}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- /* `helm template` cannot see the current size, so its hook always runs. */ -}}
+{{- $mayShrink := or (empty $statefulSet) (gt (dig "spec" "replicas" 0 $statefulSet | int) (int .Values.replicas)) -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-scale-down
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ if $mayShrink }}pre-upgrade,{{ end }}pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 1
+  template:
+    metadata:
+      labels:
+        {{- $labels := include "ottla.releaseLabels" . | fromYaml }}
+        {{- $_ := set $labels "app.kubernetes.io/component" "scale-down" }}
+        {{- merge $labels (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+    spec:
+      {{- include "ottla.podOptions" . | nindent 6 }}
+      automountServiceAccountToken: false
+      restartPolicy: Never
+      containers:
+        - name: decommission
+          {{- include "ottla.containerOptions" . | nindent 10 }}
+          command:
+            - bash
+            - -c
+            - |
+              {{- .Files.Get "files/scale-down.sh" | trim | nindent 14 }}
+            - scale-down
+          args:
+            - --bootstrap-server
+            - {{ include "ottla.addresses" (list . (min 3 .Values.replicas) 9092) }}
+            {{- if ne (include "ottla.protocol" .) "PLAINTEXT" }}
+            - --command-config
+            - /etc/ottla/client/admin.properties
+            {{- end }}
+          env:
+            - name: REPLICAS
+              value: {{ .Values.replicas | quote }}
+            - name: NEXT_POD
+              value: {{ $name }}-{{ .Values.replicas }}.{{ include "ottla.podDomain" . }}
+            {{- with include "ottla.credentials" . }}
+            {{- trim . | nindent 12 }}
+            {{- end }}
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {cpu: "1", memory: 1Gi}
+          {{- with include "ottla.securityMounts" . }}
+          volumeMounts:
+            {{- trim . | nindent 12 }}
+          {{- end }}
+      {{- with include "ottla.securityVolumes" . }}
+      volumes:
+        {{- trim . | nindent 8 }}
+      {{- end }}

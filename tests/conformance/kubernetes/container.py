@@ -1,0 +1,106 @@
+"""Turns a container's specification into a command line.
+
+The command runs as the pod's user in the pod's network namespace. Its root directory is not writable, and holds
+the machine's programs in place of the image's, the `ottla` binary, and the pod's volumes.
+"""
+
+import base64
+import os
+import re
+import shlex
+from pathlib import Path
+
+from control_plane import PORT, ApiError, ControlPlane, Object
+from network import HOST_IP
+
+
+def expand(text: str, variables: dict[str, str]) -> str:
+    """Expands $(NAME) as the kubelet does: $$ is an escape, and unknown names are left unchanged."""
+    return re.sub(r"\$\$|\$\(([^)]*)\)", lambda found: "$" if found[1] is None else variables.get(found[1], found[0]), text)
+
+
+class Sandbox:
+    """The directories and the address that the containers of a pod share."""
+
+    def __init__(self, api: ControlPlane, pod: Object, address: str, directory: Path) -> None:
+        self.api = api
+        self.pod = pod
+        self.address = address
+        self.claims = directory / "claims"
+        self.directory = directory / f"{pod['metadata']['name']}-{address}"
+        self.directory.mkdir()
+        self.prefix = f"/api/v1/namespaces/{pod['metadata']['namespace']}"
+        self.security = pod["spec"]["securityContext"]
+        self.volumes = {volume["name"]: self.create_volume(volume) for volume in pod["spec"].get("volumes", [])}
+
+    def command(self, container: Object, arguments: list[str] | None = None) -> list[str]:
+        """Returns the command that runs the container, or that runs `arguments` in it."""
+        root = self.directory / "root"
+        script = [f"mkdir -p {root}", f"mount -t tmpfs -o mode=755 root {root}", f"cd {root}", "mkdir etc opt"]
+        script += [f"ln -s usr/{name} {name}" for name in ["bin", "lib", "lib64"]]
+        script += ["printf 'hosts: files\\n' > etc/nsswitch.conf", "touch etc/hosts opt/ottla"]
+        script += ["mount --bind /etc/hosts etc/hosts", f"mount --bind {shlex.quote(os.environ['OTTLA_BINARY'])} opt/ottla"]
+        mounts = [(Path(path), path, path == "/usr") for path in ["/usr", "/dev", "/proc"]]
+        for mount in container.get("volumeMounts", []):
+            mounts.append((self.volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False)))
+        for source, target, is_read_only in mounts:
+            script += [f"mkdir -p .{target}", f"mount --bind {'-r' if is_read_only else ''} {source} .{target}"]
+        user = f"{self.security['runAsUser']}:{self.security['runAsGroup']}"
+        script.append(f'exec chroot --userspec={user} --groups={self.security["fsGroup"]} . env -i "$@"')
+
+        variables = self.variables(container)
+        if arguments is None:
+            arguments = [expand(word, variables) for word in container["command"] + container.get("args", [])]
+        environment = [f"{name}={value}" for name, value in variables.items()]
+        # `ip netns exec` also creates a mount namespace, so the mounts disappear with the process.
+        return ["ip", "netns", "exec", self.address, "sh", "-ec", "\n".join(script), "sh", *environment, *arguments]
+
+    def variables(self, container: Object) -> dict[str, str]:
+        metadata = self.pod["metadata"]
+        fields = {f"metadata.labels['{name}']": value for name, value in metadata["labels"].items()}
+        fields |= {"metadata.name": metadata["name"], "metadata.uid": metadata["uid"], "status.hostIP": HOST_IP}
+        variables = {"PATH": "/opt:/usr/bin", "KUBERNETES_SERVICE_HOST": HOST_IP, "KUBERNETES_SERVICE_PORT": str(PORT)}
+        for variable in container.get("env", []):
+            source = variable.get("valueFrom", {})
+            if "fieldRef" in source:
+                value = fields[source["fieldRef"]["fieldPath"]]
+            elif "secretKeyRef" in source:
+                value = self.secret(source["secretKeyRef"]["name"])[source["secretKeyRef"]["key"]]
+            else:
+                value = expand(variable["value"], variables)
+            variables[variable["name"]] = value
+        return variables
+
+    def create_volume(self, volume: Object) -> Path:
+        path = self.directory / volume["name"]
+        if "persistentVolumeClaim" in volume:
+            claim = self.api.request("GET", f"{self.prefix}/persistentvolumeclaims/{volume['persistentVolumeClaim']['claimName']}")
+            path = self.claims / claim["metadata"]["uid"]
+            (path / "lost+found").mkdir(mode=0o700, parents=True, exist_ok=True)
+        path.mkdir(exist_ok=True)
+        os.chown(path, 0, self.security["fsGroup"])
+        path.chmod(0o2775)
+        for name, text in self.files(volume).items():
+            (path / name).write_text(text)
+            (path / name).chmod(volume.get("secret", {}).get("defaultMode", 0o644))
+        return path
+
+    def files(self, volume: Object) -> dict[str, str]:
+        if "secret" in volume:
+            return self.secret(volume["secret"]["secretName"])
+        if "configMap" in volume:
+            try:
+                return dict(self.api.request("GET", f"{self.prefix}/configmaps/{volume['configMap']['name']}")["data"])
+            except ApiError:
+                if not volume["configMap"].get("optional"):
+                    raise
+        if "projected" in volume:
+            # The API server adds this volume to pods that mount their service account's token.
+            token = self.api.request("POST", f"{self.prefix}/serviceaccounts/{self.pod['spec']['serviceAccountName']}/token", {})
+            authority = self.api.authority.certificate.read_text()
+            return {"token": token["status"]["token"], "ca.crt": authority, "namespace": self.pod["metadata"]["namespace"]}
+        return {}
+
+    def secret(self, name: str) -> dict[str, str]:
+        data = self.api.request("GET", f"{self.prefix}/secrets/{name}")["data"]
+        return {key: base64.b64decode(value).decode() for key, value in data.items()}

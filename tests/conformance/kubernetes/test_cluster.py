@@ -1,0 +1,166 @@
+"""Installs, scales and upgrades the chart, with real nodes and a producer that must lose no record."""
+
+import pytest
+from confluent_kafka import KafkaException, Producer
+from control_plane import ApiError
+from network import HOST_IP
+from processes import CommandError, until
+from release import FAST, Release
+from traffic import traffic
+
+
+def create_orders(release: Release) -> None:
+    release.tool("topics", "--create --topic orders --partitions 8")
+
+
+def scale_up_to_four(release: Release) -> None:
+    before = release.nodes()
+    release.apply(replicas=4)
+    release.wait()
+    assert before.items() <= release.nodes().items(), "the existing pods were replaced"
+    until("the new node has its share", lambda: sorted(release.replicas("orders")) == sorted([0, 1, 2, 3] * 6))
+
+
+def assert_three_nodes_remain(release: Release) -> None:
+    release.wait()
+    assert sorted(release.replicas("orders")) == sorted([0, 1, 2] * 8)
+    assert release.brokers() == release.voters() == [0, 1, 2]
+
+
+def upgrade_one_node_at_a_time(release: Release) -> None:
+    before = set(release.nodes().values())
+    release.apply(config=FAST | {"log.retention.bytes": 10_000_000_000})
+
+    def is_replaced() -> bool:
+        ready = {pod for pod in release.nodes().values() if pod.is_ready}
+        assert len(ready) >= len(before) - 1
+        return len(ready - before) == len(before)
+
+    until("all pods are replaced", is_replaced)
+    release.wait()
+    assert "log.retention.bytes=10000000000 " in release.tool("configs", "--describe --broker 0 --all")
+
+
+def evict_only_one_node(release: Release) -> None:
+    until("the budget allows a disruption", lambda: release.allowed_disruptions() == 1)
+    release.tool("cluster safe-to-stop", "--id 2 --wait 60")
+    release.kubelet.unschedulable.add("ottla-2")
+    release.evict(2)
+    until("the evicted node has stopped", lambda: 2 not in release.nodes())
+    with pytest.raises(ApiError, match="disruption budget"):
+        release.evict(1)
+    with pytest.raises(CommandError, match="is not safe to stop"):
+        release.tool("cluster safe-to-stop", "--id 1")
+    assert all(pod.is_ready for pod in release.nodes().values())
+    release.kubelet.unschedulable.clear()
+    release.wait()
+
+
+def test_cluster_survives_scaling_an_upgrade_and_an_eviction(release: Release) -> None:
+    release.apply()
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        scale_up_to_four(release)
+        release.apply(replicas=3)
+        assert_three_nodes_remain(release)
+        # The volume of the decommissioned node still exists.
+        assert "data-ottla-3" in release.kubectl("get", "persistentvolumeclaims")
+        scale_up_to_four(release)
+        release.helm("rollback", "ottla", "1", "--timeout=2m")
+        release.values["replicas"] = 3
+        assert_three_nodes_remain(release)
+        upgrade_one_node_at_a_time(release)
+        evict_only_one_node(release)
+    assert [pod.restarts for pod in release.nodes().values()] == [0, 0, 0]
+
+
+def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> None:
+    authority = release.kubelet.api.authority
+    certificate, key = authority.issue("nodes", [f"DNS:{release.host(0).replace('ottla-0', '*')}", f"IP:{HOST_IP}"])
+    files = [f"--from-file=tls.crt={certificate}", f"--from-file=tls.key={key}", f"--from-file=ca.crt={authority.certificate}"]
+    release.kubectl("create", "secret", "generic", "tls", *files)
+    password = "s3=$(x);[]'&"
+    release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", f"--from-literal=password={password}")
+    with pytest.raises(CommandError, match="has no password"):
+        release.apply(auth={"secretName": "tls"}, tls={"secretName": "tls"}, external={"type": "none"})
+
+    notes = release.apply(replicas=4, tls={"secretName": "tls"}, auth={"secretName": "admin"}, external={"type": "NodePort"})
+    release.wait()
+    create_orders(release)
+    status = next(line for line in notes.splitlines() if "ottla status" in line)
+    release.execute(*status.split(" -- ")[1].split())
+    settings = {
+        "bootstrap.servers": f"{HOST_IP}:31090",
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(authority.certificate),
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "admin",
+        "sasl.password": password,
+    }
+    brokers = Producer(settings).list_topics(timeout=30).brokers
+    assert {node: (broker.host, broker.port) for node, broker in brokers.items()} == {node: (HOST_IP, 31090 + node) for node in range(4)}
+    with traffic(settings, "orders"):
+        release.apply(replicas=3)
+        assert_three_nodes_remain(release)
+
+    errors: list[KafkaException] = []
+    stranger = Producer({**settings, "sasl.password": "wrong", "error_cb": errors.append, "log_level": 0})
+    until("the wrong password is rejected", lambda: stranger.poll(0) >= 0 and "Authentication failed" in str(errors))
+    with pytest.raises(CommandError, match="cannot change the security protocol"):
+        release.apply(tls={"secretName": ""})
+
+
+@pytest.mark.long
+def test_single_node_grows_behind_load_balancers(release: Release) -> None:
+    release.apply(replicas=1, external={"type": "LoadBalancer"})
+    release.wait()
+    create_orders(release)
+
+    def address(node: int) -> str:
+        return release.kubectl("get", "service", f"ottla-{node}-external", "--output=jsonpath={.status.loadBalancer.ingress[0].ip}")
+
+    settings = {"bootstrap.servers": f"{address(0)}:9095"}
+    with traffic(settings, "orders"):
+        notes = release.apply(replicas=3)
+        release.wait()
+        until("the new nodes have replicas", lambda: set(release.replicas("orders")) == {0, 1, 2})
+        brokers = Producer(settings).list_topics(timeout=30).brokers
+        assert {node: broker.host for node, broker in brokers.items()} == {node: address(node) for node in range(3)}
+        assert release.voters() == [0]
+
+        # The notes explain how to add voters.
+        key, seeds = notes.strip().splitlines()[-1].strip().split(": ")
+        assert "cannot\ntolerate" not in release.apply(config=FAST | {key: seeds})
+        release.wait()
+        until("all seeds are voters", lambda: release.voters() == [0, 1, 2])
+
+
+@pytest.mark.long
+def test_two_nodes_wait_for_each_other_and_keep_their_replicas(release: Release) -> None:
+    release.kubelet.unschedulable.add("ottla-1")
+    release.apply(replicas=2)
+    first = until("the first pod runs", lambda: release.nodes().get(0))
+    until("the node waits for the other seed", lambda: first.log.exists() and release.host(1) in first.log.read_text())
+    assert first.passes(first.spec["containers"][0]["livenessProbe"])
+    assert not first.is_ready
+    release.kubelet.unschedulable.clear()
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        # One node cannot hold two replicas, so the hook stops the upgrade.
+        with pytest.raises(CommandError, match="pre-upgrade"):
+            release.apply(replicas=1)
+        assert release.brokers() == release.voters() == sorted(release.nodes()) == [0, 1]
+        upgrade_one_node_at_a_time(release)
+
+
+@pytest.mark.long
+def test_rollback_repairs_a_cluster_that_does_not_start(release: Release) -> None:
+    release.apply(replicas=1)
+    release.wait()
+    release.apply(config={"num.partitions": "many"})
+    until("the node keeps failing", lambda: any(pod.restarts > 1 for pod in release.nodes().values()))
+    release.helm("rollback", "ottla", "1", "--timeout=2m")
+    release.wait()
+    assert release.brokers() == [0]

@@ -1,0 +1,79 @@
+"""Checks of the chart that need no cluster."""
+
+import json
+from typing import Any
+
+import pytest
+import yaml
+from control_plane import Object
+from processes import CommandError, run
+from release import CHART
+
+EVERYTHING = {"tls": {"secretName": "a"}, "auth": {"secretName": "b"}, "external": {"type": "LoadBalancer"}}
+
+
+def render(**values: Any) -> dict[str, Object]:
+    """Returns the resources by kind and name."""
+    text = run("helm", "template", "ottla", CHART, "--values=-", stdin=json.dumps(values))
+    return {f"{resource['kind']}/{resource['metadata']['name']}": resource for resource in yaml.safe_load_all(text)}
+
+
+def pod_template(**values: Any) -> Object:
+    return dict(render(**values)["StatefulSet/ottla"]["spec"]["template"])
+
+
+def settings(**values: Any) -> dict[str, str]:
+    arguments = pod_template(**values)["spec"]["containers"][0]["args"]
+    return dict(argument.split("=", 1) for argument in arguments[2::2])
+
+
+@pytest.mark.parametrize("values", [{}, EVERYTHING])
+def test_chart_passes_lint_and_renders_the_same_every_time(values: Object) -> None:
+    run("helm", "lint", "--strict", CHART, "--values=-", stdin=json.dumps(values))
+    assert render(**values) == render(**values)
+
+
+@pytest.mark.parametrize(("replicas", "expected"), [(1, 1), (2, 2), (3, 3), (12, 3)])
+def test_seeds_and_replication_fit_the_size(replicas: int, expected: int) -> None:
+    found = settings(replicas=replicas)
+    assert len(found["controller.quorum.bootstrap.servers"].split(",")) == expected
+    assert found["default.replication.factor"] == found.get("offsets.topic.replication.factor", "3") == str(expected)
+
+
+@pytest.mark.parametrize("external", ["none", "NodePort", "LoadBalancer"])
+def test_scaling_does_not_change_the_pods(external: str) -> None:
+    assert pod_template(replicas=3, external={"type": external}) == pod_template(replicas=12, external={"type": external})
+
+
+def test_config_values_reach_the_node_unchanged() -> None:
+    config = {"a.bytes": 10_000_000_000, "a.ratio": 0.5, "a.flag": False, "a.list": ["x", 2_000_000], "b": {"c": 'y: "z" #\\'}}
+    expected = {"a.bytes": "10000000000", "a.ratio": "0.5", "a.flag": "false", "a.list": "x,2000000", "b.c": 'y: "z" #\\'}
+    assert expected.items() <= settings(config=config).items()
+
+
+def test_config_overrides_defaults_but_keeps_the_administrator() -> None:
+    found = settings(config={"ottla.balancer.mode": "off", "super.users": "User:bob"}, **EVERYTHING)
+    assert found["ottla.balancer.mode"] == "off"
+    assert found["super.users"] == "User:$(ADMIN_USERNAME);User:bob"
+
+
+def test_domain_replaces_the_lookup_of_the_load_balancer() -> None:
+    external = {"type": "LoadBalancer", "domain": "example.org"}
+    assert settings(external=external)["advertised.listeners"].endswith(",EXTERNAL://$(POD_NAME).example.org:9095")
+    assert "initContainers" not in pod_template(external=external)["spec"]
+    assert "Role/ottla" not in render(external=external)
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ({"replicas": 0}, "replicas"),
+        ({"replicaCount": 3}, "replicaCount"),
+        ({"external": {"type": "Ingress"}}, "external/type"),
+        ({"storage": {"size": "20GB"}}, "storage/size"),
+        ({"config": {"node": {"id": 1}}}, "must not set node.id"),
+    ],
+)
+def test_invalid_values_are_rejected(values: Object, message: str) -> None:
+    with pytest.raises(CommandError, match=message):
+        render(**values)
