@@ -11,8 +11,10 @@
 //! - `volumes`: the default log directory, and warnings about unused volumes
 //! - `storage`: formats new log directories and checks the cluster ID of existing ones
 //! - `load_balancer`: the address of a Kubernetes load balancer, for the Helm chart
+//! - `pod`: reuses the volume of a decommissioned node, for the Helm chart
 
 mod load_balancer;
+mod pod;
 mod properties;
 mod settings;
 mod storage;
@@ -44,6 +46,8 @@ Usage: ottla container entrypoint [COMMAND]...  Runs a subcommand or a program. 
        ottla container configure FILE           Writes the settings from the environment to FILE.
        ottla container ensure FILE              Verifies the cluster ID of existing storage.
        ottla container launch FILE              Formats new storage, and starts the node.
+       ottla container pod [OPTION]...          Empties the volume of a decommissioned node that
+                                                is wanted again, and runs `ottla start`.
        ottla container load-balancer NAME FILE  Waits until the Kubernetes service NAME has an
                                                 external address, and writes it to FILE.";
 
@@ -63,6 +67,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         ["configure", file] => configure(Path::new(file)),
         ["ensure", file] => ensure(Path::new(file)),
         ["launch", file] => launch(Path::new(file)),
+        ["pod", ..] => run_pod(&arguments[1..]),
         ["load-balancer", service, file] => load_balancer::write_address(service, Path::new(file)),
         ["-h" | "--help"] => return finish(output::line(USAGE)),
         _ => return finish(Err(EarlyExit::with_usage(USAGE, "expected a step and its file"))),
@@ -120,6 +125,11 @@ fn run_node() -> Result<()> {
     configure(&file)?;
     ensure(&file)?;
     launch(&file)
+}
+
+fn run_pod(arguments: &[String]) -> Result<()> {
+    pod::reuse_volume(arguments)?;
+    Err(exec(ottla()?.arg("start").args(arguments)))
 }
 
 /// Replaces this process with a subcommand of `ottla`, or with another program.

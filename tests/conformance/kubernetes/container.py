@@ -58,7 +58,7 @@ class Sandbox:
     def variables(self, container: Object) -> dict[str, str]:
         metadata = self.pod["metadata"]
         fields = {f"metadata.labels['{name}']": value for name, value in metadata["labels"].items()}
-        fields |= {"metadata.name": metadata["name"], "metadata.uid": metadata["uid"], "status.hostIP": HOST_IP}
+        fields |= {"metadata.name": metadata["name"], "status.hostIP": HOST_IP}
         variables = {"PATH": "/opt:/usr/bin", "KUBERNETES_SERVICE_HOST": HOST_IP, "KUBERNETES_SERVICE_PORT": str(PORT)}
         for variable in container.get("env", []):
             source = variable.get("valueFrom", {})
@@ -66,6 +66,11 @@ class Sandbox:
                 value = fields[source["fieldRef"]["fieldPath"]]
             elif "secretKeyRef" in source:
                 value = self.secret(source["secretKeyRef"]["name"])[source["secretKeyRef"]["key"]]
+            elif "configMapKeyRef" in source:
+                data = self.config_map(source["configMapKeyRef"])
+                if not data:
+                    continue
+                value = data[source["configMapKeyRef"]["key"]]
             else:
                 value = expand(variable["value"], variables)
             variables[variable["name"]] = value
@@ -89,17 +94,21 @@ class Sandbox:
         if "secret" in volume:
             return self.secret(volume["secret"]["secretName"])
         if "configMap" in volume:
-            try:
-                return dict(self.api.request("GET", f"{self.prefix}/configmaps/{volume['configMap']['name']}")["data"])
-            except ApiError:
-                if not volume["configMap"].get("optional"):
-                    raise
+            return self.config_map(volume["configMap"])
         if "projected" in volume:
             # The API server adds this volume to pods that mount their service account's token.
             token = self.api.request("POST", f"{self.prefix}/serviceaccounts/{self.pod['spec']['serviceAccountName']}/token", {})
             authority = self.api.authority.certificate.read_text()
             return {"token": token["status"]["token"], "ca.crt": authority, "namespace": self.pod["metadata"]["namespace"]}
         return {}
+
+    def config_map(self, reference: Object) -> dict[str, str]:
+        try:
+            return dict(self.api.request("GET", f"{self.prefix}/configmaps/{reference['name']}")["data"])
+        except ApiError:
+            if reference.get("optional"):
+                return {}
+            raise
 
     def secret(self, name: str) -> dict[str, str]:
         data = self.api.request("GET", f"{self.prefix}/secrets/{name}")["data"]

@@ -164,3 +164,17 @@ def test_rollback_repairs_a_cluster_that_does_not_start(release: Release) -> Non
     release.helm("rollback", "ottla", "1", "--timeout=2m")
     release.wait()
     assert release.brokers() == [0]
+
+
+@pytest.mark.long
+def test_node_that_was_down_during_its_decommission_can_be_added_again(release: Release) -> None:
+    release.apply(replicas=4)
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        release.kubelet.unschedulable.add("ottla-3")
+        release.kubectl("delete", "pod", "ottla-3")
+        release.apply(replicas=3)
+        assert_three_nodes_remain(release)
+        release.kubelet.unschedulable.clear()
+        scale_up_to_four(release)

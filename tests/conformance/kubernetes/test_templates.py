@@ -24,7 +24,7 @@ def pod_template(**values: Any) -> Object:
 
 def settings(**values: Any) -> dict[str, str]:
     arguments = pod_template(**values)["spec"]["containers"][0]["args"]
-    return dict(argument.split("=", 1) for argument in arguments[2::2])
+    return dict(argument.split("=", 1) for argument in arguments[1::2])
 
 
 @pytest.mark.parametrize("values", [{}, EVERYTHING])

@@ -84,8 +84,6 @@ controller.quorum.bootstrap.servers: {{ include "ottla.addresses" (list . $seeds
 ottla.auto.format: "true"
 ottla.balancer.mode: continuous
 ottla.http.listener: 0.0.0.0:9464
-# Wait for the other pods instead of exiting, because Kubernetes delays restarts by up to five minutes.
-initial.broker.registration.timeout.ms: "3600000"
 # Kafka's default, which a node without a configuration file would replace with 0.
 group.initial.rebalance.delay.ms: "3000"
 default.replication.factor: "{{ $factor }}"

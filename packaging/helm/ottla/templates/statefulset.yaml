@@ -72,10 +72,9 @@ spec:
       containers:
         - name: ottla
           {{- include "ottla.containerOptions" . | nindent 10 }}
-          command: [ottla]
-          # The settings are part of the pod, so changing one starts a rolling restart.
+          # This runs `ottla start`. The settings are part of the pod, so changing one restarts it.
+          command: [ottla, container, pod]
           args:
-            - start
             {{- range $key, $value := include "ottla.settings" . | fromYaml }}
             - --override
             - {{ printf "%s=%s" $key $value | quote }}
@@ -89,6 +88,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            # Kubernetes reads this value whenever it restarts the container.
+            - name: OTTLA_POD_REPLICAS
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ $name }}-size
+                  key: replicas
+                  optional: true
             {{- if $isNodePort }}
             - name: HOST_IP
               valueFrom:
