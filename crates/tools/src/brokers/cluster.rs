@@ -1,10 +1,11 @@
 //! `ottla cluster`: shows the cluster ID and the brokers, and unregisters nodes, like
 //! `kafka-cluster.sh`.
 //!
-//! `drain`, which moves all replicas off a broker, and `decommission` are Ottla extensions.
+//! `drain`, `decommission` and `safe-to-stop` are Ottla extensions.
 
 mod decommission;
 mod drain;
+mod safe_to_stop;
 
 use std::process::ExitCode;
 
@@ -40,6 +41,7 @@ fn cluster(arguments: &[String]) -> Result<(), EarlyExit> {
         let result = match arguments.subcommand {
             Some("decommission") => return decommission::decommission(&admin, &arguments).await,
             Some("drain") => return drain::drain(&admin, &arguments).await,
+            Some("safe-to-stop") => return safe_to_stop::run(&admin, &arguments).await,
             Some("unregister") => unregister(&admin, &arguments).await,
             Some("unregister-controller") => {
                 unregister_controller(&admin, arguments.number("id").unwrap_or(-1)).await
@@ -64,11 +66,14 @@ fn command() -> Command {
         .show_defaults()
         .help_code(1)
         .description("The Kafka cluster tool.");
+    let ottla_subcommands = [
+        ("drain", "Move all replicas off a broker."),
+        ("decommission", "Remove a node from the cluster."),
+        ("safe-to-stop", "Check whether a node can be stopped without an outage."),
+    ];
     let ottla_subcommands =
-        (Mode::current() != Mode::Apache).then_some(("drain", "Move all replicas off a broker."));
-    let decommission = (Mode::current() != Mode::Apache)
-        .then_some(("decommission", "Remove a node from the cluster."));
-    for (name, help) in subcommands.into_iter().chain(ottla_subcommands).chain(decommission) {
+        ottla_subcommands.into_iter().filter(|_| Mode::current() != Mode::Apache);
+    for (name, help) in subcommands.into_iter().chain(ottla_subcommands) {
         let mut subcommand = Command::new(name)
             .help_code(1)
             .help(help)
@@ -99,6 +104,9 @@ fn command() -> Command {
             let help = format!("The ID of the {kind} to unregister.");
             let id = Argument::new(&["--id", "-i"], help);
             subcommand = subcommand.argument(id.number::<i32>("Integer").required());
+        }
+        if name == "safe-to-stop" {
+            subcommand = safe_to_stop::with_options(subcommand);
         }
         if name == "list-endpoints" {
             let help = "Whether to include fenced brokers when listing broker endpoints";
