@@ -18,6 +18,7 @@
 //! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
 //! - `voters`: controllers that join and leave; `elections`: partition leader elections, including
 //!   unclean elections
+//! - `membership`: nodes that form, join and leave a cluster by themselves
 //! - `transactions`: several producers while a node hangs
 //! - `queues`: share groups with per-key ordering and a dead-letter queue, while the leader is
 //!   killed
@@ -42,6 +43,7 @@
 //! - `client_metrics`: client metrics on the metrics page and at a collector
 //! - `crash`: kill -9 under load; `shutdown`: SIGTERM under load; `signals`: other signals, and
 //!   logging to a full disk
+//! - `rolling_restart`: `ottla cluster safe-to-stop`, and the health checks
 //! - `test_cluster`: `ottla test-cluster` and its control interface
 //! - `portable`: the implementations that macOS uses
 //! - `commands`, `errors`, `completion`: the command line
@@ -79,6 +81,7 @@ mod kept;
 mod life;
 mod logins;
 mod manual;
+mod membership;
 mod moves;
 mod mutations;
 mod new_topics;
@@ -87,6 +90,7 @@ mod portable;
 mod queues;
 mod quotas;
 mod restore;
+mod rolling_restart;
 mod schemas;
 mod secured;
 mod security_page;

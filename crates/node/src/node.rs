@@ -1,5 +1,6 @@
 //! Starts a node's components in sequence and stops them in reverse order.
 //!
+//! With `ottla.auto.format`, a node with empty directories first finds its cluster.
 //! Storage, the metadata log and the controller listeners start first, because the other
 //! controllers may need this node to elect a leader. The broker's partitions follow, and then its
 //! listeners, so clients are accepted only once the broker can serve them. Shutdown stops the
@@ -16,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_broker::Broker;
-use ottla_http_server::{HttpListener, tls_settings};
+use ottla_http_server::tls_settings;
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_object_store::ObjectStore;
@@ -34,7 +35,9 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::health::NodeHealth;
 use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
-use crate::membership::{Membership, node_id, require_controllers};
+use crate::membership::{
+    Departure, FormingParts, Membership, format_if_empty, node_id, require_controllers,
+};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{
     BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
@@ -87,6 +90,7 @@ pub struct Node {
     http_server: Option<MetricsServer>,
     ready: Arc<AtomicBool>,
     fatal: mpsc::Receiver<FatalError>,
+    departure: Departure,
     /// Held by a node without a broker, whose directories have no other owner.
     _storage: Option<Storage>,
 }
@@ -104,12 +108,17 @@ impl Node {
         environment: Environment,
     ) -> Boxed<'static, Result<Self, StartError>> {
         let started = Self::start_until(config, environment, std::future::pending());
-        Box::pin(async { started.await.map(|node| node.expect("this startup cannot be aborted")) })
+        Box::pin(async {
+            started.await?.ok_or_else(|| {
+                StartError::new("cannot start the node", "it has been decommissioned")
+                    .hint("to add it to a cluster again, empty its directories")
+            })
+        })
     }
 
     /// Like [`Node::start`], but aborts when `stopped` resolves. Startup can be slow, because it
-    /// waits for the controllers and for log recovery. Returns `None` if startup was aborted, after
-    /// closing everything.
+    /// waits for the controllers and for log recovery. Returns `None`, after closing everything,
+    /// if startup was aborted or the node has been decommissioned.
     ///
     /// # Errors
     /// The same as for `start`.
@@ -124,7 +133,7 @@ impl Node {
     async fn start_inner(
         config: ServerConfig,
         environment: Environment,
-        stopped: Boxed<'_, ()>,
+        mut stopped: Boxed<'_, ()>,
     ) -> Result<Option<Self>, StartError> {
         if uses_portable_io() {
             tracing::info!(
@@ -133,6 +142,9 @@ impl Node {
         }
         let node_id = node_id(&config)?;
         require_controllers(&config)?;
+        if Departure::is_complete(&config, environment.disk.as_ref())? {
+            return Ok(None);
+        }
         let network = environment.network.as_ref();
         let endpoints = Endpoints::from_config(&config, network)?;
         let membership = Membership::from_config(&config, node_id, &endpoints, network)?;
@@ -144,20 +156,35 @@ impl Node {
         // Bind first, so that a port conflict is reported before anything is written.
         let (controller_bound, broker_bound): (Vec<_>, Vec<_>) =
             bind(&config, &endpoints, network)?.into_iter().partition(|bound| bound.is_controller);
-        let http_bound = bind_http(&config).await?;
+        let http_server = start_http(&config).await?;
         let first = broker_bound.first().map(|bound| bound.endpoint.protocol);
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
         let authentication = NodeAuthentication::load(&node, &endpoints)?;
         let peers = authentication.peers(&config, &endpoints, membership)?;
+        let advertised = advertised(&endpoints.advertised, &broker_bound);
+        let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
+        let controller_endpoints =
+            self::advertised(&endpoints.advertised_controller, &controller_bound);
+        let mut controller_bound = authentication.secure(controller_bound);
+        let limits = NodeLimits::new(node, &endpoints);
+        let network_options = network_options(&config, node_id);
+        let forming = FormingParts {
+            node,
+            listeners: &mut controller_bound,
+            limits: &limits.controller,
+            options: &network_options,
+            security: &peers.controllers,
+        };
+        tokio::select! {
+            biased;
+            formatted = format_if_empty(forming) => formatted?,
+            () = &mut stopped => return Ok(None),
+        }
         let bootstraps_cluster = membership.is_standalone && membership.is_broker;
         let disk = &environment.disk;
         let random = environment.random.as_ref();
         let storage = Storage::open(&config, node_id, bootstraps_cluster, disk, random)?;
         let storage = UntouchedStorage::new(storage);
-        let advertised = advertised(&endpoints.advertised, &broker_bound);
-        let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
-        let controller_endpoints =
-            self::advertised(&endpoints.advertised_controller, &controller_bound);
         let (stopper, mut fatal) = NodeStopper::new();
         let source = SourceParts {
             node,
@@ -176,14 +203,11 @@ impl Node {
         let balancer = Balancer::start(node, &metadata.quorum, &metadata.balancer, listener);
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);
-        let limits = NodeLimits::new(node, &endpoints);
-        let network_options = network_options(&config, node_id);
         let controller = (!controller_bound.is_empty()).then(|| {
-            let bound = authentication.secure(controller_bound);
             RunningController::start(
                 &source,
                 &metadata,
-                bound,
+                controller_bound,
                 &limits.controller,
                 &network_options,
             )
@@ -191,6 +215,7 @@ impl Node {
         let directories =
             storage.directories.iter().map(|open| open.log_directory.path().to_owned()).collect();
         let cluster_id = storage.cluster_id.clone();
+        let departure = Departure::new(node, &storage, &metadata.quorum);
         let starting = async {
             if membership.is_broker {
                 if let (Some(bucket), Some(tiering)) = (&bucket, &mut tiering) {
@@ -204,6 +229,7 @@ impl Node {
                     network_options: &network_options,
                     stopper: &stopper,
                     authentication: &authentication,
+                    departure: &departure,
                 };
                 let listeners = BrokerListeners {
                     bound: broker_bound,
@@ -224,6 +250,10 @@ impl Node {
         let (broker, storage) = tokio::select! {
             biased;
             () = stopped => {
+                abort_startup(metadata, controller).await;
+                return Ok(None);
+            }
+            () = departure.clone().wait() => {
                 abort_startup(metadata, controller).await;
                 return Ok(None);
             }
@@ -251,10 +281,13 @@ impl Node {
             limits,
             listeners: authentication.listeners(),
             ready: Arc::clone(&ready),
+            has_caught_up: Arc::default(),
             jobs: environment.jobs.clone(),
             tables,
         };
-        let http_server = http_bound.map(|bound| MetricsServer::serve(bound, Arc::new(health)));
+        if let Some(server) = &http_server {
+            server.attach(health.watch_catch_up());
+        }
         Ok(Some(Self {
             listening,
             directories,
@@ -273,6 +306,7 @@ impl Node {
             http_server,
             ready,
             fatal,
+            departure,
             _storage: storage,
         }))
     }
@@ -283,6 +317,13 @@ impl Node {
             Some(error) => error,
             None => std::future::pending().await,
         }
+    }
+
+    /// Resolves when the cluster has decommissioned the node. The caller then stops the node and
+    /// exits successfully.
+    #[must_use]
+    pub fn decommissioned(&self) -> Boxed<'static, ()> {
+        Box::pin(self.departure.clone().wait())
     }
 
     /// Returns this node's view of the cluster's topics.
@@ -437,7 +478,8 @@ fn network_options(config: &ServerConfig, node_id: NodeId) -> NetworkOptions {
     }
 }
 
-async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartError> {
+/// Starts the HTTP server, which answers liveness probes during the rest of the startup.
+async fn start_http(config: &ServerConfig) -> Result<Option<MetricsServer>, StartError> {
     let Some(listener) = config.text("ottla.http.listener").filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
@@ -449,7 +491,7 @@ async fn bind_http(config: &ServerConfig) -> Result<Option<HttpListener>, StartE
     // Listener-specific settings take precedence.
     let all = named("").chain(named("listener.name.http."));
     let ssl = tls_settings(all.map(|(key, value)| (key.to_owned(), value.clone())).collect());
-    MetricsServer::bind(listener, ssl).await.map(Some)
+    MetricsServer::start(listener, ssl).await.map(Some)
 }
 
 /// Converts milliseconds to a duration, capped at one year. A negative value means no limit and

@@ -1,10 +1,14 @@
 //! This node's view of the quorum, shared with the rest of the process.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::decommission::Decommission;
 use ottla_wire::ErrorCode;
+
+use crate::controller::bootstrap::Voter;
 
 /// A controller's ID, epoch and address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +24,16 @@ pub struct ControllerAddress {
 pub struct QuorumState {
     /// The latest voter set in this node's log. Changes do not notify receivers.
     pub voters: Vec<NodeId>,
+    /// The voters that this node was formatted with, if its log was empty when it was opened.
+    pub first_voters: Vec<Voter>,
+    /// True once this node's log has had a record, which proves that an election took place.
+    /// Changes do not notify receivers.
+    pub has_records: bool,
+    /// True while this node is a voter or its removal is not committed. Changes do not notify
+    /// receivers.
+    pub is_needed_to_vote: bool,
+    /// The decommissions in the committed metadata.
+    pub decommissions: BTreeMap<NodeId, Decommission>,
     /// The active controller, once known. A local controller may still be writing its activation
     /// records.
     pub controller: Option<ControllerAddress>,

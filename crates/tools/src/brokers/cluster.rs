@@ -1,9 +1,11 @@
 //! `ottla cluster`: shows the cluster ID and the brokers, and unregisters nodes, like
 //! `kafka-cluster.sh`.
 //!
-//! `drain`, which moves all replicas off a broker, is an Ottla extension.
+//! `drain`, `decommission` and `safe-to-stop` are Ottla extensions.
 
+mod decommission;
 mod drain;
+mod safe_to_stop;
 
 use std::process::ExitCode;
 
@@ -37,7 +39,9 @@ fn cluster(arguments: &[String]) -> Result<(), EarlyExit> {
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
         let result = match arguments.subcommand {
+            Some("decommission") => return decommission::decommission(&admin, &arguments).await,
             Some("drain") => return drain::drain(&admin, &arguments).await,
+            Some("safe-to-stop") => return safe_to_stop::run(&admin, &arguments).await,
             Some("unregister") => unregister(&admin, &arguments).await,
             Some("unregister-controller") => {
                 unregister_controller(&admin, arguments.number("id").unwrap_or(-1)).await
@@ -62,8 +66,13 @@ fn command() -> Command {
         .show_defaults()
         .help_code(1)
         .description("The Kafka cluster tool.");
+    let ottla_subcommands = [
+        ("drain", "Move all replicas off a broker."),
+        ("decommission", "Remove a node from the cluster."),
+        ("safe-to-stop", "Check whether a node can be stopped without an outage."),
+    ];
     let ottla_subcommands =
-        (Mode::current() != Mode::Apache).then_some(("drain", "Move all replicas off a broker."));
+        ottla_subcommands.into_iter().filter(|_| Mode::current() != Mode::Apache);
     for (name, help) in subcommands.into_iter().chain(ottla_subcommands) {
         let mut subcommand = Command::new(name)
             .help_code(1)
@@ -96,10 +105,16 @@ fn command() -> Command {
             let id = Argument::new(&["--id", "-i"], help);
             subcommand = subcommand.argument(id.number::<i32>("Integer").required());
         }
+        if name == "safe-to-stop" {
+            subcommand = safe_to_stop::with_options(subcommand);
+        }
         if name == "list-endpoints" {
             let help = "Whether to include fenced brokers when listing broker endpoints";
             let fenced = Argument::new(&["--include-fenced-brokers"], help).flag();
             subcommand = subcommand.argument(fenced);
+        }
+        if name == "decommission" {
+            subcommand = decommission::with_options(subcommand);
         }
         if name == "drain" {
             subcommand = drain::with_options(subcommand);
