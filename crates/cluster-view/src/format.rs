@@ -82,6 +82,20 @@ pub fn duration(ms: i64) -> String {
     }
 }
 
+/// Parses a duration such as `30s`, `10m`, `2h` or `7d`, and returns its milliseconds.
+#[must_use]
+pub fn parse_duration_ms(text: &str) -> Option<i64> {
+    let (number, unit) = text.split_at(text.find(|character: char| !character.is_ascii_digit())?);
+    let seconds = match unit.trim() {
+        "s" => 1,
+        "m" | "min" => 60,
+        "h" => 3600,
+        "d" => 86_400,
+        _ => return None,
+    };
+    number.parse::<i64>().ok()?.checked_mul(seconds * 1000)
+}
+
 /// Formats a timestamp in UTC: `2026-03-01T14:31:07.912Z`. Returns `None` if the timestamp is out
 /// of range, which can happen with record timestamps.
 #[must_use]

@@ -4,8 +4,11 @@
 //! permissions of the client that the caller passes in. It knows nothing about HTML or terminals.
 //!
 //! # Layout
-//! - [`topics`]: record counts and sizes of topics
+//! - [`topics`]: record counts of topics
+//! - [`storage`]: sizes of topics on disk and in object storage
+//! - [`settings`]: settings with their descriptions and choices
 //! - [`groups`]: groups with their members and lag
+//! - [`queues`]: dead-letter topics of share groups, and redrives
 //! - [`health`]: problems that need attention
 //! - [`timeouts`]: the timeout for each data source
 //! - [`partitions`]: outage causes and active producers of partitions
@@ -32,8 +35,11 @@ pub mod logins;
 pub mod moves;
 pub mod partitions;
 pub mod permissions;
+pub mod queues;
 pub mod records;
 pub mod services;
+pub mod settings;
+pub mod storage;
 pub mod text;
 pub mod timeouts;
 pub mod topics;

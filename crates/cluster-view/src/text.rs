@@ -15,6 +15,13 @@ pub fn visible_lines(text: &str) -> Cow<'_, str> {
     with_symbols(text, |character| !matches!(character, '\n' | '\t') && is_hidden(character))
 }
 
+/// Returns the longest start of `text` that has at most `bytes_max` bytes.
+#[must_use]
+pub fn prefix(text: &str, bytes_max: usize) -> &str {
+    let end = (0..=bytes_max.min(text.len())).rfind(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or_default()]
+}
+
 /// Quotes a shell argument if necessary.
 #[must_use]
 pub fn shell_quote(word: &str) -> Cow<'_, str> {

@@ -1,4 +1,4 @@
-//! Topic record counts and sizes.
+//! Topic record counts.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures_util::future::{join_all, try_join};
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
-use ottla_client::cluster::{MetadataImage, TopicMetadata};
+use ottla_client::cluster::TopicMetadata;
 use ottla_client::{Admin, Error, TopicPartition};
 
 use crate::timeouts::{by_leader, with_timeout};
@@ -20,6 +20,12 @@ pub fn is_internal(topic: &TopicMetadata) -> bool {
     topic.is_internal
         || SERVICE_TOPICS.contains(&&*topic.name)
         || ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix))
+}
+
+/// Returns all of a topic's partitions.
+pub fn all_partitions(topic: &TopicMetadata) -> impl Iterator<Item = TopicPartition> {
+    let indexes = topic.partitions.iter().map(|partition| partition.partition);
+    indexes.map(|index| TopicPartition::new(Arc::clone(&topic.name), index))
 }
 
 /// Returns the partitions that have a leader. A request for a leaderless partition would block
@@ -62,29 +68,6 @@ pub async fn offsets_with_timeout(
     let batches = by_leader(admin, partitions.to_vec(), |partition| partition);
     let requests = batches.values().map(|batch| with_timeout("ListOffsets", offsets(admin, batch)));
     join_all(requests).await.into_iter().flatten().flatten().collect()
-}
-
-/// Returns the size in bytes of each partition's largest replica, from the brokers that respond in
-/// time. `None` selects all partitions. The result is empty if the user may not describe the
-/// cluster.
-pub async fn sizes(
-    admin: &Admin,
-    image: &MetadataImage,
-    partitions: Option<&[TopicPartition]>,
-) -> HashMap<TopicPartition, i64> {
-    let brokers: Vec<i32> = image.nodes.keys().copied().collect();
-    let requests = brokers
-        .chunks(1)
-        .map(|item| with_timeout("DescribeLogDirs", admin.describe_log_dirs(item, partitions)));
-    let results = join_all(requests).await.into_iter().flatten().flatten();
-    let directories = results.filter_map(|(_, response)| response.ok()).flatten();
-    let mut sizes = HashMap::new();
-    for replica in directories.filter_map(|(_, found)| found.ok()).flat_map(|found| found.replicas)
-    {
-        let size: &mut i64 = sizes.entry(replica.partition).or_default();
-        *size = replica.size.max(*size);
-    }
-    sizes
 }
 
 /// Sums per-partition values by topic.

@@ -55,6 +55,8 @@ pub struct SnapshotOutcome {
     pub is_written: bool,
     /// The total size of the uploaded pieces, in bytes.
     pub bytes: u64,
+    /// The total size of all pieces of the snapshot, including reused pieces, in bytes.
+    pub stored_bytes: u64,
     /// End offset of the snapshot.
     pub end: i64,
     /// True if the snapshot relies on remote segments for its oldest records.
@@ -294,6 +296,9 @@ impl<L: LeaderLog> Leader<L> {
         let bytes = self.upload_pieces(&mut manifest, plan, previous).await?;
         let Manifest { log_start, end, .. } = manifest;
         let needs_remote_segments = manifest.remote.is_some();
+        let stored_bytes = manifest.pieces.iter().map(|piece| piece.bytes as u64).sum();
+        let outcome =
+            SnapshotOutcome { is_written: false, bytes, stored_bytes, end, needs_remote_segments };
         let is_needed =
             membership.is_some_and(|membership| membership.is_waiting || membership.pins_objects);
         if !is_needed
@@ -303,7 +308,7 @@ impl<L: LeaderLog> Leader<L> {
                 .is_some_and(|last_manifest| is_same_log(last_manifest, &manifest))
         {
             self.verified_compactions = verified_compactions.or(self.verified_compactions.take());
-            return Ok(SnapshotOutcome { is_written: false, bytes, end, needs_remote_segments });
+            return Ok(outcome);
         }
         let journal = self.journal.id;
         manifest.claim = membership.map(|membership| Claim {
@@ -331,7 +336,7 @@ impl<L: LeaderLog> Leader<L> {
             )?;
         }
         self.store.delete_replaced(self.key, previous, &manifest).await;
-        Ok(SnapshotOutcome { is_written: true, bytes, end, needs_remote_segments })
+        Ok(SnapshotOutcome { is_written: true, ..outcome })
     }
 
     fn plan(

@@ -6,11 +6,13 @@
 //! - [`replayer`]: turns a log's batches and metadata transactions into deltas
 //! - [`version`]: feature levels, and the record versions that each metadata.version writes
 //! - [`topic_name`]: topic name validation
+//! - [`replica_storage`]: the DescribeLogDirs extension for tiered and diskless replicas
 //! - [`config`]: the definitions of configuration settings
 pub mod config;
 pub mod delta;
 pub mod image;
 pub mod replayer;
+pub mod replica_storage;
 pub mod topic_name;
 pub mod version;
 

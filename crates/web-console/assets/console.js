@@ -3,6 +3,9 @@
 //   data-late          the element, which has an id, is taken from the same page once all its parts are there
 //   data-refresh=N     the same every N seconds, for as long as the new element has the attribute
 //   data-filters=ID    typing into this box sends its form, and replaces the element of that id
+//   data-hides=ID      typing into this box hides the rows in that element whose header does not match
+//   data-expands=URL   the button shows the element #expanded of that page under its row
+//   data-syntax=NAME   the text gets syntax colors; see syntax.js
 //   data-events=URL    server-sent events edit the page; see src/streams.rs
 //   data-into=ID       the text of the chosen file goes into that field
 //   data-local-time    the field has a moment in UTC, which is shown and typed as local time
@@ -56,13 +59,26 @@ for (const field of all("[data-local-time]")) {
 
 // Parts of a page
 
-// Takes the elements of these ids from a page. Focus stays on the link that had it.
-async function replace(ids, address, signal) {
-  const url = new URL(address);
+// Adapts markup from the server for display.
+function prepare(root) {
+  showTimes(root);
+  all("[data-syntax]", root).forEach(colorize);
+}
+
+// Returns a page with all its parts, or reloads the current page if the server redirects.
+async function fetchPage(address, signal) {
+  const url = new URL(address, location.href);
   url.searchParams.set("whole", "");
   const response = await fetch(url, { signal });
   if (response.redirected) return location.reload();
-  const page = new DOMParser().parseFromString(trusted(await response.text()), "text/html");
+  return new DOMParser().parseFromString(trusted(await response.text()), "text/html");
+}
+
+// Takes the elements of these ids from a page. Focus stays on the link that had it.
+async function replace(ids, address, signal) {
+  const page = await fetchPage(address, signal);
+  if (!page) return;
+  if (ids.has("cluster")) document.title = page.title;
   for (const id of ids) {
     const [old, fresh] = [document.getElementById(id), page.getElementById(id)];
     if (!fresh) {
@@ -70,7 +86,7 @@ async function replace(ids, address, signal) {
       old?.removeAttribute("data-refresh");
       continue;
     }
-    showTimes(fresh);
+    prepare(fresh);
     const focused = old?.contains(document.activeElement) && document.activeElement.getAttribute("href");
     old?.replaceWith(fresh);
     if (focused) all("a", fresh).find((link) => link.getAttribute("href") === focused)?.focus();
@@ -109,16 +125,35 @@ function refresh() {
   load(all("[data-refresh]").filter((element) => !isInUse(element)).map((element) => element.id));
 }
 
+// A row with an unsaved edit stays visible, because saving the form also submits its hidden rows.
+function hideRows(box) {
+  const container = document.getElementById(box.dataset.hides);
+  const wanted = box.value.trim().toLowerCase();
+  const rows = all("tbody tr", container);
+  for (const row of rows) {
+    const [field, original] = all("input, select", row);
+    const isEdited = field && field.value !== (original?.value ?? "");
+    row.hidden = !isEdited && !row.cells[0].textContent.toLowerCase().includes(wanted);
+  }
+  container.querySelector(".empty").hidden = rows.some((row) => !row.hidden);
+}
+
+// The rows are already filtered, and submitting the search would discard the edits.
+document.addEventListener("submit", (event) => {
+  if (event.target.querySelector("[data-hides]")) event.preventDefault();
+});
+
 let typingTimer;
 
 document.addEventListener("input", ({ target }) => {
-  if (!target.dataset.filters) return;
+  if (target.dataset.hides) hideRows(target);
+  else if (!target.dataset.filters) return;
   clearTimeout(typingTimer);
   typingTimer = setTimeout(() => {
     const url = new URL(location.href);
     url.search = new URLSearchParams(new FormData(target.form));
     history.replaceState(null, "", url);
-    load([target.dataset.filters], url);
+    if (target.dataset.filters) load([target.dataset.filters], url);
   }, 120);
 });
 
@@ -131,6 +166,35 @@ document.addEventListener("change", async ({ target }) => {
   }
 });
 
+// Expanded rows
+
+async function toggleRow(button) {
+  const row = button.closest("tr");
+  const wasExpanded = button.getAttribute("aria-expanded") === "true";
+  button.setAttribute("aria-expanded", !wasExpanded);
+  if (wasExpanded) return row.nextElementSibling.remove();
+  const expansion = Object.assign(document.createElement("tr"), { className: "expansion" });
+  const cell = Object.assign(expansion.insertCell(), { colSpan: row.cells.length, textContent: "Waiting for the record." });
+  row.after(expansion);
+  try {
+    const page = await fetchPage(button.dataset.expands);
+    const content = page?.querySelector("#expanded, .alert");
+    // The session has ended, and the server has sent the login page.
+    if (!content) return location.reload();
+    content.removeAttribute("id");
+    prepare(content);
+    cell.replaceChildren(content);
+  } catch {
+    cell.textContent = "The console is not responding. Collapse the row and expand it again.";
+  }
+}
+
+// A click anywhere in the row also toggles it, unless the click follows a link or ends a selection.
+document.addEventListener("click", ({ target }) => {
+  const button = target.closest("tr")?.querySelector("[data-expands]");
+  if (target === button || (button && !target.closest("a") && getSelection().isCollapsed)) toggleRow(button);
+});
+
 // Events
 
 function edit([how, id, markup]) {
@@ -138,10 +202,12 @@ function edit([how, id, markup]) {
   if (!element) return;
   const template = document.createElement("template");
   template.innerHTML = trusted(markup);
-  showTimes(template.content);
+  prepare(template.content);
   element[how](template.content);
   while (element.childElementCount > ROWS_MAX) {
-    (how === "prepend" ? element.lastElementChild : element.firstElementChild).remove();
+    const oldest = how === "prepend" ? element.lastElementChild : element.firstElementChild;
+    if (oldest.matches(".expansion")) oldest.previousElementSibling?.remove();
+    oldest.remove();
   }
 }
 
@@ -183,6 +249,15 @@ function moveToRow(step) {
   links[current < 0 ? 0 : current + step]?.focus();
 }
 
+// Toggles the row that has the focus, or the row whose expansion has it.
+function toggleFocusedRow() {
+  const focused = document.activeElement.closest("tr");
+  const isInExpansion = focused?.matches(".expansion");
+  const button = (isInExpansion ? focused.previousElementSibling : focused)?.querySelector("[data-expands]");
+  if (isInExpansion) button.focus();
+  if (button) toggleRow(button);
+}
+
 let previousKey;
 
 document.addEventListener("keydown", (event) => {
@@ -196,6 +271,7 @@ document.addEventListener("keydown", (event) => {
   if (named) named.click();
   else if (key === "/") document.querySelector("input[type=search]")?.focus();
   else if (key === "?") document.getElementById("keys")?.togglePopover();
+  else if (key === "e") toggleFocusedRow();
   else if (key === "j" || key === "k") moveToRow(key === "j" ? 1 : -1);
   else return;
   event.preventDefault();
@@ -206,5 +282,5 @@ document.addEventListener("keydown", (event) => {
 for (const box of all("[data-setting]")) box.checked = isSet(box.dataset.setting);
 for (const element of all("[data-events]")) follow(element.dataset.events);
 document.addEventListener("visibilitychange", refresh);
-showTimes(document);
+prepare(document);
 load([]);

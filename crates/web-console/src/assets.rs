@@ -15,9 +15,14 @@ const ASSETS: [(&str, &str, &str); 3] = [
             include_str!("../assets/health.css"),
             include_str!("../assets/messages.css"),
             include_str!("../assets/services.css"),
+            include_str!("../assets/settings.css"),
         ),
     ),
-    ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
+    (
+        "console.js",
+        "text/javascript; charset=utf-8",
+        concat!(include_str!("../assets/syntax.js"), include_str!("../assets/console.js")),
+    ),
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
 

@@ -32,6 +32,8 @@ const CLIENT_DEFAULTS: [(&str, &str); 4] = [
 #[derive(Clone)]
 pub struct ConsoleConfig {
     pub(crate) listener: Address,
+    /// The name to show instead of the cluster ID.
+    pub(crate) cluster_name: Option<String>,
     pub(crate) https: Option<Https>,
     pub(crate) public_url: Option<PublicUrl>,
     pub(crate) trusted_proxies: TrustedProxies,
@@ -104,6 +106,7 @@ impl ConsoleConfig {
             .map_err(|error| StartError::config(&format!("{LISTENER_PREFIX}ssl.…"), error))?;
         let config = Self {
             listener,
+            cluster_name: console_settings.read("cluster.name", str::parse::<String>)?,
             https,
             public_url: console_settings.read("url", PublicUrl::parse)?,
             trusted_proxies: console_settings

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use maud::{Markup, Render, html};
 use ottla_client::{ApiError, Error, ErrorCode, ErrorKind};
+use ottla_cluster_view::queues::redrive::RedriveError;
 use ottla_cluster_view::services::{ServiceError, ServiceKind};
 use ottla_cluster_view::text::visible_lines;
 
@@ -95,6 +96,21 @@ impl From<Error> for PageError {
 impl From<ApiError> for PageError {
     fn from(error: ApiError) -> Self {
         Error::Api(error).into()
+    }
+}
+
+impl From<RedriveError> for PageError {
+    fn from(error: RedriveError) -> Self {
+        if let RedriveError::Client(error) = error {
+            return error.into();
+        }
+        let text = error.to_string();
+        let (message, hint) = text.rsplit_once("\nhint: ").unzip();
+        let message = sentence(&message.unwrap_or(&text));
+        Self {
+            hint: hint.map(|hint| sentence(&hint)),
+            ..Self::new(StatusCode::BAD_GATEWAY, message)
+        }
     }
 }
 

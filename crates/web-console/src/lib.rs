@@ -13,6 +13,7 @@
 //! - `error`: user-facing errors
 //! - `audit`: audit logging of logins and changes
 //! - `streams`: streaming responses
+//! - `redrives`: redrives that run in the background
 //! - `pages`: one file per page
 //! - `parts`: shared URLs, layout, forms and tables
 //! - `assets`: the stylesheet and script
@@ -25,6 +26,7 @@ mod origin_policy;
 mod pages;
 mod parts;
 mod provider;
+mod redrives;
 mod request_context;
 mod server;
 mod sessions;

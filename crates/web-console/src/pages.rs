@@ -20,6 +20,8 @@ use axum::response::Response;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
 use maud::html;
+use ottla_client::cluster::Topics;
+use ottla_cluster_view::timeouts::with_timeout;
 
 use crate::audit;
 use crate::error::PageError;
@@ -36,6 +38,11 @@ pub(crate) async fn handle(context: &mut RequestContext) -> Response {
             // error.
             Err(error) => context.error = Some(error),
         }
+    }
+    if context.cluster_name().is_none() {
+        // Some pages send no request of their own to the brokers. The others report any failure.
+        let metadata = with_timeout("Metadata", context.admin().cluster().refresh(Topics::None));
+        let _ = context.with_deadline(metadata).await;
     }
     let needs_login = context.error.clone().filter(|error| error.login.is_some());
     let shown = match needs_login {

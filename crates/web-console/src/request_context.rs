@@ -83,6 +83,12 @@ impl RequestContext {
         &self.console.config
     }
 
+    /// Returns the configured cluster name, or else the cluster ID once a broker has reported it.
+    pub(crate) fn cluster_name(&self) -> Option<String> {
+        let cluster_id = || self.admin().cluster().metadata().cluster_id.clone();
+        self.config().cluster_name.clone().or_else(cluster_id)
+    }
+
     pub(crate) fn now_ms(&self) -> i64 {
         self.admin().cluster().now_ms()
     }
@@ -123,11 +129,16 @@ impl RequestContext {
 
     /// Awaits a page fragment until the page's deadline. See [`crate::parts::layout::deferred_fragment`].
     pub(crate) async fn with_deadline<T>(&self, part: impl Future<Output = T>) -> Option<T> {
-        // A form submission cannot be repeated to fetch late fragments.
-        if self.request.is_post || self.parameter(WAIT_FOR_ALL).is_some() {
+        if self.waits_for_all() {
             return Some(part.await);
         }
         timeout_at(self.started_at + FRAGMENT_TIMEOUT, part).await.ok()
+    }
+
+    /// Returns whether the page must be complete, rather than leave slow fragments to the script.
+    pub(crate) fn waits_for_all(&self) -> bool {
+        // A form submission cannot be repeated to fetch late fragments.
+        self.request.is_post || self.parameter(WAIT_FOR_ALL).is_some()
     }
 
     /// Completes a change by redirecting to `next`, which shows the result and the equivalent

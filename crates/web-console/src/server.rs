@@ -26,6 +26,7 @@ use crate::origin_policy::OriginPolicy;
 use crate::pages::login::openid::{self, PendingAuthorization};
 use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
+use crate::redrives::Redrives;
 use crate::request_context::{PageRequest, RequestContext};
 use crate::sessions::{self, RECHECK_INTERVAL, Session, Sessions, StartedLogins};
 use crate::streams::Owner;
@@ -79,6 +80,7 @@ pub(crate) struct Console {
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) streams_by_owner: Quota<Owner>,
     pub(crate) record_pages: Semaphore,
+    pub(crate) redrives: Redrives,
     pub(crate) urls: UrlBuilder,
     origin_policy: OriginPolicy,
     /// The cookie name. It includes the port, because cookies are not isolated by port.
@@ -117,6 +119,7 @@ impl ConsoleServer {
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             streams_by_owner: Quota::new(STREAMS_PER_OWNER_MAX),
             record_pages: Semaphore::new(RECORD_PAGES_MAX),
+            redrives: Redrives::default(),
             urls: UrlBuilder::new(prefix.unwrap_or_default()),
             origin_policy: OriginPolicy {
                 protocol: address.protocol(),

@@ -38,6 +38,8 @@ const unfold = async (name) => {
   await page.keyboard.press("Enter");
 };
 
+const tokens = (within, kind) => within.locator(`.syntax-${kind}`).allTextContents();
+
 function order(index) {
   const country = ["AT", "DE", "CH"][index % 3];
   const note = index === 6 ? `,"note":"${MARKUP}"` : "";
@@ -53,7 +55,7 @@ before(async () => {
   }
   const registry = { "kafkastore.bootstrap.servers": BOOTSTRAP, listeners: REGISTRY };
   const sql = { ...common, listeners: SQL, "ksql.schema.registry.url": REGISTRY, "ksql.streams.state.dir": join(folder, "state") };
-  const servers = ["--listener", CONSOLE, "--registry", REGISTRY, "--connect", CONNECT, "--sql", SQL];
+  const servers = ["--listener", CONSOLE, "--registry", REGISTRY, "--connect", CONNECT, "--sql", SQL, "--cluster-name", "staging"];
   await start(["registry", properties("registry", registry)], `${REGISTRY}/subjects`);
   await start(["connect-distributed", properties("worker", worker)], `${CONNECT}/health`);
   await start(["sql-server", properties("sql", sql)], `${SQL}/info`);
@@ -85,6 +87,7 @@ after(async () => {
 test("the overview names a failed connector, which shows its record and is restarted", async () => {
   await page.goto("/");
   await check(page, "overview");
+  assert.equal(await page.title(), "Overview · staging · Ottla");
   await go(page, find("link", /notes-to-file/).first());
   await shows("FAILED");
   await check(page, "connector");
@@ -117,12 +120,27 @@ test("topics are filtered, created and configured", async () => {
   await page.getByRole("alert").getByText("INVALID_TOPIC_EXCEPTION").waitFor();
   await check(page, "refusal");
   await type(page, find("textbox", "Name"), "refunds");
+  await type(page, find("textbox", /^Retention time/), "2d");
   await go(page);
   await tab("Configuration");
+  assert.equal(await find("textbox", "retention.ms").inputValue(), "172800000");
   await type(page, find("textbox", "retention.ms"), "3600000");
-  await go(page);
+  // The search keeps the edited row, and Enter does not discard the edit.
+  await type(page, find("searchbox", "Filter settings"), "timestamp.type");
+  await page.keyboard.press("Enter");
+  assert.deepEqual(await page.locator("tbody th .mono:visible").allTextContents(), ["retention.ms", "message.timestamp.type"]);
+  await tabTo(page, find("combobox", "message.timestamp.type"));
+  await page.keyboard.press("ArrowDown");
+  await check(page, "configuration-search");
+  await go(page, find("button", "Save"));
+  await type(page, find("searchbox", "Filter settings"), "no such setting");
+  await shows("No setting matches");
+  await page.keyboard.press("Control+A");
+  await page.keyboard.press("Delete");
   await check(page, "configuration");
-  assert.match(tool("topics", "--describe", "--topic", "refunds"), /retention\.ms=3600000/);
+  assert.equal(await find("combobox", "ottla.diskless.enable").count(), skipsKafka.skip ? 0 : 1);
+  const overrides = tool("configs", "--describe", "--topic", "refunds").match(/^ +\S+=\S+/gm).map((line) => line.trim());
+  assert.deepEqual(overrides, ["message.timestamp.type=LogAppendTime", "retention.ms=3600000"]);
 });
 
 test("messages are searched, shown exactly and never run", async () => {
@@ -141,6 +159,36 @@ test("messages are searched, shown exactly and never run", async () => {
     await tab(name);
     await check(page, `topic-${name.toLowerCase()}`);
   }
+});
+
+test("messages expand in place with syntax colors", async () => {
+  await page.goto("/topics/orders?filter=onerror");
+  await shows(MARKUP);
+  const expansion = page.locator(".expansion");
+  await page.keyboard.press("j");
+  await page.keyboard.press("e");
+  const value = expansion.locator("pre").first();
+  await value.waitFor();
+  assert.deepEqual(await tokens(value, "name"), ['"order"', '"total"', '"country"', '"note"']);
+  assert.deepEqual(await tokens(value, "number"), ["88213441870912006", "6.5"]);
+  assert.deepEqual(await tokens(value, "string"), ['"AT"', `"${MARKUP}"`]);
+  await check(page, "expanded");
+  await tabTo(page, find("button", /^Expand/));
+  await page.keyboard.press("Enter");
+  await expansion.waitFor({ state: "detached" });
+
+  const wide = JSON.stringify(Array.from({ length: 100_000 }, (_, index) => index));
+  const values = [wide, `${"[".repeat(200_000)}${"]".repeat(200_000)}`, JSON.stringify({ text: '\\"'.repeat(150_000) })];
+  tool("topics", "--create", "--topic", "huge", "--partitions", "1");
+  produce("huge", values.map((text, index) => `${index}\t${text}`));
+  await page.goto("/topics/huge?from=oldest");
+  for (const cell of await page.locator(".record-value").all()) await cell.click();
+  await until("all rows are expanded", async () => (await expansion.getByText("Only the first").count()) === values.length);
+  await go(page, find("link", "Open the record").first());
+  assert.deepEqual(JSON.parse(await page.locator("pre").first().textContent()), JSON.parse(wide));
+  const colored = (await tokens(page, "number")).length;
+  assert.ok(colored > 1000 && colored < 20_000, `${colored} tokens`);
+  assert.deepEqual(page.complaints, []);
 });
 
 test("a record is produced by its schema, and others come live", async () => {
@@ -177,12 +225,94 @@ test("a group shows its lag and is reset", async () => {
   assert.deepEqual(rows.map((row) => row.split(/\s+/)[5]), ["0", "0", "0"]);
 });
 
+test("a queue is configured, and its dead-letter records are redriven once", async () => {
+  tool("topics", "--create", "--topic", "jobs", "--partitions", "1");
+  tool("topics", "--create", "--topic", "dlq.jobs", "--partitions", "1", "--config", "errors.deadletterqueue.group.enable=true");
+  const settings = "share.auto.offset.reset=earliest,errors.deadletterqueue.topic.name=dlq.jobs";
+  tool("configs", "--alter", "--group", "mailers", "--add-config", settings);
+  produce("jobs", ["a\tfirst", "b\tsecond"]);
+  tool("console-share-consumer", "--topic", "jobs", "--group", "mailers", "--reject", "--max-messages", "2");
+  const endOffset = (topic) => tool("get-offsets", "--topic", topic).trim().split(":")[2];
+  await until("both jobs have failed", () => endOffset("dlq.jobs") === "2");
+
+  await section("Groups");
+  await go(page, find("link", "Queues"));
+  assert.equal(await find("link", "billing").count(), 0);
+  await go(page, find("link", "mailers"));
+  await shows("Delivery attempts");
+  await check(page, "queue");
+  await go(page, find("link", "Configuration"));
+  await type(page, find("textbox", "share.delivery.count.limit"), "3");
+  await go(page);
+  await check(page, "queue-configuration");
+  assert.match(tool("configs", "--describe", "--group", "mailers"), /share\.delivery\.count\.limit=3/);
+
+  await go(page, find("link", "Dead-letter queue"));
+  await unfold("Redrive");
+  await check(page, "queue-dead-letters");
+  const second = await page.context().newPage();
+  await second.goto(page.url());
+  await second.locator("summary", { hasText: "Redrive" }).click();
+  await go(page, find("button", "Send 2 records"));
+  await shows("The redrive sent 2 records");
+  await check(page, "queue-redriven");
+  await go(second, find("button", "Send 2 records", second));
+  await shows("already been redriven", second);
+  await second.close();
+  assert.equal(endOffset("jobs"), "4");
+
+  await section("Groups");
+  await find("link", "mailers").waitFor();
+  assert.equal(await find("link", /^(workers|mailers\.redrive)$/).count(), 0);
+  await go(page, find("link", "Internal"));
+  await find("link", "mailers.redrive").waitFor();
+  await find("link", "workers").waitFor();
+  await check(page, "groups-internal");
+});
+
+test("tiered and diskless topics are marked and show their sizes", skipsKafka, async () => {
+  const [address, url] = [`${host}:9292`, `http://${host}:9221`];
+  await start(["start", properties("tiered", {
+    listeners: `PLAINTEXT://${address}`,
+    "log.dirs": join(folder, "tiered"),
+    "remote.log.storage.system.enable": true,
+    "ottla.remote.storage.url": `file://${join(folder, "bucket")}`,
+    "rlmm.config.remote.log.metadata.topic.num.partitions": 1,
+    "remote.log.manager.task.interval.ms": 200,
+    "log.retention.check.interval.ms": 200,
+    "log.initial.task.delay.ms": 0,
+    "ottla.console.listener": url,
+  })], url);
+  const tiered = ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1"];
+  for (const [topic, settings] of Object.entries({ archive: tiered, clicks: ["ottla.diskless.enable=true"], plain: [] })) {
+    ottla(["topics", "--bootstrap-server", address, "--create", "--topic", topic, ...settings.flatMap((line) => ["--config", line])]);
+    ottla(["console-producer", "--bootstrap-server", address, "--topic", topic], `${"x".repeat(1000)}\n`.repeat(3000));
+  }
+  const own = await open(browser, url);
+  await until("most of the archive has left the disk", async () => {
+    await own.goto("/topics?whole");
+    return own.getByRole("row", { name: /^archive tiered 1 3,000 3\.\d MB \d+ KB [23]\.\d MB/ }).count();
+  });
+  await own.getByRole("row", { name: /^clicks diskless 1 3,000 3\.\d MB 3\.\d MB 3\.\d MB/ }).waitFor();
+  await check(own, "topics-object-storage");
+  await own.goto("/topics/archive/partitions");
+  await shows("object storage", own);
+  await check(own, "partitions-object-storage");
+  await own.context().close();
+});
+
 test("schemas show their difference, and statements run", async () => {
   await section("Schemas");
   await check(page, "schemas");
   await go(page, find("link", "payments-value"));
   await shows("currency");
   await check(page, "schema");
+  assert.ok((await tokens(page.locator("ins"), "string")).includes('"currency"'));
+  const schema = 'syntax = "proto3";\n\nmessage Refund {\n  int64 cents = 1;\n}\n';
+  await post(`${REGISTRY}/subjects/refunds-value/versions`, { schemaType: "PROTOBUF", schema });
+  await page.goto("/schemas?subject=refunds-value");
+  await check(page, "schema-protobuf");
+  assert.deepEqual(await tokens(page, "keyword"), ["syntax", "message", "int64"]);
   await section("Queries");
   await type(page, find("textbox", "Statement"), `
     CREATE STREAM orders (total DOUBLE, country STRING) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');
@@ -193,6 +323,7 @@ test("schemas show their difference, and statements run", async () => {
   await check(page, "queries");
   await go(page, find("link", "Open the query"));
   await check(page, "query");
+  assert.ok((await tokens(page, "keyword")).includes("SELECT"));
 });
 
 test("brokers, transactions, security and activity are shown", async () => {

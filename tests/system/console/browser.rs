@@ -75,6 +75,16 @@ impl Page {
         text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&")
     }
 
+    /// Returns the value of the first input with this name.
+    #[track_caller]
+    pub fn field(&self, name: &str) -> String {
+        let input =
+            Regex::new(&format!(r#"name="{name}" value="([^"]*)""#)).expect("the regex is valid");
+        let found = input.captures(&self.html);
+        found.unwrap_or_else(|| panic!("no field {name} on the page: {}", self.text()))[1]
+            .to_owned()
+    }
+
     /// Asserts that the visible text contains `expected`.
     #[track_caller]
     pub fn assert_contains(&self, expected: &str) -> &Self {

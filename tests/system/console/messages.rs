@@ -517,3 +517,29 @@ fn record_page_reports_an_oversized_record_as_too_large() {
     browser.get(&page(1)).assert_contains("cannot be shown").assert_contains("maximum record size");
     browser.get(&page(2)).assert_contains("has no record at offset 2");
 }
+
+#[test]
+fn expanded_row_is_masked_and_bounded() {
+    let setup = with_console(Setup::new()).set("ottla.console.masks", "cards:number");
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    client.create_topic("cards", 1, &[]);
+    client.create_topic("large", 1, &[]);
+    let card =
+        ProducerRecord::new("cards", r#"{"number":"4111","id":88213441870912315,"note":"<b>"}"#);
+    let large = ProducerRecord::new("large", "é".repeat(300_000));
+    let large = (0..150)
+        .fold(large, |record, index| record.with_header(format!("h{index}"), "x".repeat(2000)));
+    write(&setup, [card, large]);
+    let mut browser = Browser::new(address(&setup));
+    let mut expanded = |topic: &str| {
+        let list = browser.get(&format!("/topics/{topic}"));
+        browser.get(&address_in(&list, r#"data-expands="([^"]*)""#).expect("a row"))
+    };
+    let card = expanded("cards");
+    card.assert_contains(r#""id": 88213441870912315, "note": "<b>""#).assert_not_contains("4111");
+    assert!(card.html.contains("data-syntax=\"json\"") && card.html.contains("&lt;b&gt;"));
+    let large = expanded("large");
+    large.assert_contains("Only the first 64.0 KB are shown").assert_contains("50 more headers");
+    assert!(large.html.len() < 200_000, "{} bytes", large.html.len());
+}

@@ -9,6 +9,8 @@ mod health;
 mod login_provider;
 mod logins;
 mod messages;
+mod queues;
 mod services;
 mod sessions;
+mod storage;
 mod topics;

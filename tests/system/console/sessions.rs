@@ -132,13 +132,16 @@ fn console_of_its_own_never_acts_by_the_login_of_its_file_and_survives_the_clust
     let mut console =
         Process::new("console", setup.directory(), env!("CARGO_BIN_EXE_ottla").into());
     let line = format!(
-        "console --bootstrap-server {} --command-config admin.properties --listener {at}",
+        "console --bootstrap-server {} --command-config admin.properties --listener {at} --cluster-name staging",
         setup.address()
     );
     console.arguments = line.split(' ').map(str::to_owned).collect();
     console.start(|_| std::net::TcpStream::connect(at).is_ok());
 
-    Browser::new(at).get("/topics").assert_contains("Log in").assert_not_contains("orders");
+    Browser::new(at)
+        .get("/topics")
+        .assert_contains("Log in · staging")
+        .assert_not_contains("orders");
     Browser::logged_in(at, "bob").get("/topics").assert_not_contains("orders");
     let mut admin = Browser::logged_in(at, "admin");
     admin.get("/topics").assert_contains("orders");

@@ -1,6 +1,9 @@
-//! The list of topics, and a topic's configuration.
+//! The list of topics, a topic's configuration, and the cluster's name.
 
-use super::browser::{Browser, address, with_console};
+use ottla_wire::messages::MetadataRequest;
+
+use super::browser::{Browser, Page, address, with_console};
+use crate::harness::client::Client;
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 
@@ -53,4 +56,58 @@ fn topics_are_created_changed_and_deleted() {
     delete("order").assert_contains("Nothing was deleted");
     delete("orders").assert_contains("Deleted the topic orders").assert_contains("No topics yet");
     assert_eq!(browser.get("/topics/orders").status, 404);
+}
+
+#[test]
+fn new_topic_has_retention_and_compaction_and_described_settings() {
+    let setup = with_console(Setup::new());
+    let _node = setup.start();
+    let mut browser = Browser::new(address(&setup));
+    let mut create = |cleanup, time, settings| {
+        let fields = [
+            ("name", "orders"),
+            ("cleanup", cleanup),
+            ("retention-time", time),
+            ("retention-size", "10 GB"),
+            ("settings", settings),
+        ];
+        browser.post("/topics", "create", &fields)
+    };
+    create("", "7", "").assert_contains("Retention time: 7 is not a value such as 7d");
+    create("", "7d", "retention.ms=1").assert_contains("retention.ms is also set in its own field");
+    create("compact", "7d", "").assert_contains("Retention has no effect");
+    create("compact,delete", "36h", "").assert_contains("--config retention.ms=129600000");
+    browser.get("/topics").assert_contains("compacted, 1 d 12 h, 10.0 GB per partition");
+
+    let page = browser.get("/topics/orders/config");
+    page.assert_contains(
+        "Common settings Setting Value Source Overrides retention.ms How long a segment is kept",
+    )
+    .assert_contains("compact delete compact,delete (restore the default)")
+    .assert_contains("ottla.diskless.enable Whether records are acknowledged");
+    assert!(page.html.contains(r#"<option value="compact,delete" selected>"#));
+    let shown_rows = |page: &Page| {
+        page.html.matches("scope=\"row\"").count() - page.html.matches(" hidden><th").count()
+    };
+    assert!(shown_rows(&page) > 30);
+    assert_eq!(shown_rows(&browser.get("/topics/orders/config?filter=TOMBSTONE")), 1);
+}
+
+#[test]
+fn header_and_title_name_the_cluster() {
+    let mut setup = with_console(Setup::new());
+    let node = setup.start();
+    let metadata = Client::connect(node.address).call(&MetadataRequest::default(), 12);
+    let id = metadata.expect("the server responds").cluster_id.expect("a cluster ID");
+    // This page sends no request of its own to the brokers.
+    let page = Browser::new(address(&setup)).get("/schemas");
+    page.assert_contains(&format!("Schemas · {id} · Ottla"))
+        .assert_contains(&format!("ottla Cluster {id}"));
+
+    node.stop();
+    setup.change("ottla.console.cluster.name", "<shop> EU");
+    let _node = setup.start();
+    let page = Browser::new(address(&setup)).get("/topics");
+    page.assert_contains("Topics · <shop> EU · Ottla").assert_not_contains(&id);
+    assert!(!page.html.contains("<shop>"));
 }

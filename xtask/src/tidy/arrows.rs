@@ -160,6 +160,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "time",
             "java",
+            "metadata",
             "security",
             "client-core",
             "client",

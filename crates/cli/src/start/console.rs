@@ -35,7 +35,8 @@ const OPTIONS: [(&str, &str, &str); 5] = [
 ];
 
 /// The node's console settings other than those in [`OPTIONS`].
-const OTHER_KEYS: [&str; 7] = [
+const OTHER_KEYS: [&str; 8] = [
+    CLUSTER_NAME,
     "ottla.console.export.enable",
     "ottla.console.masks",
     "ottla.console.openid.client.id",
@@ -44,6 +45,7 @@ const OTHER_KEYS: [&str; 7] = [
     "ottla.console.trusted.proxies",
     PROVIDER,
 ];
+const CLUSTER_NAME: &str = "ottla.console.cluster.name";
 const PROVIDER: &str = "ottla.console.openid.url";
 
 /// Runs the subcommand.
@@ -62,6 +64,8 @@ fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
     for (name, _, about) in OPTIONS {
         parser.value(name, about).described_as("address");
     }
+    let about_name = "Name of the cluster in the console's header. Defaults to the cluster ID.";
+    parser.value("cluster-name", about_name).described_as("name");
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
     let mut values = connect::command_config(options.value("command-config")?)?;
@@ -69,6 +73,7 @@ fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
     for (name, key, _) in OPTIONS {
         values.extend(options.value(name)?.map(|value| (key.to_owned(), value.to_owned())));
     }
+    values.extend(options.value("cluster-name")?.map(|name| (CLUSTER_NAME.into(), name.into())));
     values.entry(LISTENER.to_owned()).or_insert_with(|| DEFAULT_ADDRESS.to_owned());
     Ok(values)
 }

@@ -6,6 +6,7 @@ use ottla_client::wire::group_explanation::Rebalance;
 use ottla_client::{ApiError, TopicPartition};
 
 use crate::authorized_operations::AuthorizedOperations;
+use crate::queues::redrive::PROGRESS_SUFFIX;
 
 /// Minimum difference between the read and write rates, as a fraction of the write rate, to count
 /// as a trend. The two rates are sampled at different times.
@@ -138,6 +139,15 @@ impl Group {
             authorized_operations: AuthorizedOperations(None),
             error: None,
         }
+    }
+
+    /// Returns whether the group belongs to SQL, Kafka Connect's workers, the schema registry or a
+    /// redrive, rather than to an application.
+    #[must_use]
+    pub fn is_internal(&self) -> bool {
+        ["__", "_confluent"].iter().any(|prefix| self.id.starts_with(prefix))
+            || matches!(self.protocol.as_str(), "connect" | "sr")
+            || (self.kind == GroupKind::Share && self.id.ends_with(PROGRESS_SUFFIX))
     }
 
     /// Returns whether the group has members, including members that the user may not see.

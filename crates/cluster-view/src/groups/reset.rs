@@ -37,6 +37,9 @@ pub struct ResetPlan {
     pub reprocessed: i64,
     /// Number of records that will be skipped.
     pub skipped: i64,
+    /// True if the counts are upper bounds, because the brokers do not report which records after
+    /// its start offset a share group has finished.
+    pub is_upper_bound: bool,
 }
 
 /// Returns the positions that a reset affects: every partition of `topic` if given, otherwise every
@@ -130,7 +133,7 @@ fn plan_with(
     found: &HashMap<TopicPartition, i64>,
 ) -> Result<ResetPlan, ApiError> {
     let mut plan = ResetPlan::default();
-    for Position { partition, committed, log, .. } in positions {
+    for Position { partition, committed, log, unfinished, .. } in positions {
         let no_response = || ApiError {
             code: ErrorCode::LeaderNotAvailable,
             message: Some(format!("the leader of {partition} did not return its offsets")),
@@ -148,8 +151,11 @@ fn plan_with(
         };
         let new = requested.clamp(start, end);
         let old = committed.unwrap_or(end).clamp(start, end);
-        plan.reprocessed += (old - new).max(0);
-        plan.skipped += (new - old).max(0);
+        // A share group finishes records out of order, and a reset discards that progress.
+        let finished = unfinished.map_or(0, |unfinished| (end - old - unfinished).max(0));
+        plan.reprocessed += (old - new).max(0) + finished.min(end - new);
+        plan.skipped += (new - old).clamp(0, end - old - finished);
+        plan.is_upper_bound |= finished > 0 && old < new && new < end;
         plan.offsets.push((partition.clone(), new));
     }
     Ok(plan)
@@ -177,6 +183,18 @@ mod tests {
         assert_eq!(planned(ResetTarget::Newest), (100, 20, 0, 65));
         assert_eq!(planned(ResetTarget::Offset(40)), (40, 20, 10, 15));
         assert_eq!(planned(ResetTarget::Time(0)), (30, 20, 20, 15));
+    }
+
+    #[test]
+    fn share_group_plans_exclude_finished_records() {
+        let positions = [Position { unfinished: Some(2), ..position(0, 10, 0..14) }];
+        let planned = |target| {
+            let plan = plan_with(&positions, target, &HashMap::new()).unwrap();
+            (plan.reprocessed, plan.skipped, plan.is_upper_bound)
+        };
+        assert_eq!(planned(ResetTarget::Newest), (0, 2, false));
+        assert_eq!(planned(ResetTarget::Oldest), (12, 0, false));
+        assert_eq!(planned(ResetTarget::Offset(13)), (1, 2, true));
     }
 
     #[test]

@@ -7,6 +7,8 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
+use crate::format::parse_duration_ms;
+
 /// Where a search starts. `Newest` searches backward in time, and all other variants search
 /// forward.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,7 +32,9 @@ impl StartPosition {
         let text = text.trim();
         let offset =
             || text.replace(',', "").parse().ok().filter(|offset| *offset >= 0).map(Self::Offset);
-        let time = || age_ms(text).map(|age| now_ms.saturating_sub(age)).or_else(|| epoch_ms(text));
+        let time = || {
+            parse_duration_ms(text).map(|age| now_ms.saturating_sub(age)).or_else(|| epoch_ms(text))
+        };
         match text.to_lowercase().as_str() {
             "" | "newest" => Ok(Self::Newest),
             "oldest" => Ok(Self::Oldest),
@@ -40,18 +44,6 @@ impl StartPosition {
             }),
         }
     }
-}
-
-fn age_ms(text: &str) -> Option<i64> {
-    let (number, unit) = text.split_at(text.find(|character: char| !character.is_ascii_digit())?);
-    let seconds = match unit.trim() {
-        "s" => 1,
-        "m" | "min" => 60,
-        "h" => 3600,
-        "d" => 86_400,
-        _ => return None,
-    };
-    number.parse::<i64>().ok()?.checked_mul(seconds * 1000)
 }
 
 pub(crate) fn epoch_ms(text: &str) -> Option<i64> {

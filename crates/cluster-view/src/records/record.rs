@@ -113,6 +113,12 @@ impl Content {
         }
     }
 
+    /// Returns the name of the language of [`Content::text`], or `None` for plain text.
+    #[must_use]
+    pub fn syntax(&self) -> Option<&'static str> {
+        matches!(self, Self::Json(json) if !matches!(json, Json::String(_))).then_some("json")
+    }
+
     /// Like [`Content::text`], but pretty-prints JSON and wraps hex after every 16 bytes.
     #[must_use]
     pub fn lines(&self) -> Cow<'_, str> {

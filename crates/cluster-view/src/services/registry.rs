@@ -60,6 +60,12 @@ impl Schema {
         json.map_or_else(|_| self.text.clone(), |json| json.lines().into_owned())
     }
 
+    /// Returns the name of the language that the schema is written in.
+    #[must_use]
+    pub fn syntax(&self) -> &'static str {
+        if self.kind == "PROTOBUF" { "protobuf" } else { "json" }
+    }
+
     fn body(&self) -> Value {
         json!({ "schemaType": self.kind, "schema": self.text, "references": self.references })
     }

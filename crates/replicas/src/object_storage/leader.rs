@@ -24,6 +24,7 @@ use super::jobs::LeaderJobs;
 use super::progress::{CommittedRange, StoragePhase, StorageTaskProgress};
 use super::retries::Retries;
 use crate::partition::{LeaderLogHandle, Partition, StorageTaskSpec};
+use crate::replica_manager::StoredSize;
 
 /// Maximum number of bytes that a claim should upload while clients wait. A larger log is first
 /// uploaded through snapshots.
@@ -86,6 +87,7 @@ impl LeaderTask {
             as_of: Instant::now(),
             committed_range: CommittedRange::default(),
             is_failing: false,
+            stored: None,
         };
         let progress = Arc::new(Mutex::new(progress));
         let retries = Retries::new(BACKOFF_MAX);
@@ -247,6 +249,7 @@ impl LeaderTask {
         let committed_range =
             self.log.with_log(CommittedRange::from_log).ok_or(Error::Cancelled)?;
         let mut bytes = 0;
+        let mut stored = StoredSize::default();
         let mut needs_remote_segments = false;
         // A log that has never held a record can be restored without a snapshot.
         if self.task_spec.is_diskless
@@ -259,6 +262,7 @@ impl LeaderTask {
             };
             let snapshot = pool.run(self.leader.snapshot()).await?;
             bytes = snapshot.bytes;
+            stored = StoredSize { bytes: snapshot.stored_bytes, end: snapshot.end };
             needs_remote_segments = snapshot.needs_remote_segments;
             self.manager.remote.accounting.count_copied(bytes);
             let mut counts = self.manager.counts.lock();
@@ -272,6 +276,7 @@ impl LeaderTask {
         progress.as_of = as_of;
         progress.committed_range = committed_range;
         progress.is_failing = false;
+        progress.stored = Some(stored);
         Ok(bytes)
     }
 

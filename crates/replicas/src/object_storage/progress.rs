@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::LogStoreManager;
 use crate::Partition;
+use crate::replica_manager::StoredSize;
 
 /// Time without progress, in addition to the snapshot interval, before a warning is logged. The
 /// warning repeats at this interval.
@@ -36,6 +37,8 @@ pub(super) struct StorageTaskProgress {
     pub committed_range: CommittedRange,
     /// Set by a failure and cleared by the next snapshot.
     pub is_failing: bool,
+    /// The size of the latest snapshot, or `None` before this leader's first snapshot.
+    pub stored: Option<StoredSize>,
 }
 
 /// Start and end of a log's committed records.

@@ -17,6 +17,7 @@ use super::jobs::{FENCED, LeaderJobs};
 use super::leader::LeaderTask;
 use super::progress::{StoragePhase, StorageTaskProgress};
 use crate::partition::{LeaderLogHandle, StorageTaskSpec};
+use crate::replica_manager::StoredSize;
 use crate::{Partition, ReplicaManager};
 
 /// Maximum time between reconciliations.
@@ -45,6 +46,14 @@ struct Task {
 impl Drop for Task {
     fn drop(&mut self) {
         self.handle.abort();
+    }
+}
+
+impl LogStoreManager {
+    /// Returns the size of a partition's latest snapshot, or `None` if this broker has not written
+    /// one as the leader.
+    pub(crate) fn snapshot_size(&self, partition: &Partition) -> Option<StoredSize> {
+        self.partition_tasks.tasks.lock().get(&partition.key())?.progress.lock().stored
     }
 }
 

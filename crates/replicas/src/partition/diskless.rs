@@ -154,6 +154,17 @@ impl Partition {
         std::mem::take(&mut self.state.lock().stored.is_rebuilt)
     }
 
+    /// Returns true if the topic is configured as diskless.
+    pub(crate) fn is_configured_diskless(&self) -> bool {
+        self.state.lock().stored.settings.is_diskless
+    }
+
+    /// Returns the offset up to which records are in the journal, or `None` if acknowledgments do
+    /// not wait for the journal.
+    pub(crate) fn journaled_end_offset(&self) -> Option<i64> {
+        self.state.lock().stored.journaling.as_ref().map(|journaling| journaling.end)
+    }
+
     /// Returns the number of bytes waiting to be uploaded to the journal.
     pub(crate) fn unjournaled_bytes(&self) -> u64 {
         self.state.lock().stored.unjournaled_bytes()

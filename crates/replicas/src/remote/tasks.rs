@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::RemoteLogManager;
 use super::tiering_task::{TieringProgress, TieringTask};
+use crate::replica_manager::StoredSize;
 use crate::{Partition, ReplicaManager};
 
 /// Maximum time between reconciliations.
@@ -54,6 +55,12 @@ impl Drop for Task {
 }
 
 impl RemoteLogManager {
+    /// Returns the size of a partition's remote segments as of its last round, or `None` if this
+    /// broker has not measured them as the leader.
+    pub(crate) fn segments_size(&self, partition: &Partition) -> Option<StoredSize> {
+        self.partition_tasks.tasks.lock().get(&partition.key())?.progress.lock().stored
+    }
+
     /// Reconciles the tasks periodically and after every change.
     pub(super) async fn supervise(self: Arc<Self>, replicas: Weak<ReplicaManager>) {
         loop {

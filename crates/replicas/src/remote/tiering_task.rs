@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{RemoteLogManager, TieringTaskSpec};
 use crate::partition::{Partition, ReplicaLog};
+use crate::replica_manager::StoredSize;
 
 /// Time without progress, in addition to the task interval, before a warning is logged. The warning
 /// repeats at this interval.
@@ -40,6 +41,8 @@ const DELETE: JobKind = JobKind {
 pub(super) struct TieringProgress {
     /// A leader's gauges, and the time taken to compute them.
     pub status: (TieringStatus, Duration),
+    /// The size of the remote segments, or `None` until a leader has measured them.
+    pub stored: Option<StoredSize>,
     /// The last time a round succeeded or a segment was copied.
     pub progressed_at: Instant,
     warned_at: Instant,
@@ -83,6 +86,7 @@ impl TieringTask {
         let now = Instant::now();
         let progress = TieringProgress {
             status: Default::default(),
+            stored: None,
             progressed_at: now,
             warned_at: now,
             highest_remote_offset: None,
@@ -165,9 +169,11 @@ impl TieringTask {
 
     fn measure(&self, leader: &Leader) {
         let started_at = Instant::now();
-        if let Some(status) = leader.status(&self.log) {
-            self.progress.lock().status = (status, started_at.elapsed());
-        }
+        let Some(status) = leader.status(&self.log) else { return };
+        let end = self.log.with_log(|log| log.highest_remote_offset().map_or(0, |last| last + 1));
+        let mut progress = self.progress.lock();
+        progress.status = (status, started_at.elapsed());
+        progress.stored = end.map(|end| StoredSize { bytes: status.remote_bytes, end });
     }
 
     /// Logs the first failure in a streak, and the eventual recovery.
@@ -204,8 +210,13 @@ mod tests {
         let interval = Duration::from_secs(30);
         let status = Default::default();
         let highest_remote_offset = Some(9);
-        let mut progress =
-            TieringProgress { status, progressed_at: now, warned_at: now, highest_remote_offset };
+        let mut progress = TieringProgress {
+            status,
+            stored: None,
+            progressed_at: now,
+            warned_at: now,
+            highest_remote_offset,
+        };
         let mut warnings = Vec::new();
         for minute in 1..=20 {
             sleep(Duration::from_secs(60)).await;

@@ -15,6 +15,7 @@
 //! - `failed_logs`: logs on disk that cannot be used
 //! - `isr`: ISR changes for the controller
 //! - `maintenance`: periodic retention, flushes and checkpoints
+//! - `storage_sizes`: the sizes of tiered and diskless logs
 //! - `shutdown`: closes all logs at shutdown
 //! - [`directories`]: directory state, placement of new logs, and failures
 //! - `moves`: moves logs between directories, using the [`Copiers`] threads
@@ -29,6 +30,7 @@ mod manager;
 mod moves;
 mod reconcile;
 mod shutdown;
+mod storage_sizes;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -41,4 +43,5 @@ pub use moves::Copiers;
 pub use topic::TopicReplicas;
 
 pub(crate) use directories::{DirectorySlot, DirectoryStates};
+pub(crate) use storage_sizes::StoredSize;
 pub(crate) use topic::ReplicaState;

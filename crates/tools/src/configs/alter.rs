@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::{Admin, AlterConfigOp, ConfigAlteration, ConfigResource};
+use ottla_cluster_view::queues::DEAD_LETTER_TOPIC;
 use ottla_tool_options::connect;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
@@ -29,7 +30,7 @@ pub(super) async fn alter(
                 check_loggers(admin, name, added.keys().chain(&deleted)).await?;
             }
             let dead_letter_topic =
-                added.get(dead_letters::TOPIC_NAME).filter(|topic| !topic.is_empty()).cloned();
+                added.get(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty()).cloned();
             let deletions = deleted.into_iter().map(|key| (key, AlterConfigOp::Delete));
             let settings = added.into_iter().map(|(key, value)| (key, AlterConfigOp::Set(value)));
             let alteration = ConfigAlteration {

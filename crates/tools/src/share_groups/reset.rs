@@ -100,7 +100,7 @@ async fn plan(
 }
 
 /// Returns the group's start offsets, with `None` for partitions that it has not started consuming.
-pub(super) async fn start_offsets(
+async fn start_offsets(
     admin: &Admin,
     group: &str,
 ) -> Result<HashMap<TopicPartition, Option<i64>>, GroupCommandError> {

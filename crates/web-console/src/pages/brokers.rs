@@ -52,7 +52,7 @@ fn state(broker: &Broker) -> Markup {
             BrokerState::Fenced => { span.bad { "fenced" } }
             BrokerState::Unregistered => { span.bad { "not registered" } }
             BrokerState::Live => {
-                @if is_silent { span.bad { "no answer" } }
+                @if is_silent { span.bad { "not responding" } }
                 @else if broker.online().count() < broker.directories.len() { span.bad { "directory offline" } }
                 @else if broker.is_cordoned() { span.warn { "cordoned" } }
                 @else { span.good { "live" } }

@@ -1,18 +1,30 @@
 //! `/groups`: all groups with their lag. `/groups?id=` shows one group.
+//!
+//! # Layout
+//! - `group`: one group's lag and members
+//! - `rebalances`: its recent rebalances
+//! - `changes`: resets and deletions
+//! - `queue`: a share group's tabs and settings
+//! - `dead_letters`: a share group's dead-letter topic and its redrive
 
 mod changes;
+mod dead_letters;
 mod group;
+mod queue;
 mod rebalances;
 
 use std::cmp::Reverse;
 
+use futures_util::FutureExt as _;
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize, rate};
-use ottla_cluster_view::groups::{self, Group, Groups, Trend};
+use ottla_cluster_view::groups::{self, Group, GroupKind, Groups, Trend};
+use ottla_cluster_view::queues::config_resource;
 use ottla_cluster_view::text::visible;
 
 use crate::error::PageError;
-use crate::parts::layout::deferred_fragment;
+use crate::parts::layout::{deferred_fragment, tabs};
+use crate::parts::settings;
 use crate::parts::table::{LIST, table};
 use crate::parts::values::{link, or_dash};
 use crate::request_context::{PageResult, RequestContext};
@@ -20,15 +32,66 @@ use crate::request_context::{PageResult, RequestContext};
 /// Refresh interval while the page is visible.
 const REFRESH_SECONDS: u32 = 10;
 
+/// A tab of the group list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Category {
+    Applications,
+    Queues,
+    Internal,
+}
+
+impl Category {
+    /// Each category with its label and the query parameter that selects it.
+    const TABS: [(Self, &str, Option<&str>); 3] = [
+        (Self::Applications, "Applications", None),
+        (Self::Queues, "Queues", Some("queues")),
+        (Self::Internal, "Internal", Some("internal")),
+    ];
+
+    fn requested(context: &RequestContext) -> (Self, &'static str) {
+        let is_requested =
+            |name: Option<&str>| name.is_some_and(|name| context.parameter(name).is_some());
+        let tab = Self::TABS.into_iter().find(|(_, _, name)| is_requested(*name));
+        let (category, label, _) = tab.unwrap_or(Self::TABS[0]);
+        (category, label)
+    }
+
+    fn contains(self, group: &Group) -> bool {
+        match self {
+            Self::Applications => !group.is_internal(),
+            Self::Queues => !group.is_internal() && group.kind == GroupKind::Share,
+            Self::Internal => group.is_internal(),
+        }
+    }
+}
+
 pub(super) async fn show(context: &RequestContext) -> PageResult {
-    match context.parameter("id") {
-        Some(id) => group::page(context, &find(context, id).await?, None).await,
-        None => context.page("Groups", list(context, None).await),
+    let Some(id) = context.parameter("id") else {
+        let all = context.urls().page(&["groups"]);
+        let links = Category::TABS.map(|(_, label, name)| {
+            (label, name.map_or_else(|| all.clone(), |name| all.clone().with(name, "")))
+        });
+        let (_, current) = Category::requested(context);
+        let list = list(context, None).await;
+        return context.page("Groups", html! { (tabs("Kinds of groups", &links, current)) (list) });
+    };
+    let group = &find(context, id).await?;
+    match (group.kind, context.text(queue::TAB)) {
+        (GroupKind::Share, queue::SETTINGS) => queue::show_settings(context, group).await,
+        (GroupKind::Share, queue::DEAD_LETTERS) => dead_letters::show(context, group).boxed().await,
+        _ => group::page(context, group, None).await,
     }
 }
 
 pub(super) async fn submit(context: &RequestContext) -> PageResult {
-    changes::submit(context, &find(context, context.text("id")).await?).await
+    let group = &find(context, context.text("id")).await?;
+    match (group.kind, context.action()) {
+        (GroupKind::Share, settings::SAVE) => {
+            settings::save(context, config_resource(&group.id)).await
+        }
+        (GroupKind::Share, dead_letters::REDRIVE) => dead_letters::redrive(context, group).await,
+        _ => changes::submit(context, group).await,
+    }
 }
 
 async fn find(context: &RequestContext, id: &str) -> Result<Group, PageError> {
@@ -49,14 +112,18 @@ pub(super) async fn list(context: &RequestContext, topic: Option<&str>) -> Marku
     };
     let part = deferred_fragment(context, LIST, "the groups", context.with_deadline(part).await);
     html! {
-        div.bar { (context.filter_box("Filter groups", &["sort"])) }
+        div.bar { (context.filter_box("Filter groups", &["sort", "queues", "internal"])) }
         div #groups data-refresh=(REFRESH_SECONDS) { (part) }
     }
 }
 
 fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Markup {
+    let (category, _) = Category::requested(context);
     let mut groups: Vec<&Group> =
-        found.groups.iter().filter(|group| context.passes_filter(&group.id)).collect();
+        found.groups.iter().filter(|group| topic.is_some() || category.contains(group)).collect();
+    let has_groups = !groups.is_empty();
+    groups.retain(|group| context.passes_filter(&group.id));
+    groups.sort_by_key(|group| group.is_internal());
     if context.text("sort") == "lag" {
         groups.sort_by_cached_key(|group| Reverse(group.lag()));
     }
@@ -73,13 +140,28 @@ fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Mark
             (PageError::from(error.clone()).hint(format!("The groups of broker {broker} are missing here.")))
         }
         @if !shown.is_empty() { (table("Groups", head, rows)) (pager) }
-        @else if !found.groups.is_empty() { p.empty { "No group matches the filter." } }
-        @else if found.failed_brokers.is_empty() {
-            p.empty {
+        @else if has_groups { p.empty { "No group matches the filter." } }
+        @else if found.failed_brokers.is_empty() { p.empty { (no_groups(context, category, topic)) } }
+        @if category == Category::Internal {
+            p.soft { "These groups belong to SQL queries, Connect workers, the schema registry and redrives." }
+        }
+    }
+}
+
+fn no_groups(context: &RequestContext, category: Category, topic: Option<&str>) -> Markup {
+    let arguments = ["--topic", topic.unwrap_or("TOPIC"), "--group", "mine"];
+    html! {
+        @match category {
+            Category::Applications => {
                 @if topic.is_some() { "No group reads this topic." } @else { "No groups yet." }
                 " Start a consumer with a group.id to create one: "
-                code { (context.command("console-consumer", &["--topic", topic.unwrap_or("TOPIC"), "--group", "mine"])) }
+                code { (context.command("console-consumer", &arguments)) }
             }
+            Category::Queues => {
+                "No share groups yet. Start a share consumer to create one: "
+                code { (context.command("console-share-consumer", &arguments)) }
+            }
+            Category::Internal => { "No internal groups." }
         }
     }
 }
@@ -87,7 +169,10 @@ fn listed(context: &RequestContext, found: &Groups, topic: Option<&str>) -> Mark
 fn row(context: &RequestContext, group: &Group) -> Markup {
     html! {
         tr {
-            td.name { (link(&context.urls().group(&group.id), &group.id)) }
+            td.name {
+                (link(&context.urls().group(&group.id), &group.id))
+                @if Category::Queues.contains(group) { " " span.badge { "queue" } }
+            }
             td { (visible(&group.state)) }
             td.number.wide { (count(group.members.len())) }
             td.number { (lag(group)) }

@@ -104,7 +104,7 @@ fn page(
         @if has_passwords { (form::post(&step(&["login"]), &token, "in", password)) }
         @if config.accepts_pasted_tokens() { (form::post(&step(&["login"]), &token, BEARER, pasted)) }
     };
-    layout::plain(to, StatusCode::OK, "Log in", content)
+    layout::plain(to, StatusCode::OK, "Log in", config.cluster_name.as_deref(), content)
 }
 
 /// Stores a new session and redirects the browser.

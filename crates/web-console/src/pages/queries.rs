@@ -56,7 +56,7 @@ async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> P
             @else if !context.request.is_post {
                 p.empty {
                     "No streams or tables yet. Create one on a topic: "
-                    code { "CREATE STREAM orders (id BIGINT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');" }
+                    code data-syntax="sql" { "CREATE STREAM orders (id BIGINT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');" }
                 }
             }
         }
@@ -92,7 +92,7 @@ async fn queries(context: &RequestContext, catalog: &Catalog) -> (bool, Markup) 
                 td.name { (state(&query.state)) @if let Some(cause) = cause { " " (visible(cause)) } }
                 td.number { (or_dash(lags.get(&query.group).copied().map(count))) }
                 td.number.warn[skipped > Some(0)] { (or_dash(skipped.map(count))) }
-                td.wide { code { (visible_lines(&truncate_statement(&query.statement))) } }
+                td.wide { code data-syntax="sql" { (visible_lines(&truncate_statement(&query.statement))) } }
             }
         }
     };

@@ -95,6 +95,11 @@ impl PageUrl {
         address
     }
 
+    /// Replaces all parameters with those of `other`.
+    pub(crate) fn with_query_of(self, other: &Self) -> Self {
+        Self { parameters: other.parameters.clone(), ..self }
+    }
+
     pub(crate) fn without(mut self, name: &str) -> Self {
         self.parameters.retain(|(known, _)| known != name);
         self

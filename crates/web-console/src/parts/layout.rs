@@ -61,14 +61,15 @@ impl RequestContext {
             }
             (shortcut_help())
         };
-        document(self.urls(), title, body)
+        document(self.urls(), title, self.cluster_name().as_deref(), body)
     }
 
     fn navigation(&self) -> Markup {
         let current = self.request.path.first().map_or("", String::as_str);
+        let cluster = self.cluster_name();
         html! {
             nav.rail aria-label="Main" {
-                b.brand { "ottla" }
+                div #cluster data-late[cluster.is_none() && !self.waits_for_all()] { (brand(cluster.as_deref())) }
                 ul {
                     @for (name, path, key) in SECTIONS {
                         li { a href=(self.urls().page(&[path])) data-go=(key) aria-current=[(path == current).then_some("page")] { (name) } }
@@ -93,21 +94,28 @@ pub(crate) fn section(path: &[String]) -> Option<&'static str> {
 }
 
 /// Renders a page without navigation.
-pub(crate) fn plain(to: &UrlBuilder, status: StatusCode, title: &str, content: Markup) -> Response {
-    let body = html! { main.alone #main { b.brand { "ottla" } h1 { (title) } (content) } };
-    (status, document(to, title, body)).into_response()
+pub(crate) fn plain(
+    to: &UrlBuilder,
+    status: StatusCode,
+    title: &str,
+    cluster: Option<&str>,
+    content: Markup,
+) -> Response {
+    let body =
+        html! { main.alone #main { div #cluster { (brand(cluster)) } h1 { (title) } (content) } };
+    (status, document(to, title, cluster, body)).into_response()
 }
 
 /// Renders a page that only redirects. A browser withholds its cookie on a cross-site navigation,
 /// but sends it with this follow-up request.
 pub(crate) fn redirect_page(to: &UrlBuilder, title: &str, next: &PageUrl) -> Response {
-    let page = plain(to, StatusCode::OK, title, html! { p { a href=(next) { "Continue" } } });
+    let page = plain(to, StatusCode::OK, title, None, html! { p { a href=(next) { "Continue" } } });
     ([(REFRESH, format!("0; url={next}"))], page).into_response()
 }
 
 /// Renders the error page for a request that is rejected before it has a session.
 pub(crate) fn error_page(to: &UrlBuilder, error: &PageError) -> Response {
-    plain(to, error.status, "Refused", html! { (error) })
+    plain(to, error.status, "Request rejected", None, html! { (error) })
 }
 
 /// Renders a tab bar.
@@ -141,7 +149,14 @@ pub(crate) fn deferred_fragment(
     }
 }
 
-fn document(to: &UrlBuilder, title: &str, body: Markup) -> Response {
+fn brand(cluster: Option<&str>) -> Markup {
+    html! {
+        b.brand { "ottla" }
+        @if let Some(cluster) = cluster { " " span.cluster-name { span.unseen { "Cluster " } (visible(cluster)) } }
+    }
+}
+
+fn document(to: &UrlBuilder, title: &str, cluster: Option<&str>, body: Markup) -> Response {
     let asset = |name| to.page(&["assets", name]);
     let document = html! {
         (DOCTYPE)
@@ -149,7 +164,7 @@ fn document(to: &UrlBuilder, title: &str, body: Markup) -> Response {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width";
-                title { (visible(title)) " · Ottla" }
+                title { (visible(title)) @if let Some(cluster) = cluster { " · " (visible(cluster)) } " · Ottla" }
                 link rel="icon" href=(asset("icon.svg"));
                 link rel="stylesheet" href=(asset("console.css"));
                 script type="module" src=(asset("console.js")) {}
@@ -166,6 +181,7 @@ fn shortcut_help() -> Markup {
             dl {
                 dt { kbd { "/" } } dd { "filter" }
                 dt { kbd { "j" } " " kbd { "k" } } dd { "next and previous row; Enter opens it" }
+                dt { kbd { "e" } } dd { "expand or collapse the selected message" }
                 dt { kbd { "l" } } dd { "live messages" }
                 @for (name, _, key) in SECTIONS { dt { kbd { "g" } " " kbd { (key) } } dd { (name) } }
                 dt { kbd { "?" } } dd { "this list; Esc closes it" }

@@ -1,12 +1,12 @@
-//! Topic and broker configuration: values, their sources, and a form that applies only the changed
-//! settings.
+//! The settings of a topic, share group or broker: values, descriptions, sources, and a form that
+//! applies only the changed settings.
 
 use maud::{Markup, html};
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource,
-    DescribeConfigsOptions,
 };
 use ottla_cluster_view::format::{bytes, duration};
+use ottla_cluster_view::settings::{Setting, describe, entries, is_override};
 use ottla_cluster_view::text::visible;
 
 use super::form::wait_until_visible;
@@ -19,33 +19,44 @@ pub(crate) const SAVE: &str = "save";
 /// Field name prefixes for the submitted value and for the value that the form originally showed.
 const SUBMITTED_PREFIX: &str = "value.";
 const ORIGINAL_PREFIX: &str = "shown.";
+/// ID of the element whose rows the search box hides.
+const ROWS: &str = "setting-rows";
 
-/// Renders a resource's settings, overrides first. If `is_editable`, each writable setting gets an
-/// input.
+/// Renders all of a resource's settings. See [`render`].
 pub(crate) async fn show(
     context: &RequestContext,
     resource: &ConfigResource,
     is_editable: bool,
 ) -> Result<Markup, PageError> {
-    let mut entries = describe(context, resource).await?;
-    entries.sort_by_key(|entry| {
-        (!is_override(entry.source), entry.source == ConfigSource::Default, entry.name.clone())
-    });
-    let head =
-        html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
-    let rows = html! { @for entry in &entries { (row(context, entry, is_editable)) } };
-    let entries = html! { div.settings { (table("Configuration", head, rows)) } };
-    if !is_editable {
-        return Ok(entries);
-    }
+    Ok(render(context, &describe(context.admin(), resource).await?, is_editable))
+}
+
+/// Renders settings with a search box. If `is_editable`, each writable setting gets an input.
+pub(crate) fn render(context: &RequestContext, settings: &[Setting], is_editable: bool) -> Markup {
+    let (common, other): (Vec<_>, Vec<_>) = settings.iter().partition(|setting| setting.is_common);
+    let has_match = settings.iter().any(|setting| matches_filter(context, setting));
+    let sections = html! {
+        div.settings id=(ROWS) {
+            @if common.is_empty() { section { (setting_table(context, "Configuration", &other, is_editable)) } } @else {
+                @for (title, settings) in [("Common settings", &common), ("Other settings", &other)] {
+                    section { h2 { (title) } (setting_table(context, title, settings, is_editable)) }
+                }
+            }
+            div role="status" { p.empty hidden[has_match] { "No setting matches the filter." } }
+        }
+    };
     let fields = html! {
         div.bar.sticky {
             button.primary { "Save" }
             span.soft { "Only values that you change are sent. Clear a field to restore the default." }
         }
-        (entries)
+        (sections)
     };
-    Ok(html! { div.block-form { (context.form(&context.current_url(), SAVE, fields)) } })
+    html! {
+        div.bar { (context.row_filter_box("Filter settings", ROWS, &["id", "show"])) }
+        @if is_editable { div.block-form { (context.form(&context.current_url(), SAVE, fields)) } }
+        @else { (sections) }
+    }
 }
 
 /// Applies the changed fields and reports the new values.
@@ -54,7 +65,7 @@ pub(crate) async fn save(context: &RequestContext, resource: ConfigResource) -> 
     if changes.is_empty() {
         return context.redirect_with_notice(&context.current_url(), "Nothing was changed.", None);
     }
-    let before = describe(context, &resource).await?;
+    let before = entries(context.admin(), &resource).await?;
     let alteration = ConfigAlteration { resource: resource.clone(), changes: changes.clone() };
     for (_, outcome) in context.admin().alter_configs(&[alteration], false).await? {
         outcome?;
@@ -84,16 +95,23 @@ pub(crate) async fn save(context: &RequestContext, resource: ConfigResource) -> 
     }
     let entity = match resource.kind {
         ConfigResourceKind::Topic => "--topic",
+        ConfigResourceKind::Group => "--group",
         ConfigResourceKind::BrokerLogger => "--broker-logger",
         _ => "--broker",
     };
-    let mut arguments = vec!["--alter", entity, &resource.name];
+    // The `=` keeps a name that starts with a dash from being parsed as an option.
+    let joined = format!("{entity}={}", resource.name);
+    let mut arguments = if resource.name.starts_with('-') {
+        vec!["--alter", &joined]
+    } else {
+        vec!["--alter", entity, &resource.name]
+    };
     let lists = [("--add-config", added.join(",")), ("--delete-config", deleted.join(","))];
     for (option, list) in lists.iter().filter(|(_, list)| !list.is_empty()) {
         arguments.extend([*option, list]);
     }
     wait_until_visible(|| async {
-        describe(context, &resource).await.is_ok_and(|now| now != before)
+        entries(context.admin(), &resource).await.is_ok_and(|now| now != before)
     })
     .await;
     let command = context.command("configs", &arguments);
@@ -102,17 +120,6 @@ pub(crate) async fn save(context: &RequestContext, resource: ConfigResource) -> 
         format!("Saved: {}.", summaries.join(", ")),
         Some(command),
     )
-}
-
-async fn describe(
-    context: &RequestContext,
-    resource: &ConfigResource,
-) -> Result<Vec<ConfigEntry>, PageError> {
-    let options =
-        DescribeConfigsOptions { include_synonyms: true, include_documentation: true, keys: None };
-    let described =
-        context.admin().describe_configs(std::slice::from_ref(resource), &options).await?;
-    Ok(described.into_iter().next().map(|(_, entries)| entries).transpose()?.unwrap_or_default())
 }
 
 /// Returns the fields that differ from what the form originally showed. This preserves concurrent
@@ -133,45 +140,91 @@ fn changes(form: &[(String, String)]) -> Vec<(String, AlterConfigOp)> {
     changed.map(|(key, value)| (key.to_owned(), change(value))).collect()
 }
 
-fn row(context: &RequestContext, entry: &ConfigEntry, is_editable: bool) -> Markup {
-    let key = &entry.name;
+fn matches_filter(context: &RequestContext, setting: &Setting) -> bool {
+    context.passes_filter(&format!("{} {}", setting.entry.name, setting.description))
+}
+
+fn setting_table(
+    context: &RequestContext,
+    label: &str,
+    settings: &[&Setting],
+    is_editable: bool,
+) -> Markup {
+    let head =
+        html! { th { "Setting" } th { "Value" } th.wide { "Source" } th.wide { "Overrides" } };
+    table(label, head, html! { @for setting in settings { (row(context, setting, is_editable)) } })
+}
+
+fn row(context: &RequestContext, setting: &Setting, is_editable: bool) -> Markup {
+    let entry = &setting.entry;
     let value = entry.value.as_deref().unwrap_or_default();
-    let submitted = format!("{SUBMITTED_PREFIX}{key}");
-    let shown = format!("{ORIGINAL_PREFIX}{key}");
     // A single-line input would drop the line breaks, making the value look edited.
     let has_field = is_editable && !entry.is_read_only && !value.contains(['\n', '\r']);
-    let fallback = entry
-        .synonyms
-        .iter()
-        .find(|synonym| !is_override(synonym.source))
-        .filter(|_| is_override(entry.source))
-        .and_then(|synonym| synonym.value.as_ref());
     html! {
-        tr.own[is_override(entry.source)] {
-            th.mono scope="row" title=[&entry.documentation] { (visible(key)) }
+        tr.own[is_override(entry.source)] hidden[!matches_filter(context, setting)] {
+            th scope="row" {
+                span.mono { (visible(&entry.name)) }
+                " " small id=(description_id(entry)) { (visible(&setting.description)) }
+            }
             td {
-                @if has_field && entry.is_sensitive {
-                    input type="password" name=(submitted) aria-label=(key) autocomplete="new-password" placeholder="hidden";
-                } @else if has_field {
-                    input.mono name=(submitted) aria-label=(key) value=(context.parameter(&submitted).unwrap_or(value)) autocomplete="off" spellcheck="false";
-                    input type="hidden" name=(shown) value=(context.parameter(&shown).unwrap_or(value));
-                } @else if entry.is_sensitive {
-                    span.soft { "hidden" }
-                } @else {
-                    span.mono { (visible(value)) }
-                }
-                @if let Some(meaning) = human_readable(key, value) { " " span.soft { (meaning) } }
+                @if has_field { (field(context, setting)) }
+                @else if entry.is_sensitive { span.soft { "hidden" } }
+                @else { span.mono { (visible(value)) } }
+                @if let Some(meaning) = human_readable(&entry.name, value) { " " span.soft.meaning { (meaning) } }
             }
             td.wide.soft[!is_override(entry.source)] { (source(entry.source)) }
-            td.wide.mono.soft { @if let Some(fallback) = fallback { (visible(fallback)) } }
+            td.wide.mono.soft { @if let Some(fallback) = fallback(entry) { (visible(fallback)) } }
         }
     }
 }
 
-/// Returns whether a value was set on the resource itself.
-fn is_override(source: ConfigSource) -> bool {
-    use ConfigSource::{DynamicBroker, DynamicTopic};
-    matches!(source, DynamicTopic | DynamicBroker)
+fn field(context: &RequestContext, setting: &Setting) -> Markup {
+    let entry = &setting.entry;
+    let key = &entry.name;
+    let name = format!("{SUBMITTED_PREFIX}{key}");
+    let described_by = description_id(entry);
+    if entry.is_sensitive {
+        return html! {
+            input type="password" name=(name) aria-label=(key) aria-describedby=(described_by)
+                autocomplete="new-password" placeholder="hidden";
+        };
+    }
+    let stored = entry.value.as_deref().unwrap_or_default();
+    let value = context.parameter(&name).unwrap_or(stored);
+    let original = format!("{ORIGINAL_PREFIX}{key}");
+    html! {
+        @if setting.choices.is_empty() {
+            input.mono name=(name) aria-label=(key) aria-describedby=(described_by) value=(value)
+                autocomplete="off" spellcheck="false";
+        } @else {
+            select.mono name=(name) aria-label=(key) aria-describedby=(described_by) autocomplete="off" {
+                (options(setting, value))
+            }
+        }
+        input type="hidden" name=(original) value=(context.parameter(&original).unwrap_or(stored));
+    }
+}
+
+/// Renders a setting's choices. They always include `value`, so that an untouched field is never
+/// submitted as a change.
+fn options(setting: &Setting, value: &str) -> Markup {
+    let is_listed = setting.choices.iter().any(|choice| choice == value);
+    html! {
+        @if value.is_empty() { option value="" selected { "(not set)" } }
+        @else if !is_listed { option value=(value) selected { (visible(value)) } }
+        @for choice in &setting.choices { option value=(choice) selected[choice == value] { (choice) } }
+        @if is_override(setting.entry.source) && !value.is_empty() { option value="" { "(restore the default)" } }
+    }
+}
+
+fn description_id(entry: &ConfigEntry) -> String {
+    format!("about-{}", entry.name)
+}
+
+/// Returns the value that an override replaces.
+fn fallback(entry: &ConfigEntry) -> Option<&str> {
+    let replaced = entry.synonyms.iter().find(|synonym| !is_override(synonym.source));
+    replaced.filter(|_| is_override(entry.source))?.value.as_deref()
 }
 
 fn source(source: ConfigSource) -> &'static str {
@@ -181,7 +234,8 @@ fn source(source: ConfigSource) -> &'static str {
         ConfigSource::DynamicDefaultBroker => "all brokers",
         ConfigSource::StaticBroker => "the broker's config file",
         ConfigSource::Default => "default",
-        ConfigSource::ClientMetrics | ConfigSource::Group | ConfigSource::Unknown => "",
+        ConfigSource::Group => "this group",
+        ConfigSource::ClientMetrics | ConfigSource::Unknown => "",
     }
 }
 

@@ -24,10 +24,20 @@ impl RequestContext {
     /// Renders a list's search box. The list must be in an element with the ID [`LIST`]. Parameters
     /// named in `kept` are preserved.
     pub(crate) fn filter_box(&self, label: &str, kept: &[&str]) -> Markup {
+        self.search_form(label, None, kept)
+    }
+
+    /// Renders a search box that hides rows in the element with the ID `rows` instead of reloading
+    /// them, so that the user's edits in those rows are preserved.
+    pub(crate) fn row_filter_box(&self, label: &str, rows: &str, kept: &[&str]) -> Markup {
+        self.search_form(label, Some(rows), kept)
+    }
+
+    fn search_form(&self, label: &str, hides: Option<&str>, kept: &[&str]) -> Markup {
         html! {
             form role="search" aria-label=(label) {
                 input type="search" name="filter" value=(self.text("filter")) aria-label=(label) placeholder=(label)
-                    data-filters=(LIST) autocomplete="off" spellcheck="false";
+                    data-filters=[hides.is_none().then_some(LIST)] data-hides=[hides] autocomplete="off" spellcheck="false";
                 @for name in kept {
                     @if let Some(value) = self.parameter(name) { input type="hidden" name=(name) value=(value); }
                 }

@@ -3,11 +3,15 @@
 //! - v3: top-level error code
 //! - v4: volume size
 //! - v5: cordoned directories
+//!
+//! A client that requests [`ReplicaStorage`] receives it with each tiered or diskless replica.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use ottla_metadata::replica_storage::ReplicaStorage;
 use ottla_security::acl::Operation;
+use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
@@ -30,6 +34,7 @@ pub(crate) async fn describe_log_dirs(
         let error_code = ErrorCode::ClusterAuthorizationFailed.code();
         return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
     }
+    let includes_storage = ReplicaStorage::is_asked_for(&request.unknown_tagged_fields);
     let requested: Option<HashSet<TopicPartition>> = request.topics.map(|topics| {
         let name = |topic: &str, partition| TopicPartition::new(topic, partition);
         topics
@@ -51,7 +56,7 @@ pub(crate) async fn describe_log_dirs(
             continue;
         }
         let Some(usage) = partition.usage() else { continue };
-        let described = DescribeLogDirsPartition {
+        let mut described = DescribeLogDirsPartition {
             partition_index: partition.index(),
             partition_size: i64::try_from(usage.bytes).unwrap_or(i64::MAX),
             offset_lag: (usage.offsets.high_watermark - usage.offsets.log_end).max(0),
@@ -66,6 +71,9 @@ pub(crate) async fn describe_log_dirs(
                 ..described.clone()
             };
             sizes[copy.directory].entry(name.topic.to_string()).or_default().push(copied);
+        }
+        if includes_storage && let Some(storage) = broker.replicas.replica_storage(&partition) {
+            described.unknown_tagged_fields.extend(storage.field().ok());
         }
         sizes[partition.directory()].entry(name.topic.to_string()).or_default().push(described);
     }

@@ -235,6 +235,16 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "The node's id, unique in the cluster.",
     ),
     key(
+        "ottla.console.cluster.name",
+        Kind::String,
+        None,
+        Rule::Any,
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "The cluster name that the console shows in its header and page titles; defaults to the \
+         cluster ID.",
+    ),
+    key(
         "ottla.console.connect.url",
         Kind::String,
         Some("http://localhost:8083"),

@@ -78,7 +78,7 @@ pub(super) async fn show(
                 @if broker.node.port >= 0 { span { (visible(&broker.node.address())) } }
                 @if let Some(rack) = &broker.node.rack { span { "rack " (visible(rack)) } }
                 span { (pluralize(load.replicas, "replica")) }
-                span { "leads " (count(load.leaders)) }
+                span { "leader of " (pluralize(load.leaders, "partition")) }
             }
             (tabs("Broker", &links, current))
             (content)

@@ -37,7 +37,7 @@ pub(super) async fn forms(
     let may_delete = group.authorized_operations.may_allow(AclOperation::Delete);
     let deletion = html! {
         p.full { "This deletes the group and its offsets. A consumer that joins later starts according \
-             to auto.offset.reset." }
+             to " (reset_setting(group)) "." }
         (context.confirmation(&group.id, "Delete the group"))
     };
     html! {
@@ -94,7 +94,7 @@ fn offsets_fields(context: &RequestContext, group: &Group, topics: &BTreeSet<&st
     let options: Vec<_> = topics.iter().map(|name| (*name, *name)).collect();
     html! {
         p.full { "This deletes the group's offsets for a topic. A consumer that reads the topic later \
-             starts according to auto.offset.reset." }
+             starts according to " (reset_setting(group)) "." }
         (context.select("Offsets in", "offsets-topic", &options))
         (context.confirmation(&group.id, "Delete the offsets"))
     }
@@ -118,8 +118,9 @@ async fn first_preview(context: &RequestContext, group: &Group) -> String {
 fn effect(plan: &ResetPlan) -> String {
     let reprocessed = pluralize(plan.reprocessed, "record");
     let skipped = pluralize(plan.skipped, "record");
+    let bound = if plan.is_upper_bound { "up to " } else { "" };
     format!(
-        "{}: {reprocessed} to read again, {skipped} skipped.",
+        "{}: {bound}{reprocessed} to read again, {bound}{skipped} skipped.",
         pluralize(plan.offsets.len(), "partition")
     )
 }
@@ -265,11 +266,15 @@ async fn delete(context: &RequestContext, group: &Group) -> PageResult {
     )
 }
 
+fn reset_setting(group: &Group) -> &'static str {
+    if group.kind == GroupKind::Share { "share.auto.offset.reset" } else { "auto.offset.reset" }
+}
+
 fn topic_option(group: &Group) -> &'static str {
     if group.kind == GroupKind::Streams { "input-topic" } else { "topic" }
 }
 
-fn command(context: &RequestContext, group: &Group, arguments: &[String]) -> String {
+pub(super) fn command(context: &RequestContext, group: &Group, arguments: &[String]) -> String {
     // The `=` keeps an ID that starts with a dash from being parsed as an option.
     let named = format!("--group={}", group.id);
     let words: Vec<&str> = arguments.iter().chain([&named]).map(String::as_str).collect();

@@ -3,10 +3,10 @@
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, duration, pluralize, rate};
 use ottla_cluster_view::groups::reset::ResetPlan;
-use ottla_cluster_view::groups::{Group, Position, time_lags};
+use ottla_cluster_view::groups::{Group, GroupKind, Position, time_lags};
 use ottla_cluster_view::text::visible;
 
-use super::{REFRESH_SECONDS, changes, kind, lag, rebalances, trend};
+use super::{REFRESH_SECONDS, changes, kind, lag, queue, rebalances, trend};
 use crate::error::PageError;
 use crate::parts::table::table;
 use crate::parts::values::{link, or_dash, time};
@@ -22,6 +22,12 @@ pub(super) async fn page(
     preview: Option<&ResetPlan>,
 ) -> PageResult {
     let partitions = partitions(context, group).await;
+    let is_queue = group.kind == GroupKind::Share;
+    let summary = if is_queue {
+        queue::summary(context, group).await
+    } else {
+        html! {}
+    };
     let forms = changes::forms(context, group, preview).await;
     // After a form submission, reloading the URL would not reproduce this page.
     let refresh = (!context.request.is_post).then_some(REFRESH_SECONDS);
@@ -30,7 +36,9 @@ pub(super) async fn page(
         html! {
             div #group data-refresh=[refresh] {
                 (facts(context, group))
+                @if is_queue { (queue::tab_bar(context, group)) }
                 @if let Some(refusal) = &group.error { (PageError::from(refusal.clone())) }
+                (summary)
                 (partitions)
                 (members(group))
                 (rebalances::rebalances(group))
@@ -41,14 +49,17 @@ pub(super) async fn page(
     )
 }
 
-fn facts(context: &RequestContext, group: &Group) -> Markup {
+pub(super) fn facts(context: &RequestContext, group: &Group) -> Markup {
     let has_offsets = group.positions.iter().any(|position| position.committed_at_ms.is_some());
     html! {
         p.facts {
             @if group.lag().is_some() { span { "lag " b { (lag(group)) } } }
             @if group.trend().is_some() { span { (trend(group.trend())) } }
             span { (pluralize(group.members.len(), "member")) ", " b { (visible(&group.state)) } }
-            span { (kind(group)) @if !group.assignor.is_empty() { ", " (visible(&group.assignor)) } }
+            span {
+                @if group.kind == GroupKind::Share { "share group (queue)" } @else { (kind(group)) }
+                @if !group.assignor.is_empty() { ", " (visible(&group.assignor)) }
+            }
             span { "coordinator " a href=(context.urls().broker(group.coordinator)) { "broker " (group.coordinator) } }
             @match group.expires_at_ms().map(|at_ms| at_ms.saturating_sub(context.now_ms())) {
                 Some(left_ms) if left_ms > 0 => { span { "offsets expire in " b { (duration(left_ms)) } } }
@@ -62,10 +73,13 @@ fn facts(context: &RequestContext, group: &Group) -> Markup {
 async fn partitions(context: &RequestContext, group: &Group) -> Markup {
     let (shown, pager) = context.paged(&group.positions);
     let ages = context.with_deadline(time_lags(context.admin(), shown)).await;
+    let is_queue = group.kind == GroupKind::Share;
     let head = html! {
-        th { "Topic" } th.number { "Partition" } th.number.wide { "Offset" } th.number.wide { "End" }
-        th.number { "Lag" } th.number { "Time lag" } th.number.wide { "Reads/s" } th.wide { "Committed" }
-        th.wide { "Member" }
+        th { "Topic" } th.number { "Partition" }
+        th.number.wide { @if is_queue { "Start offset" } @else { "Offset" } } th.number.wide { "End" }
+        th.number { "Lag" } th.number { "Time lag" }
+        @if is_queue { th.number.wide { "Members" } }
+        @else { th.number.wide { "Reads/s" } th.wide { "Committed" } th.wide { "Member" } }
     };
     let age = |position: &Position| ages.as_ref()?.get(&position.partition).copied();
     let rows =
@@ -75,6 +89,12 @@ async fn partitions(context: &RequestContext, group: &Group) -> Markup {
         div #partitions data-late[ages.is_none()] {
             @if shown.is_empty() { p.soft { "The group has no offsets and no assigned partitions." } }
             @else { (table("Partitions", head, rows)) (pager) }
+            @if is_queue && !shown.is_empty() {
+                p.soft {
+                    "The start offset is that of the earliest unfinished record. Lag counts only unfinished \
+                     records, so it is less than the distance to the end if workers have finished later records."
+                }
+            }
         }
     }
 }
@@ -106,23 +126,29 @@ fn partition(
                 @if position.missed() > 0 { br; span.bad { (count(position.missed())) " deleted unread" } }
             }
             td.number { (or_dash(age)) }
-            td.number.wide { (or_dash(position.read_rate.map(rate))) }
-            td.wide { @if let Some(at_ms) = position.committed_at_ms { (time(at_ms)) } @else { (or_dash(None)) } }
-            td.name.wide { (or_dash(group.member_of(position).map(|member| visible(member.name()).into_owned()))) }
+            @if group.kind == GroupKind::Share {
+                td.number.wide { (count(group.members.iter().filter(|member| member.partitions.contains(key)).count())) }
+            } @else {
+                td.number.wide { (or_dash(position.read_rate.map(rate))) }
+                td.wide { @if let Some(at_ms) = position.committed_at_ms { (time(at_ms)) } @else { (or_dash(None)) } }
+                td.name.wide { (or_dash(group.member_of(position).map(|member| visible(member.name()).into_owned()))) }
+            }
         }
     }
 }
 
 fn members(group: &Group) -> Markup {
     let mut members: Vec<_> = group.members.iter().map(|member| (member, None::<i64>)).collect();
-    for position in &group.positions {
+    // The members of a share group share their partitions, so a member has no lag of its own.
+    let has_lag = group.kind != GroupKind::Share;
+    for position in group.positions.iter().filter(|_| has_lag) {
         if let Some((index, lag)) = position.member.zip(position.lag()) {
             *members[index].1.get_or_insert(0) += lag;
         }
     }
     members.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     let head = html! {
-        th { "Client" } th { "Host" } th.number { "Partitions" } th.number { "Lag" } th.wide { "Member id" }
+        th { "Client" } th { "Host" } th.number { "Partitions" } @if has_lag { th.number { "Lag" } } th.wide { "Member id" }
     };
     let rows = html! {
         @for (member, lag) in members.iter().take(MEMBERS_MAX) {
@@ -130,13 +156,13 @@ fn members(group: &Group) -> Markup {
                 td.name { (visible(member.name())) }
                 td.name { (visible(member.host.trim_start_matches('/'))) }
                 td.number { (count(member.partitions.len())) }
-                td.number { (or_dash(lag.map(count))) }
+                @if has_lag { td.number { (or_dash(lag.map(count))) } }
                 td.name.wide.soft { (visible(&member.id)) }
             }
         }
     };
     html! {
         @if !members.is_empty() { h2 { "Members" } (table("Members", head, rows)) }
-        @if members.len() > MEMBERS_MAX { p.soft { "And " (count(members.len() - MEMBERS_MAX)) " more with less lag." } }
+        @if members.len() > MEMBERS_MAX { p.soft { "And " (count(members.len() - MEMBERS_MAX)) " more" @if has_lag { " with less lag" } "." } }
     }
 }

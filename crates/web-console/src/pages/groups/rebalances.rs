@@ -12,7 +12,7 @@ pub(super) fn rebalances(group: &Group) -> Markup {
     html! {
         // Share groups do not rebalance.
         @if group.kind != GroupKind::Share && group.error.is_none() {
-            h2 { "Why it rebalanced" }
+            h2 { "Recent rebalances" }
             @match &group.history {
                 None => { p.soft { "This broker does not report rebalances." } }
                 Some(history) if history.rebalances.is_empty() => {

@@ -32,7 +32,7 @@ pub(super) fn findings(context: &RequestContext, health: &Health) -> Markup {
             }
         }
         @if !other.is_empty() {
-            h2 { "Worth a look" }
+            h2 { "Notices" }
             ul.findings { @for same in other { (rule_findings(context, same, 1)) } }
         }
     }

@@ -60,7 +60,7 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
     Ok(html! {
         h2 { "Result" }
         @for outcome in &outcomes {
-            @if names_each { pre.statement { (visible_lines(&outcome.statement)) } }
+            @if names_each { pre.statement data-syntax="sql" { (visible_lines(&outcome.statement)) } }
             (result(context, outcome, &mut tables))
         }
         @if let Some(failure) = failure { (failure.hint("The statements after this one were not run.")) }

@@ -38,7 +38,7 @@ pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) 
     let (action, name) = if query.state == PAUSED { (RESUME, "Resume") } else { (PAUSE, "Pause") };
     context.page(id, html! {
         p.facts { (sources(context, "reads", &query.sources)) (sources(context, "writes", &query.sinks)) }
-        pre.statement { (visible_lines(&query.statement)) }
+        pre.statement data-syntax="sql" { (visible_lines(&query.statement)) }
         div #status data-late[positions.is_none() || skipped.is_none()] data-refresh=(REFRESH_SECONDS) {
             div.bar {
                 span { (state(&query.state)) }

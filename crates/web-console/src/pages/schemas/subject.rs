@@ -114,7 +114,7 @@ pub(in crate::pages) fn text(context: &RequestContext, version: &Version) -> Mar
                 ", version " (reference["version"].to_string())
             }
         }
-        pre { (visible_lines(&text[..end.unwrap_or(text.len())])) }
+        pre data-syntax=(version.schema.syntax()) { (visible_lines(&text[..end.unwrap_or(text.len())])) }
         @if end.is_some() {
             p { a href=(context.current_url().with(ALL_LINES, "")) { "Show all " (count(text.lines().count())) " lines" } }
         }
@@ -157,6 +157,7 @@ fn changes(old: &Version, new: &Version) -> Markup {
     let texts = [old, new].map(|version| version.schema.lines());
     let lines = diff::diff(&texts[0], &texts[1]);
     let added = lines.iter().filter(|line| matches!(line, Line::Added(_))).count();
+    let [old_syntax, new_syntax] = [old, new].map(|version| version.schema.syntax());
     let removed = lines.iter().filter(|line| matches!(line, Line::Removed(_))).count();
     html! {
         h2 {
@@ -167,9 +168,9 @@ fn changes(old: &Version, new: &Version) -> Markup {
             pre.difference {
                 @for line in lines.iter().take(LINES_MAX) {
                     @match line {
-                        Line::Same(text) => { span { "  " (visible_lines(text)) } },
-                        Line::Removed(text) => { del { "- " (visible_lines(text)) } },
-                        Line::Added(text) => { ins { "+ " (visible_lines(text)) } },
+                        Line::Same(text) => { span data-syntax=(new_syntax) { "  " (visible_lines(text)) } },
+                        Line::Removed(text) => { del data-syntax=(old_syntax) { "- " (visible_lines(text)) } },
+                        Line::Added(text) => { ins data-syntax=(new_syntax) { "+ " (visible_lines(text)) } },
                         Line::Skipped(same) => { span.soft { "  … " (pluralize(*same, "line")) } },
                     }
                 }

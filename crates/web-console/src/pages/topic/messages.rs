@@ -7,10 +7,12 @@
 //! - `rows`: markup shared by `list` and `events`
 //! - `timeline`: the histogram
 //! - `record`: a single record
+//! - `contents`: a record's key, value and headers
 //! - `produce`: produces new records and copies of existing records
 //! - `export`: downloads all matching records
 //! - `delete`: deletes the records before an offset
 
+mod contents;
 mod delete;
 mod events;
 mod export;
@@ -33,6 +35,7 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic, page: &str) ->
         "" => list::show(context, topic).boxed(),
         "events" => events::show(context, topic).boxed(),
         "record" => record::show(context, topic).boxed(),
+        "expanded" => record::show_expanded(context, topic).boxed(),
         "export" => export::show(context, topic).boxed(),
         "delete" => delete::show(context, topic).boxed(),
         _ => return Err(PageError::not_found("A topic has no such page.")),
@@ -49,6 +52,11 @@ pub(super) async fn submit(context: &RequestContext, topic: &Topic, page: &str) 
         ("delete", delete::DELETE) => delete::submit(context, topic).boxed().await,
         _ => Err(PageError::unknown_action()),
     }
+}
+
+/// Returns whether a subpage shows the topic's summary line.
+pub(super) fn has_summary(page: &str) -> bool {
+    !matches!(page, "events" | "expanded" | "export")
 }
 
 /// Returns the URL of a subpage.

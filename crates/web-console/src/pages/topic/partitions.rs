@@ -13,14 +13,16 @@ use ottla_client::{ErrorCode, TopicPartition};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{bytes, count, join_truncated, pluralize, rate};
 use ottla_cluster_view::partitions::{active_producers, awaits_preferred_leader, explain_outage};
+use ottla_cluster_view::storage::{Sizes, Usage};
 use ottla_cluster_view::timeouts::with_timeout;
-use ottla_cluster_view::topics::{is_internal, offsets_with_timeout, sizes};
+use ottla_cluster_view::topics::{is_internal, offsets_with_timeout};
 use ottla_cluster_view::traffic::{Rates, rates};
 
 use super::Topic;
 use crate::error::PageError;
 use crate::parts::form::wait_until_visible;
 use crate::parts::layout::deferred_fragment;
+use crate::parts::storage;
 use crate::parts::table::table;
 use crate::parts::values::{or_dash, time};
 use crate::request_context::{PageResult, RequestContext};
@@ -35,7 +37,7 @@ const LISTED_MAX: usize = 20;
 #[derive(Default)]
 struct Statistics {
     offsets: BTreeMap<TopicPartition, Range<i64>>,
-    sizes: HashMap<TopicPartition, i64>,
+    sizes: Sizes,
     rates: HashMap<TopicPartition, Rates>,
 }
 
@@ -49,7 +51,7 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
         election(context, topic),
     )
     .await;
-    let is_loading = statistics.is_none();
+    let is_loading = statistics.is_none() || topic.usage.is_none();
     let statistics = statistics.unwrap_or_default();
     let has_outage = topic.metadata.partitions.iter().any(|partition| partition.leader.is_none());
     topic.page(context, html! {
@@ -91,9 +93,8 @@ fn keys(
 
 async fn load_statistics(context: &RequestContext, led: &[TopicPartition]) -> Statistics {
     let admin = context.admin();
-    let image = context.admin().cluster().metadata();
     let (offsets, sizes, rates) =
-        join3(offsets_with_timeout(admin, led), sizes(admin, &image, Some(led)), rates(admin, led))
+        join3(offsets_with_timeout(admin, led), Sizes::fetch(admin, Some(led)), rates(admin, led))
             .await;
     Statistics { offsets, sizes, rates }
 }
@@ -104,14 +105,22 @@ fn list(
     shown: &[PartitionMetadata],
     statistics: &Statistics,
 ) -> Markup {
+    let key = |partition: &PartitionMetadata| {
+        TopicPartition::new(Arc::clone(&topic.name), partition.partition)
+    };
+    let mode = topic.usage.unwrap_or_default().mode;
+    let usages: Vec<Usage> =
+        shown.iter().map(|partition| statistics.sizes.usage([key(partition)], mode)).collect();
+    let has_object_storage = usages.iter().any(|usage| usage.mode.uses_object_storage());
     let head = html! {
         th { "Partition" } th { "Leader" } th.wide { "Replicas" }
         th.number.wide { "First offset" } th.number { "Next offset" } th.number.wide { "Size" }
+        @if has_object_storage { (storage::headers()) }
         th.number { "Records in/s" } th.number.wide { "In/s" } th.number.wide { "Out/s" }
     };
     let rows = html! {
-        @for partition in shown {
-            @let key = TopicPartition::new(Arc::clone(&topic.name), partition.partition);
+        @for (partition, usage) in shown.iter().zip(&usages) {
+            @let key = key(partition);
             @let range = statistics.offsets.get(&key);
             @let told = statistics.rates.get(&key);
             tr {
@@ -126,14 +135,15 @@ fn list(
                 td.wide { (replicas(partition)) }
                 td.number.wide { (or_dash(range.map(|range| count(range.start)))) }
                 td.number { (or_dash(range.map(|range| count(range.end)))) }
-                td.number.wide { (or_dash(statistics.sizes.get(&key).copied().map(bytes))) }
+                td.number.wide { (storage::size_or_dash(usage.total)) }
+                @if has_object_storage { (storage::cells(usage)) }
                 td.number { (or_dash(told.map(|told| rate(told.records_in)))) }
                 td.number.wide { (or_dash(told.map(|told| bytes(told.bytes_in.ceil() as i64)))) }
                 td.number.wide { (or_dash(told.map(|told| bytes(told.bytes_out.ceil() as i64)))) }
             }
         }
     };
-    table("Partitions", head, rows)
+    html! { (table("Partitions", head, rows)) @if has_object_storage { (storage::legend(&usages)) } }
 }
 
 fn replicas(partition: &PartitionMetadata) -> Markup {

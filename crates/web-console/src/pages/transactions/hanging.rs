@@ -29,7 +29,7 @@ pub(super) async fn list(context: &RequestContext) -> Result<Markup, PageError> 
     found.transactions.retain(|item| item.coordinator_view.is_none());
     let hanging = found.transactions;
     let head = html! {
-        th { "Partition" } th.number { "From offset" } th.number { "Held back" } th.wide { "Last record" }
+        th { "Partition" } th.number { "From offset" } th.number { "Blocked records" } th.wide { "Last record" }
         th.number.wide { "Producer id" }
     };
     let rows = html! { @for item in hanging.iter().take(LISTED_MAX) { (row(context, item)) } };
@@ -62,7 +62,7 @@ pub(super) async fn preview(context: &RequestContext) -> Result<Markup, PageErro
         dl.spaced {
             dt { "Partition" } dd { (link(&context.urls().topic(&key.topic), &key.to_string())) }
             dt { "From offset" } dd { (link(&first, &count(*start_offset))) }
-            dt { "Held back" } dd { (pluralize(end_offset - start_offset, "record")) }
+            dt { "Blocked records" } dd { (pluralize(end_offset - start_offset, "record")) }
             dt { "Last record" } dd { (time(producer.last_timestamp)) }
             dt { "Producer id" } dd { (producer.producer_id) }
         }

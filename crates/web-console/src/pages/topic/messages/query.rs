@@ -106,6 +106,11 @@ pub(super) fn with_search(context: &RequestContext, address: PageUrl) -> PageUrl
     specified.fold(address, |address, name| address.with(name, context.text(name)))
 }
 
+/// Adds the `format` parameter to a record's URL, unless it is the default.
+pub(super) fn with_format(address: PageUrl, format: &str) -> PageUrl {
+    if format.is_empty() { address } else { address.with("format", format) }
+}
+
 /// Encodes the position from which an event stream resumes.
 pub(super) fn position(
     RecordCounts { read, matched, undecoded }: RecordCounts,

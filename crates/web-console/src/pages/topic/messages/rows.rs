@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use ottla_cluster_view::format::{bytes, count, pluralize};
 use ottla_cluster_view::records::{Content, Payload, Record, Search, Selector, StartPosition};
-use ottla_cluster_view::text::visible;
+use ottla_cluster_view::text::{prefix, visible};
 
-use super::query::{CURSOR, with_search};
+use super::query::{CURSOR, with_format, with_search};
 use crate::pages::topic::Topic;
 use crate::parts::address::{PageUrl, UrlBuilder};
 use crate::parts::values::{exact_time, time};
@@ -46,13 +46,17 @@ impl Rows {
     }
 
     pub(super) fn row(&self, record: &Record) -> Markup {
-        let mut record_url = self.urls.record(&self.topic, record.partition, record.offset);
-        if !self.format.is_empty() {
-            record_url = record_url.with("format", &self.format);
-        }
+        let record_url = self.urls.record(&self.topic, record.partition, record.offset);
+        let record_url = with_format(record_url, &self.format);
+        let expanded_url =
+            self.urls.page(&["topics", &self.topic, "expanded"]).with_query_of(&record_url);
         html! {
             tr {
-                td { a href=(record_url) { (exact_time(record.timestamp_ms)) } }
+                td {
+                    button.expander type="button" aria-expanded="false" data-expands=(expanded_url)
+                        aria-label={ "Expand record " (record.offset) " of partition " (record.partition) } {}
+                    a href=(record_url) { (exact_time(record.timestamp_ms)) }
+                }
                 td.number.wide { (record.partition) }
                 td.number.wide { (count(record.offset)) }
                 td { (cell(&record.key, &record_url)) }
@@ -131,13 +135,13 @@ fn cell(part: &Payload, record_url: &PageUrl) -> Markup {
         @match part.content {
             Content::Null | Content::Hidden => { i.soft { (part.format()) } }
             Content::Bytes(_) => { i.soft { "hex" } " " (truncate(&text)) }
-            _ => { (truncate(&text)) }
+            _ => { span data-syntax=[part.content.syntax()] { (truncate(&text)) } }
         }
     }
 }
 
 /// Sanitizes user-supplied text and truncates it to one short line.
 fn truncate(text: &str) -> String {
-    let end = (0..=CELL_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
-    format!("{}{}", visible(&text[..end]), if end < text.len() { "…" } else { "" })
+    let start = prefix(text, CELL_BYTES_MAX);
+    format!("{}{}", visible(start), if start.len() < text.len() { "…" } else { "" })
 }

@@ -7,7 +7,7 @@ use ottla_client::admin::Admin;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 
-use crate::consumer_groups::error::GroupCommandError;
+use super::redrive::RedriveError;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for reading from a partition, long enough to cover a leader election.
@@ -40,7 +40,7 @@ impl PartitionReader {
         &mut self,
         partition: &TopicPartition,
         requested: Range<i64>,
-    ) -> Result<(Vec<ConsumerRecord>, i64), GroupCommandError> {
+    ) -> Result<(Vec<ConsumerRecord>, i64), RedriveError> {
         let end = self.poll_from(partition, requested.start).await?.min(requested.end);
         let records = self.records.iter().filter(|record| record.offset < end);
         Ok((records.cloned().collect(), end))
@@ -52,7 +52,7 @@ impl PartitionReader {
         &mut self,
         partition: &TopicPartition,
         offset: i64,
-    ) -> Result<Option<ConsumerRecord>, GroupCommandError> {
+    ) -> Result<Option<ConsumerRecord>, RedriveError> {
         let polled = self.polled.as_ref();
         if !polled.is_some_and(|(known, offsets)| known == partition && offsets.contains(&offset)) {
             self.poll_from(partition, offset).await?;
@@ -65,28 +65,21 @@ impl PartitionReader {
         &mut self,
         partition: &TopicPartition,
         offset: i64,
-    ) -> Result<i64, GroupCommandError> {
+    ) -> Result<i64, RedriveError> {
         let polled = self.polled.take();
         if !polled.is_some_and(|(known, offsets)| known == *partition && offsets.end == offset) {
-            self.consumer
-                .assign(std::slice::from_ref(partition))
-                .await
-                .map_err(GroupCommandError::plain)?;
-            self.consumer.seek(partition, offset).map_err(GroupCommandError::plain)?;
+            self.consumer.assign(std::slice::from_ref(partition)).await?;
+            self.consumer.seek(partition, offset)?;
         }
         let started_at = Instant::now();
         while started_at.elapsed() < READ_TIMEOUT {
-            self.records =
-                self.consumer.poll(POLL_TIMEOUT).await.map_err(GroupCommandError::plain)?;
-            let position =
-                self.consumer.position(partition).await.map_err(GroupCommandError::plain)?;
+            self.records = self.consumer.poll(POLL_TIMEOUT).await?;
+            let position = self.consumer.position(partition).await?;
             if position > offset {
                 self.polled = Some((partition.clone(), offset..position));
                 return Ok(position);
             }
         }
-        Err(GroupCommandError::Runtime(format!(
-            "offset {offset} of {partition} was not read within a minute"
-        )))
+        Err(RedriveError::ReadTimeout { partition: partition.clone(), offset })
     }
 }
