@@ -166,6 +166,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "balancer",
             "time",
             "java",
+            "metadata",
             "security",
             "client-core",
             "client",
