@@ -6,6 +6,7 @@
 //! - [`replayer`]: turns a log's batches and metadata transactions into deltas
 //! - [`version`]: feature levels, and the record versions that each metadata.version writes
 //! - [`topic_name`]: topic name validation
+//! - [`replica_storage`]: the DescribeLogDirs extension for tiered and diskless replicas
 //! - [`config`]: the definitions of configuration settings
 //! - [`decommission`]: the stages of a node's removal
 pub mod config;
@@ -13,6 +14,7 @@ pub mod decommission;
 pub mod delta;
 pub mod image;
 pub mod replayer;
+pub mod replica_storage;
 pub mod topic_name;
 pub mod version;
 
