@@ -63,8 +63,9 @@ fn broker(id: i32, rack_count: i32) -> Broker {
 
 fn random_cluster(topic_count: i32, rack_count: i32) -> Cluster {
     let rng = SimRng::new(1);
-    let mut topics: Vec<Topic> =
-        (0..topic_count).map(|index| Topic::new(format!("topic-{index}").into(), Vec::new())).collect();
+    let mut topics: Vec<Topic> = (0..topic_count)
+        .map(|index| Topic::new(format!("topic-{index}").into(), Vec::new()))
+        .collect();
     for number in 0..PARTITIONS {
         let mut replicas = Vec::new();
         while replicas.len() < REPLICATION_FACTOR {

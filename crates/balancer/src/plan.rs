@@ -221,9 +221,9 @@ impl<'c> Planner<'c> {
                     && partition.replicas.iter().all(is_registered)
             })
         });
-        let holders = partitions.iter().map(|partition| {
-            partition.target_replicas().map(|id| cluster.broker_index(id))
-        });
+        let holders = partitions
+            .iter()
+            .map(|partition| partition.target_replicas().map(|id| cluster.broker_index(id)));
         let rules = ReplicaRules::new(cluster, goals);
         Self {
             cluster,

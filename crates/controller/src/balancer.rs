@@ -141,7 +141,8 @@ impl Controller {
             return false;
         };
         let id = TopicIdPartition::new(own.topic_id, key.partition);
-        let record = if own.is_running(&partition.replicas, &partition.adding, &partition.removing) {
+        let record = if own.is_running(&partition.replicas, &partition.adding, &partition.removing)
+        {
             let cancellation = is_canceled.then(|| self.cancel_move(id, partition, own)).flatten();
             if cancellation.is_none() {
                 throttles.apply(key, own);

@@ -40,7 +40,11 @@ pub(crate) struct SourceParts<'a> {
 }
 
 /// Builds the gate that authorizes client requests to the controller.
-fn gate(quorum: &Arc<QuorumHandle>, balancer: &Arc<BalancerLink>, config: &ServerConfig) -> AuthorizingController {
+fn gate(
+    quorum: &Arc<QuorumHandle>,
+    balancer: &Arc<BalancerLink>,
+    config: &ServerConfig,
+) -> AuthorizingController {
     let source = Arc::clone(quorum);
     let committed = move || {
         let is_complete = source.state().borrow().first_image.is_some();

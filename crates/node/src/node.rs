@@ -198,8 +198,10 @@ impl Node {
         metadata.controller_tasks = log_store.filter(|_| membership.is_controller).map(|store| {
             ControllerTasks::start(node, &storage.cluster_id, &metadata.quorum, store)
         });
-        let listener =
-            BrokerListener { name: endpoints.inter_broker.clone(), security: peers.brokers.clone() };
+        let listener = BrokerListener {
+            name: endpoints.inter_broker.clone(),
+            security: peers.brokers.clone(),
+        };
         let balancer = Balancer::start(node, &metadata.quorum, &metadata.balancer, listener);
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);

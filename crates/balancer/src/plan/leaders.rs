@@ -110,7 +110,8 @@ impl Assignment<LeaderRules> {
         loop {
             let mut has_exchanged = false;
             for topic in 0..self.topic_count() {
-                while self.can_be_uneven(topic) && self.exchange(Scope::Topic(topic), &mut work_left)
+                while self.can_be_uneven(topic)
+                    && self.exchange(Scope::Topic(topic), &mut work_left)
                 {
                     self.level(Scope::Topic(topic));
                     has_exchanged = true;

@@ -128,7 +128,8 @@ impl Planner<'_> {
         let rack_count = |broker: usize| rules.rack_count(slots.current, broker);
         let crowded = slots.current.iter().copied().filter(|broker| rack_count(*broker) > 1);
         let from = crowded.max_by_key(|broker| {
-            let is_in_sync = self.partitions[index].in_sync.contains(&self.cluster.brokers[*broker].id);
+            let is_in_sync =
+                self.partitions[index].in_sync.contains(&self.cluster.brokers[*broker].id);
             (rack_count(*broker), Reverse(is_in_sync), self.load(index, *broker))
         })?;
         let candidates = rules.candidates(index, slots);

@@ -46,7 +46,10 @@ impl ReplicaRules {
         Self {
             is_free: vec![false; storage.len()],
             space: Space::new(cluster, goals),
-            rack_members: racks.iter().map(|own| all.filter(|other| racks[other] == *own)).collect(),
+            rack_members: racks
+                .iter()
+                .map(|own| all.filter(|other| racks[other] == *own))
+                .collect(),
             racks,
             open_for_tiered: open.filter(|broker| brokers[broker].supports_tiering),
             open_for_diskless: open.filter(|broker| brokers[broker].supports_diskless),
@@ -89,7 +92,8 @@ impl ReplicaRules {
     fn remove_crowded_racks(&self, brokers: &mut BrokerSet, holders: &[usize], from: usize) {
         let own_count = self.rack_count(holders, from);
         for &holder in holders {
-            if self.racks[holder] != self.racks[from] && self.rack_count(holders, holder) >= own_count
+            if self.racks[holder] != self.racks[from]
+                && self.rack_count(holders, holder) >= own_count
             {
                 *brokers -= &self.rack_members[holder];
             }

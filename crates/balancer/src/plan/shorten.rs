@@ -74,7 +74,8 @@ impl<R: Rules> Assignment<R> {
                         let cost = self.cost(step);
                         if cheapest[to].as_ref().is_none_or(|known| cost < known.cost) {
                             let from = node(cell.broker);
-                            cheapest[to] = Some(Edge { from, to: node(to), cost, step: Some(step) });
+                            cheapest[to] =
+                                Some(Edge { from, to: node(to), cost, step: Some(step) });
                         }
                     }
                 }

@@ -50,7 +50,8 @@ impl Assignment<LeaderRules> {
         let mut moved = BTreeSet::new();
         let mut loads = cluster.bytes_in();
         let threshold = overload_threshold(cluster, &loads);
-        for (broker, _) in cluster.brokers.iter().enumerate().filter(|(_, item)| item.is_overloaded) {
+        for (broker, _) in cluster.brokers.iter().enumerate().filter(|(_, item)| item.is_overloaded)
+        {
             for _ in 0..SWAPS_MAX {
                 if loads[broker] <= threshold {
                     break;
@@ -110,7 +111,9 @@ impl Assignment<LeaderRules> {
                 .map(|(quiet, bytes)| (Some(*quiet), busy_bytes - bytes));
             let needs_no_swap =
                 is_neutral(busy) && self.totals()[broker] == self.totals()[busy.to] + 1;
-            for (quiet, bytes) in needs_no_swap.then_some((None, busy_bytes)).into_iter().chain(swaps) {
+            for (quiet, bytes) in
+                needs_no_swap.then_some((None, busy_bytes)).into_iter().chain(swaps)
+            {
                 let raised = loads[busy.to] + bytes;
                 let peak = raised.max(loads[broker] - bytes);
                 if raised <= loads[broker] * (1.0 - MARGIN)

@@ -17,9 +17,8 @@ pub(super) fn find(
 ) -> Option<Blocker> {
     let mut down = cluster.brokers.iter().filter(|broker| broker.state != BrokerState::Live);
     // An empty broker is worth waiting for only if it is expected to return.
-    let awaited = down.find(|broker| {
-        hosts.contains(&broker.id) || (broker.departure.is_none() && !is_requested)
-    });
+    let awaited = down
+        .find(|broker| hosts.contains(&broker.id) || (broker.departure.is_none() && !is_requested));
     if let Some(broker) = awaited {
         return Some(Blocker { partition: None, broker: broker.id, cause: Cause::Fenced });
     }

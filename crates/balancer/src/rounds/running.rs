@@ -48,7 +48,13 @@ impl<'c> Running<'c> {
         running
     }
 
-    fn classify(&mut self, cluster: &Cluster, partition: &'c Partition, reason: Reason, mode: Mode) {
+    fn classify(
+        &mut self,
+        cluster: &Cluster,
+        partition: &'c Partition,
+        reason: Reason,
+        mode: Mode,
+    ) {
         let is_healthy =
             |id: &NodeId| cluster.broker(*id).is_serving() && !partition.offline.contains(id);
         let is_decommissioned =

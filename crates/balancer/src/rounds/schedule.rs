@@ -29,10 +29,17 @@ struct Usage<'c> {
 
 impl Usage<'_> {
     /// Returns the live brokers that a move of `partition` involves.
-    fn involved(&self, partition: &Partition, changed: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    fn involved(
+        &self,
+        partition: &Partition,
+        changed: impl Iterator<Item = NodeId>,
+    ) -> Vec<NodeId> {
         let leader = partition.leader.filter(|id| partition.replicas.contains(id));
         let brokers: BTreeSet<NodeId> = changed.chain(leader).collect();
-        brokers.into_iter().filter(|id| self.cluster.broker(*id).state == BrokerState::Live).collect()
+        brokers
+            .into_iter()
+            .filter(|id| self.cluster.broker(*id).state == BrokerState::Live)
+            .collect()
     }
 
     fn involved_in_running(&self, partition: &Partition) -> Vec<NodeId> {

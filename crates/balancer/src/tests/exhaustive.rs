@@ -23,9 +23,10 @@ fn unevenness(cluster: &Cluster, positions: usize) -> (usize, usize) {
 
 /// Returns the replica sets that respect cordons and are spread best across racks.
 fn replica_sets(cluster: &Cluster, partition: &Partition) -> Vec<Vec<NodeId>> {
-    let allowed = cluster.brokers.iter().filter(|broker| {
-        !broker.is_cordoned || partition.replicas.contains(&broker.id)
-    });
+    let allowed = cluster
+        .brokers
+        .iter()
+        .filter(|broker| !broker.is_cordoned || partition.replicas.contains(&broker.id));
     let allowed: Vec<NodeId> = allowed.map(|broker| broker.id).collect();
     let subset = |bits: u32| {
         let members = allowed.iter().enumerate().filter(|(index, _)| bits & (1 << index) != 0);
@@ -63,7 +64,8 @@ fn replicas_are_as_even_as_possible_after_the_fewest_possible_moves() {
         let rng = SimRng::new(seed);
         let mut cluster = random_cluster(&rng, SMALL);
         cluster.brokers.iter_mut().for_each(|broker| broker.is_cordoned = rng.one_in(8));
-        let choices: Vec<_> = cluster.partitions().map(|item| replica_sets(&cluster, item)).collect();
+        let choices: Vec<_> =
+            cluster.partitions().map(|item| replica_sets(&cluster, item)).collect();
         let score = |candidate: &Cluster| {
             let moves = candidate.partitions().zip(cluster.partitions()).map(|(new, old)| {
                 new.replicas.iter().filter(|id| !old.replicas.contains(id)).count()
@@ -96,7 +98,8 @@ fn leaders_are_as_even_as_any_even_placement_allows() {
             .partitions()
             .map(|item| replica_sets(&cluster, item).into_iter().flat_map(orders).collect())
             .collect();
-        let score = |candidate: &Cluster| (unevenness(candidate, usize::MAX), unevenness(candidate, 1));
+        let score =
+            |candidate: &Cluster| (unevenness(candidate, usize::MAX), unevenness(candidate, 1));
         let Some(best) = minimum(&cluster, &choices, score) else { continue };
 
         let plan = Plan::new(&cluster, ALL_GOALS);

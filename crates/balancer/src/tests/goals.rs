@@ -44,7 +44,8 @@ fn partitions_that_cannot_be_healed_are_named_with_their_cause() {
     let plan = Plan::new(&cluster, WITHOUT_EVENING);
     assert!(plan.is_empty());
     let too_few = Cause::TooFewBrokers { replication_factor: 3 };
-    let expected = [(1, Cause::Leaderless), (2, Cause::NoSpace), (0, too_few), (3, Cause::Reassigning)];
+    let expected =
+        [(1, Cause::Leaderless), (2, Cause::NoSpace), (0, too_few), (3, Cause::Reassigning)];
     assert_eq!(causes(&plan), expected);
     assert!(plan.blockers[2].hint().starts_with("add a node"));
 }
@@ -97,8 +98,11 @@ fn full_directory_is_relieved_within_the_broker_first() {
     add_directory(&mut cluster, 1, 650, &[]);
     add_directory(&mut cluster, 2, 0, &[]);
     let plan = Plan::new(&cluster, WITHOUT_EVENING);
-    let within: Vec<_> =
-        plan.directory_moves.iter().map(|item| (item.partition.partition, &*item.directory)).collect();
+    let within: Vec<_> = plan
+        .directory_moves
+        .iter()
+        .map(|item| (item.partition.partition, &*item.directory))
+        .collect();
     assert_eq!((within, targets(&plan)), (vec![(0, "/1"), (3, "/1")], vec![(1, vec![2])]));
 
     broker(&mut cluster, 1).directories[1].is_cordoned = true;
@@ -135,7 +139,8 @@ fn evening_out_does_not_fill_a_disk_beyond_its_limit() {
 
 #[test]
 fn leaders_move_along_a_chain_without_copying() {
-    let mut cluster = cluster(&[""; 3], &[("t", &[&[1, 2], &[1, 2], &[2, 3], &[3, 1], &[2, 3], &[1, 3]])]);
+    let mut cluster =
+        cluster(&[""; 3], &[("t", &[&[1, 2], &[1, 2], &[2, 3], &[3, 1], &[2, 3], &[1, 3]])]);
     partition(&mut cluster, &key(5)).leader = None;
     let plan = Plan::new(&cluster, ALL_GOALS);
     apply_all(&mut cluster, &plan);

@@ -79,7 +79,8 @@ impl Model {
 
     fn finish_moves(&mut self) {
         for partition in self.cluster.partitions_mut().filter(|item| item.is_moving()) {
-            *partition = Partition::new(partition.key.clone(), partition.target_replicas().collect());
+            *partition =
+                Partition::new(partition.key.clone(), partition.target_replicas().collect());
         }
     }
 
@@ -270,7 +271,8 @@ fn directory_is_not_relieved_twice_while_its_files_await_deletion() {
     let mut model = Model::new(Mode::Continuous, 2, &[&[1], &[1], &[2], &[2]]);
     add_directory(&mut model.cluster, 1, 850, &[(0, 100), (1, 90)]);
     add_directory(&mut model.cluster, 2, 0, &[(2, 0), (3, 0)]);
-    let relieves = |outcome: Outcome| outcome.plan.moves.iter().any(|item| item.from == [NodeId(1)]);
+    let relieves =
+        |outcome: Outcome| outcome.plan.moves.iter().any(|item| item.from == [NodeId(1)]);
     assert!(relieves(model.round()));
     assert!(!relieves(model.round()));
     model.finish_moves();

@@ -61,15 +61,19 @@ fn lists(fixture: &TestController) -> [String; 2] {
 
 /// Sets a broker setting, and returns the error message if it is rejected.
 fn set(fixture: &mut TestController, broker: &str, name: &str, value: &str) -> Option<String> {
-    let config =
-        AlterableConfig { name: name.to_owned(), value: Some(value.to_owned()), ..Default::default() };
+    let config = AlterableConfig {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+        ..Default::default()
+    };
     let resource = AlterConfigsResource {
         resource_type: ResourceType::Broker.code(),
         resource_name: broker.to_owned(),
         configs: vec![config],
         ..Default::default()
     };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
     let ResponseBody::IncrementalAlterConfigs(mut response) = fixture.call(request, 1).1 else {
         panic!("the response has the wrong type");
     };
@@ -95,7 +99,8 @@ fn set_isr(fixture: &mut TestController, isr: &[i32]) {
 }
 
 fn recreate_topic(fixture: &mut TestController) {
-    fixture.call(DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() }, 5);
+    fixture
+        .call(DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() }, 5);
     fixture.topic("t", &[&[1, 2]]);
 }
 
@@ -145,7 +150,8 @@ fn stale_plan_is_not_carried_out() {
     ];
     for change in changes {
         let mut fixture = fixture();
-        let command = BalancerCommand { basis: basis(&fixture), actions: start(&[3, 2]), throttle: 1 };
+        let command =
+            BalancerCommand { basis: basis(&fixture), actions: start(&[3, 2]), throttle: 1 };
         change(&mut fixture);
         assert_eq!(fixture.run(Request::balance(command)).0, []);
     }

@@ -95,7 +95,8 @@ pub(super) fn validate(layers: Layers<'_>, name: &str, values: &Values) -> Resul
         own.extend(values.keys().map(String::as_str).filter(|name| is_per_broker(name)));
         reject(what, &own)?;
     } else {
-        let what = "The balancer's settings apply to the whole cluster; set them with --entity-default";
+        let what =
+            "The balancer's settings apply to the whole cluster; set them with --entity-default";
         let names = values.keys().map(String::as_str);
         reject(what, &names.filter(|name| is_balancer_setting(name)).collect::<Vec<_>>())?;
     }

@@ -70,7 +70,8 @@ impl Controller {
             self.check_exists(resource)?;
         }
         let disowned = self.disown_rates(resource, &changes);
-        let records = changes.into_iter().map(|(name, value)| config_record(resource, &name, value));
+        let records =
+            changes.into_iter().map(|(name, value)| config_record(resource, &name, value));
         Ok(records.chain(new_epochs).chain(disowned).collect())
     }
 

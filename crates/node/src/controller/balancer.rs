@@ -248,7 +248,8 @@ impl<'a> Term<'a> {
             let mut cluster = snapshot(&image);
             let has_traffic = measurements.add_to(&mut cluster);
             let ledger = ledger(&image);
-            let round = Round { settings: &settings, ledger: &ledger, is_requested, has_traffic, now };
+            let round =
+                Round { settings: &settings, ledger: &ledger, is_requested, has_traffic, now };
             let outcome = rounds.run(cluster, round);
             (rounds, outcome)
         });

@@ -136,7 +136,10 @@ impl<'a> Brokers<'a> {
         self.peers = peers;
         let directories = self.peers.iter().map(|(id, peer)| (*id, Arc::clone(&peer.directories)));
         let traffic: Option<Vec<Traffic>> = traffic.into_iter().collect();
-        Measurements { directories: directories.collect(), traffic: traffic.filter(|_| has_traffic) }
+        Measurements {
+            directories: directories.collect(),
+            traffic: traffic.filter(|_| has_traffic),
+        }
     }
 
     /// Describes the measurements that failed.
@@ -156,7 +159,8 @@ impl<'a> Brokers<'a> {
         image: &MetadataImage,
         item: &DirectoryMove,
     ) -> Result<(), String> {
-        let (Some(broker), Some(peer)) = (image.broker(item.broker), self.peers.get_mut(&item.broker))
+        let (Some(broker), Some(peer)) =
+            (image.broker(item.broker), self.peers.get_mut(&item.broker))
         else {
             return Ok(());
         };
@@ -235,7 +239,9 @@ impl Peer {
         let exchange = async {
             let connection = match known {
                 Some(connection) => connection,
-                None => Connection::open(access.network.as_ref(), &address, &access.options).await?,
+                None => {
+                    Connection::open(access.network.as_ref(), &address, &access.options).await?
+                }
             };
             let version = connection.newest_version::<R>(&(0..=i16::MAX))?;
             let response = connection.call(request, version, TIMEOUT).await?;

@@ -48,7 +48,9 @@ impl ControllerChannel for BalancerChannel {
                     list.unknown_tagged_fields.extend(self.link.status().await.field().ok());
                 }
                 (ResponseBody::AlterPartitionReassignments(alter), Some(balance)) => {
-                    alter.unknown_tagged_fields.extend(self.link.balance(balance).await.field().ok());
+                    alter
+                        .unknown_tagged_fields
+                        .extend(self.link.balance(balance).await.field().ok());
                 }
                 _ => {}
             }

@@ -184,7 +184,9 @@ impl BalancerLink {
     pub(super) fn report(&self, mut report: Report, requests: &PendingRequests) {
         let status = &report.status;
         if status.state != State::Moving && !requests.ids.is_empty() {
-            for (_, lease) in self.requests.lock().iter_mut().filter(|(id, _)| requests.ids.contains(id)) {
+            for (_, lease) in
+                self.requests.lock().iter_mut().filter(|(id, _)| requests.ids.contains(id))
+            {
                 lease.outcome = Some(status.clone());
             }
             // Without the requests, the status may be different.
