@@ -16,7 +16,7 @@ use ottla_wire::messages::incremental_alter_configs_response::AlterConfigsResour
 use ottla_wire::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 
 use super::broker as broker_keys;
-use crate::ResourceType;
+use crate::{ResourceType, decommission};
 
 /// `AlterConfigOp.OpType` for a deletion, which needs no value.
 const DELETE: i8 = 1;
@@ -156,6 +156,9 @@ fn validation_error(
     if names.len() < changes.len() {
         return invalid("Error due to duplicate config keys".to_owned());
     }
+    // Any broker forwards a decommission, because the node itself may be dead or have no broker.
+    let decommissioned = name.parse().ok().filter(|_| names == [decommission::REQUESTED]);
+    let node_id = decommissioned.unwrap_or(node_id);
     match ResourceType::from_code(kind) {
         Some(ResourceType::Broker) => check_broker_id(node_id, name)
             .map_or_else(|| changes.iter().find_map(check_list_operation), invalid),

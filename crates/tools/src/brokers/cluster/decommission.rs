@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ottla_client::admin::Admin;
+use ottla_client::admin::{Admin, DescribeClusterOptions};
 use ottla_client::cluster::Topics;
 use ottla_client::{ApiError, Error, ErrorCode, Target};
 use ottla_cluster_view::format::{bytes, pluralize};
@@ -147,9 +147,30 @@ async fn request(admin: &Admin, id: i32, is_requested: bool) -> Result<(), Error
     };
     let request =
         IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let mut outcome = send(admin, &Target::Any, &request).await;
+    // Apache Kafka's brokers do not forward changes to another node's settings.
+    let is_refused = |outcome: &Result<(), Error>| {
+        outcome.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest))
+    };
+    if is_refused(&outcome) {
+        for node in admin.describe_cluster(DescribeClusterOptions::default()).await?.nodes {
+            outcome = send(admin, &Target::Node(node.id), &request).await;
+            if !is_refused(&outcome) {
+                break;
+            }
+        }
+    }
+    outcome
+}
+
+async fn send(
+    admin: &Admin,
+    target: &Target,
+    request: &IncrementalAlterConfigsRequest,
+) -> Result<(), Error> {
     let mut retry = admin.cluster().retry("IncrementalAlterConfigs");
     loop {
-        let response = admin.cluster().send(&Target::Any, &request).await?;
+        let response = admin.cluster().send(target, request).await?;
         let mut results = response.responses.into_iter();
         match results
             .try_for_each(|result| ApiError::check(result.error_code, result.error_message))
