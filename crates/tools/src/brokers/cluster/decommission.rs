@@ -153,8 +153,8 @@ async fn request(admin: &Admin, id: i32, is_requested: bool) -> Result<(), Error
         outcome.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest))
     };
     if is_refused(&outcome) {
-        for node in admin.describe_cluster(DescribeClusterOptions::default()).await?.nodes {
-            outcome = send(admin, &Target::Node(node.id), &request).await;
+        for broker in admin.describe_cluster(DescribeClusterOptions::default()).await?.nodes {
+            outcome = send(admin, &Target::Node(broker.node.id), &request).await;
             if !is_refused(&outcome) {
                 break;
             }
