@@ -23,6 +23,10 @@ pub const REQUESTED: &str = "ottla.decommission";
 /// node's registration, so that a node that was down at the time does not rejoin later.
 pub const RETIRED: &str = "ottla.retired.directories";
 
+/// Stands for the directories of a dead controller that the active controller has never heard from.
+/// It matches any node that starts with a metadata log.
+pub const UNKNOWN_DIRECTORY: Uuid = Uuid::ZERO;
+
 /// Minimum encoded size of a [`Progress`].
 const PROGRESS_BYTES_MIN: usize = 10;
 

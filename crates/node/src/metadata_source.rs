@@ -8,6 +8,7 @@ use ottla_broker::{AuthorizingController, ControllerChannel};
 use ottla_connection::{Network, Security};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_raft::ReplicaKey;
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
@@ -16,7 +17,7 @@ use crate::controller::balancer::{BalancerChannel, BalancerLink};
 use crate::controller::settings::controller_settings;
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::fatal_error::NodeStopper;
-use crate::membership::{AUTO_FORMAT, ActiveControllerChannel};
+use crate::membership::ActiveControllerChannel;
 use crate::metadata_log::{LogError, Publish};
 use crate::network::Endpoint;
 use crate::node::{NodeContext, millis};
@@ -25,6 +26,7 @@ use crate::quorum::{self, QuorumHandle, ReplicaParts};
 use crate::relay::spawn_relay;
 use crate::remote_storage::ControllerTasks;
 use crate::storage::Storage;
+use crate::storage::vote_marker::{mark_metadata_log, require_metadata_log};
 
 /// How often a starting broker checks how far this node has replayed the metadata log.
 const READ_INTERVAL: Duration = Duration::from_millis(2);
@@ -104,7 +106,15 @@ impl MetadataSource {
         let network: Arc<dyn Network> = Arc::clone(&environment.network) as _;
         let failed = move |error: LogError| stopper.stop(error.into());
         let security = controller_security.clone();
+        // In a manually formatted cluster, Kafka's behavior applies and the operator decides.
+        let guards_vote = membership.is_controller && config.flag(AUTO_FORMAT);
+        if guards_vote {
+            require_metadata_log(storage, environment.disk.as_ref())?;
+        }
         let quorum = quorum::start(replica, Arc::clone(&network), security.clone(), failed)?;
+        if guards_vote {
+            mark_metadata_log(storage, environment.disk.as_ref())?;
+        }
         let quorum = Arc::new(quorum);
         let balancer = Arc::new(BalancerLink::new(Arc::clone(&environment.clock)));
         let gate = Arc::new(gate(&quorum, &balancer, config));

@@ -170,6 +170,7 @@ impl Node {
         let network_options = network_options(&config, node_id);
         let forming = FormingParts {
             node,
+            endpoints: &endpoints,
             listeners: &mut controller_bound,
             limits: &limits.controller,
             options: &network_options,

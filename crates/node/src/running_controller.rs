@@ -62,8 +62,13 @@ impl RunningController {
             )
         };
         let departure = Departure::new(source.node, source.storage, quorum);
-        let registering =
-            keep_registered(registration, Arc::clone(quorum), metadata.channel(), departure);
+        let registering = keep_registered(
+            registration,
+            Arc::clone(quorum),
+            metadata.channel(),
+            departure,
+            &environment.jobs,
+        );
         let upkeep = upkeep::start(source.node, Arc::clone(quorum));
         Self { network, apis, registering, upkeep }
     }

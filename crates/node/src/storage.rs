@@ -5,6 +5,7 @@
 //! file is formatted, and a directory from another cluster or node is rejected.
 
 mod empty;
+pub(crate) mod vote_marker;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub struct Storage {
     pub metadata_directory: PathBuf,
     /// True if a directory was formatted during this startup.
     pub is_new: bool,
+    /// True if the metadata log had any files at startup.
+    pub had_metadata_log: bool,
 }
 
 /// A directory as written in `log.dirs`, and its absolute path.
@@ -120,8 +123,19 @@ impl Storage {
             ));
         }
         let cluster_id = agreed.unwrap_or_else(|| Uuid::from_bytes(random_id(random)).to_string());
-        let mut storage =
-            Self { directories: Vec::new(), absent, cluster_id, metadata_directory, is_new: false };
+        let had_metadata_log = match disk.read_dir(&metadata_directory.join(METADATA_LOG)) {
+            Ok(entries) => !entries.is_empty(),
+            // Other errors are reported when the log is opened.
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        };
+        let mut storage = Self {
+            directories: Vec::new(),
+            absent,
+            cluster_id,
+            metadata_directory,
+            is_new: false,
+            had_metadata_log,
+        };
         for found in found {
             storage.add(found, node_id, random)?;
         }

@@ -1,10 +1,12 @@
 //! `ottla.auto.format`, and voters that lose their disks.
 
-use super::fixture::{property, wait_for_voters, with_role};
+use std::fs;
+
+use super::fixture::{endpoints, property, wait_for_registrations, wait_for_voters, with_role};
 use crate::harness::cluster::Cluster;
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
-use crate::harness::wait::until;
+use crate::harness::wait::{until, until_true};
 use crate::secured::{between_nodes, scram};
 
 const TOPIC: &str = "kept";
@@ -97,4 +99,76 @@ fn configurations_that_cannot_form_a_cluster_are_rejected() {
         assert!(output.contains(expected) && !output.contains("hidden"), "{output}");
         assert!(!setup.data.join("meta.properties").exists());
     }
+}
+
+#[test]
+fn records_return_with_volumes_that_were_not_mounted() {
+    let roles = |id, setup| with_role(setup, if id == 1 { "controller" } else { "broker" });
+    let mut cluster = Cluster::unformatted(3, 1, "", roles);
+    cluster.start_together(&[1, 2, 3]);
+    cluster.client(2).create_replicated(TOPIC, 1, 2, &[]);
+    let leader = |cluster: &Cluster| Some(cluster.partition_known_to(2, TOPIC, 0)?.leader_id);
+    let write = |cluster: &Cluster, value: &[u8]| {
+        until("a record is written", || {
+            let leader = leader(cluster).filter(|id| *id > 0)?;
+            cluster.client(leader).produce(TOPIC, &[value]).expect("a response").ok()
+        });
+    };
+    write(&cluster, b"one");
+
+    let volume = |cluster: &Cluster, id| cluster.setup(id).directory().join("volume");
+    for id in [2, 3] {
+        cluster.stop(id);
+        fs::rename(cluster.data(id), volume(&cluster, id)).expect("a writable directory");
+    }
+    cluster.start_together(&[2, 3]);
+    // Both brokers are unfenced, so any election has already happened.
+    until_true("both brokers are known", || {
+        let address = cluster.setup(2).address().to_string();
+        endpoints(cluster.setup(2), &["--bootstrap-server", &address]) == [2, 3]
+    });
+    assert_eq!(leader(&cluster), Some(-1));
+
+    for id in [2, 3] {
+        cluster.stop(id);
+        fs::remove_dir_all(cluster.data(id)).expect("a writable directory");
+        fs::rename(volume(&cluster, id), cluster.data(id)).expect("a writable directory");
+        cluster.restart(id);
+    }
+    write(&cluster, b"two");
+    let id = leader(&cluster).expect("the topic exists");
+    assert_eq!(cluster.client(id).read_all(TOPIC), ["one", "two"]);
+
+    // If the disks really are gone, an unclean election makes the partition available again.
+    for id in [2, 3] {
+        cluster.kill(id);
+        cluster.erase(id);
+    }
+    cluster.start_together(&[2, 3]);
+    let unclean = ["--election-type", "unclean", "--all-topic-partitions"];
+    cluster.retry_tool(2, "leader-election", &unclean);
+    write(&cluster, b"three");
+}
+
+#[test]
+fn controller_does_not_start_without_the_log_that_it_voted_with() {
+    let mut cluster = Cluster::unformatted(2, 2, "", |_, setup| setup);
+    cluster.start_together(&[1, 2]);
+    cluster.kill(2);
+    fs::remove_dir_all(cluster.data(2).join("__cluster_metadata-0")).expect("the log exists");
+    let output = cluster.setup(2).fail().output;
+    assert!(output.contains("may have voted with it"), "{output}");
+}
+
+#[test]
+fn two_controllers_with_one_id_are_reported() {
+    let twins = |id, setup| match id {
+        1 => setup,
+        _ => with_role(setup, "controller").set("node.id", 2),
+    };
+    let mut cluster = Cluster::unformatted(3, 1, "", twins);
+    cluster.start_together(&[1, 2]);
+    wait_for_registrations(&cluster, &[1], &[1, 2]);
+    cluster.spawn(3);
+    cluster.wait_for_output(2, "another process has registered as controller 2");
 }

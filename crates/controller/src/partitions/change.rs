@@ -21,6 +21,8 @@
 use std::collections::BTreeMap;
 
 use ottla_ids::NodeId;
+use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::{LeaderRecovery, MetadataVersion, NO_LEADER, PartitionImage, directory};
 use ottla_wire::messages::PartitionChangeRecord;
@@ -58,6 +60,7 @@ pub(crate) struct PartitionChange<'a> {
     is_online: Box<dyn Fn(NodeId, Uuid) -> bool + 'a>,
     default_directory: Box<dyn Fn(NodeId) -> Uuid + 'a>,
     is_diskless: Box<dyn Fn() -> bool + 'a>,
+    file: &'a ServerConfig,
     pub election: Election,
     pub isr: Vec<NodeId>,
     pub replicas: Vec<NodeId>,
@@ -113,6 +116,7 @@ impl Controller {
                 let own = topic.and_then(|topic| self.image.configs.topic(&topic.name));
                 own.is_some_and(|own| is_diskless(own))
             }),
+            file: &self.settings.server,
             election: Election::Online,
             isr: partition.isr.clone(),
             replicas: partition.replicas.clone(),
@@ -314,8 +318,12 @@ impl PartitionChange<'_> {
         (self.may_lead)(replica) && (self.partition.leader == replica || self.are_all_lost())
     }
 
+    /// Returns true if no replica can return with its records. With `ottla.auto.format`, nobody has
+    /// confirmed that the disks are gone: their volumes may just not be mounted. The records of a
+    /// diskless partition are in the bucket either way.
     fn are_all_lost(&self) -> bool {
         self.replicas.iter().all(|id| self.is_lost(*id))
+            && (!self.file.flag(AUTO_FORMAT) || (self.is_diskless)())
     }
 
     /// If all replicas are lost, returns the first that may lead. No data is left to preserve, so

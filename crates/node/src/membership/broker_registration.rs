@@ -144,7 +144,15 @@ impl BrokerRegistration {
             if started_at.elapsed() + delay > retry_timeouts.for_error(code) {
                 return Err(start_error(code));
             }
-            tracing::info!(code = code.name(), "not registered yet, will retry");
+            if code == ErrorCode::DuplicateBrokerRegistration && delay >= REGISTRATION_BACKOFF_MAX {
+                tracing::warn!(
+                    "node.id {node_id} is still in use, and this node takes its place as soon as \
+                     it is free; hint: if another node has this ID, stop this node and change its \
+                     node.id"
+                );
+            } else {
+                tracing::info!(code = code.name(), "not registered yet, will retry");
+            }
             tokio::time::sleep(delay).await;
         };
         Ok(Self {

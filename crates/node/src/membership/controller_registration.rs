@@ -7,10 +7,12 @@ use std::time::Duration;
 use ottla_broker::{ControllerChannel, Requester};
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
+use ottla_supervision::{JobKind, JobMonitor};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{ControllerRegistrationRequest, RequestBody, ResponseBody};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 
 use super::Departure;
 use crate::quorum::QuorumHandle;
@@ -19,6 +21,17 @@ use crate::quorum::QuorumHandle;
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(120);
 
+/// How long a controller leaves its ID to another process that has registered with it. Without a
+/// pause, the two would fill the metadata log with registrations.
+const DISPLACED_PAUSE: Duration = Duration::from_secs(10);
+
+const JOB: JobKind = JobKind {
+    name: "controller-registration",
+    summary: "Another controller is using this node's ID",
+    hint: "Stop one of the two nodes, and start it with an unused node.id and empty directories.",
+    grace: Duration::ZERO,
+};
+
 /// Registers the controller whenever the metadata does not list this incarnation, unless the node
 /// has been decommissioned.
 pub(crate) fn keep_registered(
@@ -26,7 +39,9 @@ pub(crate) fn keep_registered(
     quorum: Arc<QuorumHandle>,
     controller: Arc<dyn ControllerChannel>,
     departure: Departure,
+    jobs: &JobMonitor,
 ) -> JoinHandle<()> {
+    let job = jobs.job(&JOB);
     let node_id = NodeId(request.controller_id);
     let incarnation_id = request.incarnation_id;
     let request = RequestBody::from(request);
@@ -37,18 +52,38 @@ pub(crate) fn keep_registered(
         if state.wait_for(|state| state.first_image.is_some()).await.is_err() {
             return;
         }
+        let mut was_settled = false;
         loop {
             state.mark_unchanged();
             let image = quorum.image();
             let is_settled =
                 is_registered(&image, node_id, incarnation_id) || departure.is_retired(&image);
+            let is_displaced =
+                was_settled && !is_settled && image.controllers.contains_key(&node_id);
+            was_settled = is_settled;
             drop(image);
             if is_settled {
                 backoff.reset();
                 // The quorum thread signals changes to the registered controllers.
+                if job.has_failed("") {
+                    if timeout(2 * DISPLACED_PAUSE, state.changed())
+                        .await
+                        .is_ok_and(|changed| changed.is_ok())
+                    {
+                        continue;
+                    }
+                    job.succeeded("");
+                }
                 if state.changed().await.is_err() {
                     return;
                 }
+                continue;
+            }
+            if is_displaced {
+                let reason = format!("another process has registered as controller {node_id}");
+                tracing::error!("{reason}; hint: give each node its own node.id");
+                job.failed("", reason);
+                sleep(DISPLACED_PAUSE).await;
                 continue;
             }
             let result = controller.send(request.clone(), 0, Requester::BROKER).await;
@@ -63,7 +98,7 @@ pub(crate) fn keep_registered(
                 tracing::debug!(code = code.name(), "controller not registered yet, will retry");
             }
             // Wait for the registration record to appear in the metadata.
-            if let Ok(Err(_)) = tokio::time::timeout(backoff.next_delay(), state.changed()).await {
+            if let Ok(Err(_)) = timeout(backoff.next_delay(), state.changed()).await {
                 return;
             }
         }

@@ -46,6 +46,7 @@ impl Departure {
         let disk = Arc::clone(&node.environment.disk);
         let mut directories: Vec<Uuid> = storage.directories.iter().map(|open| open.id).collect();
         directories.push(storage.metadata_directory_id(disk.as_ref()));
+        directories.extend(storage.had_metadata_log.then_some(decommission::UNKNOWN_DIRECTORY));
         Self {
             node_id: node.node_id,
             directories,

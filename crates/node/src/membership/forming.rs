@@ -19,6 +19,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_connection::{Connection, ConnectionOptions, Network, Security};
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_raft::{Address, ReplicaKey};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
@@ -31,17 +32,17 @@ pub(crate) use self::apis::FormingApis;
 use self::decision::{Decision, Forming, SeedResponse};
 use self::report::Member;
 pub(crate) use self::report::SeedReport;
+use super::roles::are_shared;
 use crate::controller::apis::CONTROLLERS;
 use crate::controller::bootstrap::{Voter, own_voter, scram};
 use crate::error::StartError;
-use crate::network::{Limits, NetworkOptions, SecuredListeners, serve_while_forming};
+use crate::network::{Endpoints, Limits, NetworkOptions, SecuredListeners, serve_while_forming};
 use crate::node::NodeContext;
 use crate::quorum::host_and_port;
 use crate::quorum::settings::{bootstrap_servers, static_voters};
 use crate::storage::EmptyStorage;
 use crate::waits::log_while_waiting;
 
-pub(crate) const AUTO_FORMAT: &str = "ottla.auto.format";
 const FIRST_USERS: &str = "ottla.bootstrap.scram";
 const SEEDS: &str = "controller.quorum.bootstrap.servers";
 const STATIC_VOTERS: &str = "controller.quorum.voters";
@@ -59,6 +60,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Inputs for forming or joining a cluster.
 pub(crate) struct FormingParts<'a> {
     pub node: NodeContext<'a>,
+    pub endpoints: &'a Endpoints,
     /// The controller listeners, which are empty on a broker-only node.
     pub listeners: &'a mut SecuredListeners,
     pub limits: &'a Arc<Limits>,
@@ -87,14 +89,27 @@ pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), Start
     let users = first_users(config, random)?;
     let seeds = seeds(parts.node)?;
     let key = ReplicaKey { id: node_id, directory_id: storage.directory_id() };
+    let endpoints = parts.endpoints;
     let (cluster_id, voters) = if membership.is_standalone {
         let voters = vec![own_voter(config, node_id, key.directory_id)];
         let is_static = !config.list(STATIC_VOTERS).is_empty();
         (decision::cluster_id(&voters), if is_static { Vec::new() } else { voters })
     } else {
         let names = users.iter().map(|user| (user.mechanism, user.name.as_str()));
-        wait_for_cluster(parts, Forming::new(key, seeds, names)).await
+        wait_for_cluster(parts, Forming::new(key, seeds.clone(), names)).await
     };
+    // Every node behind a shared name would take itself for the only seed.
+    let network = environment.network.as_ref();
+    let is_shared = |seed: &&Address| {
+        are_shared(network.addresses_of(&seed.host), &endpoints.controller, network)
+    };
+    if voters.len() == 1
+        && let Some(seed) = seeds.iter().find(is_shared)
+    {
+        let detail = format!("{} has several addresses, so it cannot be the only seed", seed.host);
+        return Err(StartError::config(SEEDS, detail)
+            .hint("list each seed by a name or an address of its own"));
+    }
     storage.format(config, &cluster_id, &voters, users, environment.clock.now_ms())?;
     let is_first_voter = !voters.is_empty();
     tracing::info!(cluster_id, is_first_voter, "formatted the metadata directory");
@@ -147,7 +162,7 @@ fn seeds(node: NodeContext<'_>) -> Result<Vec<Address>, StartError> {
 /// Polls the seeds, and responds to their polls, until this node knows its cluster. Returns the
 /// cluster ID, and the first voters if this node is one of them.
 async fn wait_for_cluster(parts: FormingParts<'_>, mut forming: Forming) -> (String, Vec<Voter>) {
-    let FormingParts { node, listeners, limits, options, security } = parts;
+    let FormingParts { node, listeners, limits, options, security, .. } = parts;
     let network: &dyn Network = node.environment.network.as_ref();
     let connection = ConnectionOptions {
         client_id: format!("forming-{}", node.node_id),

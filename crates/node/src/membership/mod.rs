@@ -36,7 +36,7 @@ pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeou
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
 pub(crate) use departure::Departure;
-pub(crate) use forming::{AUTO_FORMAT, FormingApis, FormingParts, SeedReport, format_if_empty};
+pub(crate) use forming::{FormingApis, FormingParts, SeedReport, format_if_empty};
 pub(crate) use in_sync_changes::InSyncChanges;
 pub(crate) use liveness::Liveness;
 pub(crate) use log_starts::LogStarts;

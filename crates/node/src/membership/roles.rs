@@ -1,5 +1,8 @@
 //! A node's roles and its relationship to the other configured nodes.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
@@ -125,6 +128,22 @@ fn is_same_host(name: &str, bound: &str, network: &dyn HostNetwork) -> bool {
     }
 }
 
+/// Returns true if a name's addresses stand for several nodes, as with a round-robin record or a
+/// headless service. One IPv4 and one IPv6 address are taken to be the same node.
+pub(super) fn are_shared(
+    named: impl IntoIterator<Item = IpAddr>,
+    listeners: &[Endpoint],
+    network: &dyn HostNetwork,
+) -> bool {
+    let named: BTreeSet<IpAddr> = named.into_iter().collect();
+    let ipv4_count = named.iter().filter(|address| address.is_ipv4()).count();
+    let is_own = |address: &IpAddr| {
+        let address = address.to_string();
+        listeners.iter().any(|listener| is_same_host(&address, &listener.host, network))
+    };
+    ipv4_count.max(named.len() - ipv4_count) > 1 && !named.iter().all(is_own)
+}
+
 /// Rejects a broker configuration that lacks the controllers' addresses, listener name or security
 /// protocol.
 pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartError> {
@@ -197,6 +216,22 @@ mod tests {
             let record = RegisterBrokerRecord { broker_id, ..RegisterBrokerRecord::default() };
             image.apply(&MetadataRecord::RegisterBroker(record)).expect("a valid record");
             assert_eq!(controller.is_only_broker(&image), expected);
+        }
+    }
+
+    #[test]
+    fn name_is_shared_if_it_has_addresses_besides_the_listeners() {
+        let protocol = crate::authentication::SecurityProtocol::Plaintext;
+        let listener = |host: &str| {
+            [Endpoint { name: "C".to_owned(), host: host.to_owned(), port: 1, protocol }]
+        };
+        for (addresses, host, is_shared) in [
+            (&["127.0.0.1", "::1"][..], "127.0.0.1", false),
+            (&["127.0.0.1", "127.0.0.2"], "", false),
+            (&["127.0.0.1", "127.0.0.2"], "127.0.0.1", true),
+        ] {
+            let named = addresses.iter().map(|address| address.parse().expect("an address"));
+            assert_eq!(are_shared(named, &listener(host), &Tcp), is_shared, "{addresses:?}");
         }
     }
 

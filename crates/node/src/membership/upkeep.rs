@@ -16,6 +16,7 @@ use std::time::Duration;
 use ottla_broker::{ControllerChannel as _, Requester};
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::broker::balancer::{BalancerValues, HEAL_AFTER_MS};
+use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_metadata::config::{ServerConfig, Values};
 use ottla_metadata::decommission::{self, Decommission, DecommissionReport, Progress, Stage};
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
@@ -37,7 +38,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::plan::{Planner, Policy, Step};
-use super::AUTO_FORMAT;
 use crate::controller::bootstrap::listener_name;
 use crate::node::NodeContext;
 use crate::quorum::settings::bootstrap_servers;
@@ -54,6 +54,13 @@ const JOB: JobKind = JobKind {
     summary: "A decommission or a change of voters cannot proceed",
     hint: "The active controller keeps trying. Resolve the cause in the last error.",
     grace: Duration::from_secs(30),
+};
+
+const SEEDS_JOB: JobKind = JobKind {
+    name: "seeds",
+    summary: "The only seed would form a second cluster if it lost its disk",
+    hint: "List every voter in controller.quorum.bootstrap.servers on all nodes, and restart them.",
+    grace: Duration::from_secs(60),
 };
 
 /// What blocks each node's next step, and since when.
@@ -83,6 +90,7 @@ pub(crate) fn start(node: NodeContext<'_>, quorum: Arc<QuorumHandle>) -> JoinHan
         policy: policy(node.config),
         file: node.config.values().clone(),
         job: node.environment.jobs.job(&JOB),
+        seeds_job: node.environment.jobs.job(&SEEDS_JOB),
     };
     tokio::spawn(upkeep.run())
 }
@@ -101,6 +109,7 @@ struct Upkeep {
     policy: Policy,
     file: Values,
     job: Job,
+    seeds_job: Job,
 }
 
 impl Upkeep {
@@ -114,6 +123,7 @@ impl Upkeep {
                 tokio::time::sleep(ROUND_INTERVAL).await;
             }
             self.publish(BTreeMap::new());
+            self.seeds_job.succeeded("");
         }
     }
 
@@ -125,6 +135,12 @@ impl Upkeep {
 
     async fn run_round(&self, planner: &mut Planner) {
         let Some(description) = self.describe_quorum().await else { return };
+        let voters = description.current_voters.len();
+        if self.policy.keeps_voters && self.policy.seeds.len() <= 1 && voters > 1 {
+            self.seeds_job.failed("", format_args!("the quorum has {voters} voters"));
+        } else {
+            self.seeds_job.succeeded("");
+        }
         let image = self.quorum.image();
         let cluster = image.configs.get(&ConfigResource::all_brokers()).map(Arc::as_ref);
         let heal_after = BalancerValues { cluster, file: &self.file }.text(HEAL_AFTER_MS);

@@ -37,8 +37,14 @@ impl Cluster {
     /// Waits until a running node is ready.
     #[track_caller]
     pub fn wait_until_ready(&self, id: i32) {
+        self.wait_for_output(id, "  stop with ");
+    }
+
+    /// Waits until a running node has printed `text`.
+    #[track_caller]
+    pub fn wait_for_output(&self, id: i32, text: &str) {
         let node = self.nodes[index(id)].as_ref().expect("the process is running");
-        node.wait_for_output("  stop with ");
+        node.wait_for_output(text);
     }
 
     /// Waits until a node exits by itself.

@@ -4,10 +4,13 @@ use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
 
+/// The setting that lets a node format its own directories.
+pub const AUTO_FORMAT: &str = "ottla.auto.format";
+
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
-        "ottla.auto.format",
+        AUTO_FORMAT,
         Kind::Boolean,
         Some("false"),
         Rule::Any,

@@ -17,7 +17,7 @@ mod delegation_tokens;
 mod groups;
 mod keys;
 mod log;
-mod membership;
+pub mod membership;
 mod network;
 mod quotas;
 mod remote_storage;

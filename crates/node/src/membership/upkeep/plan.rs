@@ -206,7 +206,14 @@ impl Planner {
     fn replace_leaving_voter(&self, round: &Round<'_>, spare: Option<ReplicaKey>) -> Option<Step> {
         let mut leaving = round.voters.iter().filter(|voter| round.is_leaving(voter.key.id));
         leaving.clone().next()?;
-        let is_short = round.staying().count() < self.policy.seeds.len();
+        let staying = round.staying().count();
+        let is_short = if self.policy.keeps_voters && staying <= self.policy.seeds.len() {
+            staying < self.policy.seeds.len()
+        } else {
+            // The operator chose the size. An even number of voters tolerates no more failures than
+            // one voter fewer.
+            staying.is_multiple_of(2) || staying < leaving.clone().count()
+        };
         match (leaving.find(|voter| round.can_remove(voter.key.id)), spare) {
             (None, Some(spare)) => Some(Step::AddVoter(spare)),
             (Some(_), Some(spare)) if is_short => Some(Step::AddVoter(spare)),
@@ -325,8 +332,12 @@ impl Round<'_> {
         if stage == Stage::Draining {
             let replicas = self.replicas_of(id).map(|replica| replica.key.directory_id);
             let logs = broker.into_iter().flat_map(|broker| broker.directories.iter().copied());
-            let directories = replicas.chain(logs).filter(|directory| !directory.is_zero());
-            return Ok(Some(Step::Retire(id, directories.collect())));
+            let mut directories: BTreeSet<Uuid> =
+                replicas.chain(logs).filter(|directory| !directory.is_zero()).collect();
+            if directories.is_empty() {
+                directories.insert(decommission::UNKNOWN_DIRECTORY);
+            }
+            return Ok(Some(Step::Retire(id, directories)));
         }
         if is_voter {
             return Ok(None);

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_metadata::{MetadataImage, PartitionImage};
 use ottla_wire::messages::AssignReplicasToDirsRequest;
 use ottla_wire::messages::assign_replicas_to_dirs_request::{
@@ -49,7 +50,10 @@ impl ReplicaManager {
             return;
         }
         let has_records = || partition.log_offsets().is_ok_and(|offsets| offsets.log_end > 0);
-        if stays_lost(image, own, is_active) && !has_records() {
+        let auto_format = self.settings.file.get(AUTO_FORMAT);
+        let formats_itself =
+            auto_format.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        if stays_lost(image, own, is_active && !formats_itself) && !has_records() {
             return;
         }
         if self.directories.len() == 1 && self.absent.is_empty() && known == Some(Uuid::ZERO) {

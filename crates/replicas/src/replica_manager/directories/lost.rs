@@ -17,7 +17,8 @@
 //!
 //! If all replicas are lost, there is no data to protect, and an Ottla controller elects one of
 //! them. Apache Kafka's controller never elects a replica without a directory, so in that case the
-//! broker that is next in line reports its directory.
+//! broker that is next in line reports its directory. With `ottla.auto.format`, neither happens
+//! without an unclean election, because the volumes may just not be mounted.
 
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage, directory};
@@ -160,10 +161,11 @@ pub(super) fn candidacy(partition: &PartitionImage, broker: NodeId) -> Candidacy
 }
 
 /// Returns true if a replica must stay marked as lost because there is no leader and another
-/// replica may have the records or takes precedence.
-pub(super) fn stays_lost(partition: &PartitionImage, broker: NodeId, is_active: bool) -> bool {
+/// replica may have the records or takes precedence. `may_volunteer` is false if the broker must not
+/// offer to lead with an empty log.
+pub(super) fn stays_lost(partition: &PartitionImage, broker: NodeId, may_volunteer: bool) -> bool {
     let are_all_lost = partition.directories.iter().all(|id| *id == directory::LOST);
-    let may_lead = are_all_lost && is_active && candidacy(partition, broker) != Candidacy::None;
+    let may_lead = are_all_lost && may_volunteer && candidacy(partition, broker) != Candidacy::None;
     partition.directory_of(broker) == Some(directory::LOST) && !partition.has_leader() && !may_lead
 }
 

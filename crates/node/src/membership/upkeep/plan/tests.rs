@@ -202,3 +202,24 @@ fn controller_that_cannot_be_added_is_passed_over() {
     }
     assert_eq!(cluster.run(10), [Step::AddVoter(key(5, 1))]);
 }
+
+#[test]
+fn quorum_keeps_its_size_whatever_the_number_of_bootstrap_addresses() {
+    for (addresses, keeps_voters) in [(1, true), (1, false), (5, false)] {
+        let mut cluster = Cluster::new(7, keeps_voters);
+        let seeds = (1..=addresses).map(|id| Address { host: format!("host-{id}"), port: 1 });
+        cluster.planner.policy.seeds = seeds.collect();
+        cluster.set(NodeId(3), REQUESTED, Some("true"));
+        cluster.run(10);
+        assert_eq!(cluster.voters, [key(1, 1), key(2, 1), key(4, 1)].into());
+    }
+}
+
+#[test]
+fn controller_that_died_before_the_last_election_is_retired_with_any_directory() {
+    let mut cluster = Cluster::new(4, true);
+    cluster.running.remove(&key(4, 1));
+    cluster.set(NodeId(4), REQUESTED, Some("true"));
+    let retire = Step::Retire(NodeId(4), [decommission::UNKNOWN_DIRECTORY].into());
+    assert_eq!(cluster.run(1), [retire]);
+}
