@@ -18,6 +18,7 @@
 //! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
 //! - `voters`: controllers that join and leave; `elections`: partition leader elections, including
 //!   unclean elections
+//! - `balancing`: the balancer, and `ottla cluster balance`
 //! - `membership`: nodes that form, join and leave a cluster by themselves
 //! - `transactions`: several producers while a node hangs
 //! - `queues`: share groups with per-key ordering and a dead-letter queue, while the leader is
@@ -53,6 +54,7 @@
 #![cfg(target_os = "linux")]
 
 mod background_jobs;
+mod balancing;
 mod blocked_output;
 #[path = "../../crates/cli/tests/clients/bucket.rs"]
 mod bucket;

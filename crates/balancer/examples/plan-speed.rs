@@ -29,7 +29,7 @@ fn main() {
         for rack_count in [0, 3, 5] {
             let mut cluster = random_cluster(topic_count, rack_count);
             let (plan, random_ms) = timed_plan(&mut cluster);
-            apply(&mut cluster, &plan);
+            cluster.apply(&plan.moves);
             let (plan, balanced_ms) = timed_plan(&mut cluster);
             assert!(plan.is_empty(), "a balanced cluster moves nothing");
 
@@ -100,15 +100,4 @@ fn timed_plan(cluster: &mut Cluster) -> (Plan, u128) {
     let started_at = Instant::now();
     let plan = Plan::new(cluster, GOALS);
     (plan, started_at.elapsed().as_millis())
-}
-
-fn apply(cluster: &mut Cluster, plan: &Plan) {
-    let mut moves: Vec<_> = plan.moves.iter().collect();
-    moves.sort_by_key(|item| &item.partition);
-    let mut moves = moves.into_iter().peekable();
-    for partition in cluster.partitions_mut() {
-        if let Some(item) = moves.next_if(|item| item.partition == partition.key) {
-            *partition = Partition::new(item.partition.clone(), item.to.clone());
-        }
-    }
 }

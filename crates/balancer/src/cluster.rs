@@ -6,6 +6,8 @@ use std::sync::Arc;
 use ottla_ids::NodeId;
 use ottla_wire::TopicPartition;
 
+use crate::plan::Move;
+
 /// A larger volume is treated as unknown. Some network file systems report the largest number.
 const VOLUME_BYTES_MAX: i64 = 1 << 55;
 
@@ -153,10 +155,44 @@ impl Cluster {
     /// Panics if the snapshot has no such partition.
     #[must_use]
     pub fn partition(&self, key: &TopicPartition) -> &Partition {
+        let (topic, index) = self.position(key);
+        &self.topics[topic].partitions[index]
+    }
+
+    /// Returns the indexes of a partition's topic and of the partition.
+    fn position(&self, key: &TopicPartition) -> (usize, usize) {
         let topic = self.topics.binary_search_by(|topic| topic.name.cmp(&key.topic));
-        let partitions = &self.topics[topic.expect("the topic is in the snapshot")].partitions;
+        let topic = topic.expect("the topic is in the snapshot");
+        let partitions = &self.topics[topic].partitions;
         let index = partitions.binary_search_by_key(&key.partition, |item| item.key.partition);
-        &partitions[index.expect("the partition is in the snapshot")]
+        (topic, index.expect("the partition is in the snapshot"))
+    }
+
+    /// Changes the snapshot as if the moves had finished, so that the next plan can be previewed.
+    ///
+    /// # Panics
+    /// Panics if the moves were not planned for this snapshot.
+    pub fn apply(&mut self, moves: &[Move]) {
+        for item in moves {
+            let key = &item.partition;
+            let bytes = self.size(self.partition(key));
+            for id in item.added() {
+                let broker = self.broker_index(id);
+                let directories = self.brokers[broker].directories.iter_mut();
+                let open = directories.filter(|directory| !directory.is_cordoned);
+                if let Some(directory) = open.max_by_key(|directory| directory.usable_bytes) {
+                    directory.usable_bytes = directory.usable_bytes.map(|usable| usable - bytes);
+                    directory.logs.insert(key.clone(), bytes);
+                }
+            }
+            let (topic, index) = self.position(key);
+            let partition = &mut self.topics[topic].partitions[index];
+            partition.replicas.clone_from(&item.to);
+            partition.offline.retain(|id| item.to.contains(id));
+            partition.in_sync.retain(|id| item.to.contains(id));
+            partition.in_sync.extend(item.added());
+            partition.leader = item.to.iter().copied().find(|id| partition.in_sync.contains(id));
+        }
     }
 
     /// Iterates over all partitions, sorted by topic and index.

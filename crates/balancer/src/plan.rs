@@ -78,6 +78,8 @@ pub struct Plan {
     pub blockers: Vec<Blocker>,
     /// Brokers whose disks are too full to receive more replicas.
     pub full_brokers: Vec<NodeId>,
+    /// Directories that are above their limit because of data other than their logs.
+    pub shared_directories: Vec<(NodeId, String)>,
 }
 
 /// New replicas for a partition, the first of which becomes the leader. If `to` equals `from`, only
@@ -145,6 +147,12 @@ impl Plan {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.moves.is_empty() && self.directory_moves.is_empty()
+    }
+
+    /// Returns whether the plan replaces replicas, and therefore leaves the other goals to the next plan.
+    #[must_use]
+    pub fn replaces_replicas(&self) -> bool {
+        self.moves.iter().any(|item| item.goal.is_replacement())
     }
 
     /// Returns the total bytes to copy.

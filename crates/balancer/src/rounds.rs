@@ -133,6 +133,12 @@ impl Rounds {
         actions.filled_brokers = filling.finish(is_idle && evens_out);
         self.history.record(&actions, is_idle && pause.is_none(), round.now);
         status.notices = failures.notices;
+        status.notices.extend(plan.shared_directories.iter().map(|(broker, path)| {
+            format!(
+                "the disk of directory {path} on broker {broker} is above \
+                 ottla.balancer.disk.max.load because of data other than its logs"
+            )
+        }));
         if wants_evening {
             status.notices.extend(plan.full_brokers.iter().map(|broker| {
                 format!("broker {broker} receives no more replicas because its disks are too full")

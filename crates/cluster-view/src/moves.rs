@@ -8,11 +8,14 @@
 //! - `placement`: brokers, their disks and their replicas
 //! - `progress`: bytes copied so far
 //! - `plan`: reassignments that drain a broker or spread partitions
+//! - `snapshot`: the input of the balancer's planner
+//! - [`balance`]: balancing from a client
 //! - `error`: planning errors
 //! - `drain`: the drain state machine
 //! - [`status`]: requests to the balancer on the active controller
 //! - [`throttle`]: replication throttles
 
+pub mod balance;
 mod drain;
 mod error;
 #[cfg(test)]
@@ -20,15 +23,17 @@ mod fixture;
 mod placement;
 mod plan;
 mod progress;
+mod snapshot;
 pub mod status;
 pub mod throttle;
 
+pub use ottla_balancer::BrokerState;
 use ottla_client::admin::{AlterConfigOp, ConfigResourceKind};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 pub use self::drain::{Drain, Step};
 pub use self::error::{ReassignmentError, format_names};
-pub use self::placement::{Broker, BrokerState, Load, Partition, Placement};
+pub use self::placement::{Broker, Load, Partition, Placement};
 pub use self::plan::{Move, Plan};
 pub use self::progress::Progress;
 

@@ -11,6 +11,9 @@ use super::{DirectoryMove, Goal, Planner};
 use crate::blocker::{Blocker, Cause};
 use crate::cluster::Directory;
 
+/// If a directory's logs take up less of its volume than this, moving them makes no difference.
+const NEGLIGIBLE_LOAD: f64 = 0.01;
+
 /// A log that stays in its directory unless the plan moves it.
 #[derive(Clone, Copy)]
 struct Log {
@@ -58,16 +61,22 @@ impl Planner<'_> {
                 !has_moved
             });
         }
-        if freed < over_limit {
-            let total = directory.total_bytes.unwrap_or(1) as f64;
-            let load = self.goals.disk_max_load + over_limit as f64 / total;
-            let percent = (load * 100.0).round() as u32;
-            self.plan.blockers.push(Blocker {
-                partition: logs.first().map(|log| self.partitions[log.partition].key.clone()),
-                broker: self.cluster.brokers[broker].id,
-                cause: Cause::DirectoryFull { path: directory.path.clone(), percent },
-            });
+        if freed >= over_limit {
+            return;
         }
+        let broker = self.cluster.brokers[broker].id;
+        let total = directory.total_bytes.unwrap_or(1) as f64;
+        if (staying_bytes as f64) < total * NEGLIGIBLE_LOAD {
+            self.plan.shared_directories.push((broker, directory.path.clone()));
+            return;
+        }
+        let load = self.goals.disk_max_load + over_limit as f64 / total;
+        let percent = (load * 100.0).round() as u32;
+        self.plan.blockers.push(Blocker {
+            partition: logs.first().map(|log| self.partitions[log.partition].key.clone()),
+            broker,
+            cause: Cause::DirectoryFull { path: directory.path.clone(), percent },
+        });
     }
 
     /// Returns the logs in a directory that are not already on their way out.

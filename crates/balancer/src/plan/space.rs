@@ -47,7 +47,10 @@ impl Space {
         let directories = open.flat_map(|broker| &broker.directories);
         let loads = directories.filter(|item| !item.is_cordoned).filter_map(Directory::load);
         let emptiest = loads.min_by(f64::total_cmp).filter(|load| *load >= usual_ceiling);
-        let highest = if goals.relieves_disks { goals.disk_max_load } else { CEILING_RATIO };
+        // The limit is worth protecting only while some directory is still below it.
+        let protects_limit =
+            goals.relieves_disks && emptiest.is_none_or(|load| load < goals.disk_max_load);
+        let highest = if protects_limit { goals.disk_max_load } else { CEILING_RATIO };
         let mut space = Self {
             largest: sizes.iter().copied().max().unwrap_or(0),
             sizes,

@@ -138,6 +138,15 @@ fn evening_out_does_not_fill_a_disk_beyond_its_limit() {
 }
 
 #[test]
+fn volumes_that_other_data_has_filled_are_evened_out_and_are_no_obstacle() {
+    let mut cluster = cluster(&[""; 2], &[("t", &[&[1], &[1]])]);
+    add_directory(&mut cluster, 1, 850, &[(0, 1), (1, 1)]);
+    add_directory(&mut cluster, 2, 850, &[]);
+    let plan = Plan::new(&cluster, ALL_GOALS);
+    assert_eq!((copies(&plan), plan.blockers.len(), plan.shared_directories.len()), (1, 0, 2));
+}
+
+#[test]
 fn leaders_move_along_a_chain_without_copying() {
     let mut cluster =
         cluster(&[""; 3], &[("t", &[&[1, 2], &[1, 2], &[2, 3], &[3, 1], &[2, 3], &[1, 3]])]);

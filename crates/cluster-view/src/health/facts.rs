@@ -12,6 +12,7 @@ use ottla_client::{Error, ErrorCode, ErrorKind, PerItem, TopicPartition};
 use crate::activity::Event;
 use crate::format::{count, pluralize};
 use crate::groups::Group;
+use crate::moves::status::BalancerStatus;
 use crate::services::connect::Connector;
 use crate::services::sql::Query;
 use crate::topics::is_internal;
@@ -35,6 +36,8 @@ pub struct Facts {
     pub(super) quorum: Option<Result<QuorumInfo, String>>,
     /// Partitions being reassigned, each with the number of replicas being added.
     pub(super) moving: HashMap<TopicPartition, usize>,
+    /// The state is `off` if the controllers have no balancer or did not respond.
+    pub(super) balancer: BalancerStatus,
     /// `min.insync.replicas` for each topic with an out-of-sync replica.
     pub(super) min_in_sync: HashMap<String, usize>,
     /// Single-replica diskless topics.

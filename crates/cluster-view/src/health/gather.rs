@@ -17,6 +17,7 @@ use super::facts::{Deletion, Facts, Gap, NodeFacts};
 use super::{Sources, servers};
 use crate::format::pluralize;
 use crate::groups::{self, Group};
+use crate::moves::status;
 use crate::timeouts::{controller_client, with_timeout};
 use crate::topics::online_partitions;
 use crate::traffic::{self, DAY_MS, ReportError};
@@ -53,6 +54,7 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
     .await;
     facts.quorum = replication_facts.quorum;
     facts.moving = replication_facts.moving;
+    facts.balancer = replication_facts.balancer;
     facts.min_in_sync = replication_facts.min_in_sync;
     facts.diskless = replication_facts.diskless;
     facts.groups = group_facts.groups;
@@ -183,9 +185,14 @@ async fn add_replication(admin: &Admin, facts: &mut Facts) {
     };
     facts.min_in_sync = settings.into_iter().filter_map(min).collect();
     facts.diskless = diskless_topics(admin, facts).await;
-    facts.quorum = match query_controllers(admin, include_reassignments).await {
+    let controller = controller_client(admin).await;
+    facts.quorum = match query_controllers(&controller, include_reassignments).await {
         Ok((quorum, moving)) => {
             facts.moving = moving.into_iter().collect();
+            match with_timeout("ListPartitionReassignments", status::fetch(&controller)).await {
+                Ok(status) => facts.balancer = status,
+                Err(error) => facts.gaps.push(Gap::from_error("the balancer", &error)),
+            }
             Some(Ok(quorum))
         }
         Err(error) => match Gap::from_error("controllers", &error) {
@@ -219,10 +226,9 @@ async fn diskless_topics(admin: &Admin, facts: &Facts) -> HashSet<String> {
 
 /// Fetches the quorum state and the partitions being reassigned.
 async fn query_controllers(
-    shared: &Admin,
+    admin: &Admin,
     include_reassignments: bool,
 ) -> Result<(QuorumInfo, Vec<(TopicPartition, usize)>), Error> {
-    let admin = controller_client(shared).await;
     let quorum = with_timeout("DescribeQuorum", admin.describe_metadata_quorum()).await?;
     if !include_reassignments {
         return Ok((quorum, Vec::new()));

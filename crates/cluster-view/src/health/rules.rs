@@ -1,6 +1,7 @@
 //! The health rules. Findings of equal urgency are shown in the order of the rules. Performs no
 //! I/O.
 
+mod balancer;
 mod clients;
 mod groups;
 mod jobs;
@@ -20,7 +21,7 @@ pub(super) const JOB_RULE: &str = "job-failing";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 24] = [
     nodes::controllers,
     nodes::offline_directories,
     nodes::disks,
@@ -35,6 +36,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 23] = [
     groups::unstable,
     groups::overtaken_by_retention,
     groups::expiring,
+    balancer::stalled,
     jobs::failing,
     nodes::certificates,
     groups::stopped,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_client::TopicPartition;
 
-use crate::format::{bytes, join_truncated};
+use crate::format::join_truncated;
 
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 20;
@@ -30,8 +30,8 @@ pub enum ReassignmentError {
         /// Brokers that cannot accept replicas, with the reason.
         ineligible: Vec<(i32, &'static str)>,
     },
-    #[error("broker {broker} would receive {} but has only {} free", bytes(*needed_bytes), bytes(*free_bytes))]
-    InsufficientSpace { broker: i32, needed_bytes: i64, free_bytes: i64 },
+    #[error("no other broker has enough disk space for {}", format_names(.0))]
+    InsufficientSpace(Vec<TopicPartition>),
     #[error("another move is under way for {}", format_names(.0))]
     Moving(Vec<TopicPartition>),
     #[error("there is no leader to copy from for {}", format_names(.0))]
@@ -52,7 +52,7 @@ impl ReassignmentError {
             Self::TooFewBrokers { .. } => {
                 "add a broker, or give these topics fewer replicas with `ottla reassign-partitions`"
             }
-            Self::InsufficientSpace { .. } => "add a broker or a disk, or cordon that broker",
+            Self::InsufficientSpace(_) => "add a broker or a disk, or delete data",
             Self::Moving(_) => "wait for it to finish, or cancel it",
             Self::Leaderless(_) => {
                 "start a broker that had them in sync, accept data loss with `ottla \

@@ -1,7 +1,7 @@
 //! Cluster fixtures for tests.
 
 use ottla_client::TopicPartition;
-use ottla_client::admin::LogDirDescription;
+use ottla_client::admin::{LogDirDescription, ReplicaLog};
 use ottla_client::cluster::Node;
 
 use super::{Broker, BrokerState, Partition, Placement};
@@ -39,6 +39,9 @@ pub(super) fn cluster(racks: &[&str], topics: &[(&str, &[&[i32]])]) -> Placement
 pub(super) fn set_replicas(placement: &mut Placement, key: &TopicPartition, replicas: &[i32]) {
     for id in replicas {
         broker(placement, *id).sizes.insert(key.clone(), LOG_BYTES);
+        let log =
+            ReplicaLog { partition: key.clone(), size: LOG_BYTES, offset_lag: 0, is_future: false };
+        directory(placement, *id).replicas.push(log);
     }
     let partition = Partition {
         leader: replicas.first().copied(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use ottla_balancer::BrokerState;
 use ottla_client::admin::{DescribeClusterOptions, LogDirDescription, PartitionReassignment};
 use ottla_client::cluster::{Node, Topics};
 use ottla_client::{Admin, Error, ErrorCode, PerItem, TopicPartition};
@@ -29,16 +30,6 @@ pub struct Broker {
     pub sizes: HashMap<TopicPartition, i64>,
     /// Why a live broker failed to describe its directories.
     pub request_error: Option<Error>,
-}
-
-/// A broker's state as seen by the controller.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BrokerState {
-    Live,
-    /// Stopped, or unable to reach the controller.
-    Fenced,
-    /// Known only from the replicas that are still assigned to it.
-    Unregistered,
 }
 
 /// A partition's replicas.

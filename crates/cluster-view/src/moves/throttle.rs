@@ -1,6 +1,7 @@
 //! Replication throttles for reassignments (KIP-73): a rate on each broker, and a list of throttled
 //! replicas on each topic.
 
+mod own;
 mod removal;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -14,6 +15,7 @@ use ottla_client::admin::{
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
+pub(super) use self::own::OwnThrottles;
 use self::removal::{Removal, ThrottledReplicas};
 use super::{Placement, Plan};
 use crate::timeouts::with_timeout;

@@ -1,10 +1,12 @@
 //! `ottla cluster`: shows the cluster ID and the brokers, and unregisters nodes, like
 //! `kafka-cluster.sh`.
 //!
-//! `drain`, `decommission` and `safe-to-stop` are Ottla extensions.
+//! `balance`, `drain`, `decommission` and `safe-to-stop` are Ottla extensions.
 
+mod balance;
 mod decommission;
 mod drain;
+mod printer;
 mod safe_to_stop;
 
 use std::process::ExitCode;
@@ -39,6 +41,7 @@ fn cluster(arguments: &[String]) -> Result<(), EarlyExit> {
     connect::block_on(async {
         let admin = connect::admin(None, properties)?;
         let result = match arguments.subcommand {
+            Some("balance") => return balance::run(&admin, &arguments).await,
             Some("decommission") => return decommission::decommission(&admin, &arguments).await,
             Some("drain") => return drain::drain(&admin, &arguments).await,
             Some("safe-to-stop") => return safe_to_stop::run(&admin, &arguments).await,
@@ -67,6 +70,7 @@ fn command() -> Command {
         .help_code(1)
         .description("The Kafka cluster tool.");
     let ottla_subcommands = [
+        ("balance", "Spread replicas and leaders evenly, or show the balancer's status."),
         ("drain", "Move all replicas off a broker."),
         ("decommission", "Remove a node from the cluster."),
         ("safe-to-stop", "Check whether a node can be stopped without an outage."),
@@ -112,6 +116,9 @@ fn command() -> Command {
             let help = "Whether to include fenced brokers when listing broker endpoints";
             let fenced = Argument::new(&["--include-fenced-brokers"], help).flag();
             subcommand = subcommand.argument(fenced);
+        }
+        if name == "balance" {
+            subcommand = balance::with_options(subcommand);
         }
         if name == "decommission" {
             subcommand = decommission::with_options(subcommand);

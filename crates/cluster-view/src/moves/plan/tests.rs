@@ -1,4 +1,5 @@
 use super::*;
+use crate::moves::BrokerState;
 use crate::moves::fixture::{
     LOG_BYTES, broker, cluster, directory, key, partition, start_reassignment,
 };
@@ -56,7 +57,7 @@ fn plan_that_would_fill_a_disk_is_rejected() {
     let mut placement = cluster(&[""; 2], &[("t", &[&[2], &[2]])]);
     directory(&mut placement, 1).usable_bytes = Some(150);
     let error = Plan::drain(&placement, 2).expect_err("not enough disk space");
-    assert_eq!(error.to_string(), "broker 1 would receive 200 B but has only 150 B free");
+    assert_eq!(error.to_string(), "no other broker has enough disk space for t-1");
 }
 
 #[test]

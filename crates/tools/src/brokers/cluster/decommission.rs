@@ -2,7 +2,6 @@
 //! active controller does the work, so the command can be interrupted and repeated. The Apache tool
 //! has no such command.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_client::admin::Admin;
@@ -24,11 +23,9 @@ use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest
 use tokio::time::{Instant, sleep};
 
 use super::drain::{client_error, error_with_hint};
+use super::printer::Printer;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How often progress is printed at most, and how often even if it has not changed.
-const PROGRESS_INTERVAL_MIN: Duration = Duration::from_secs(2);
-const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// How long the cluster may be unavailable, for example while nodes restart.
 const OUTAGE_MAX: Duration = Duration::from_secs(120);
 /// The number of the balancer's obstacles that are printed.
@@ -270,32 +267,4 @@ async fn describe(admin: &Admin, id: i32) -> Result<Option<NodeState>, Error> {
         progress: report.nodes.into_iter().find(|node| node.node_id == id),
         is_static_voter: voter.is_some_and(|voter| voter.replica_directory_id.is_zero()),
     }))
-}
-
-/// Limits repeated output.
-#[derive(Default)]
-struct Printer {
-    last: Option<(String, Instant)>,
-    obstacles: BTreeSet<String>,
-}
-
-impl Printer {
-    fn progress(&mut self, line: String) -> Result<(), EarlyExit> {
-        let is_due = self.last.as_ref().is_none_or(|(last, at)| {
-            at.elapsed()
-                >= if *last == line { PROGRESS_INTERVAL_MAX } else { PROGRESS_INTERVAL_MIN }
-        });
-        if is_due {
-            output::line(&line)?;
-            self.last = Some((line, Instant::now()));
-        }
-        Ok(())
-    }
-
-    fn obstacle(&mut self, text: String) {
-        if !self.obstacles.contains(&text) {
-            output::warn(&text);
-            self.obstacles.insert(text);
-        }
-    }
 }

@@ -60,18 +60,9 @@ pub(super) async fn drain(admin: &Admin, arguments: &Arguments) -> Result<(), Ea
             "specify a broker with --bootstrap-server",
         ));
     }
-    let invalid_rate = |text| {
-        error_with_hint(
-            format!("--throttle {text} is not a valid rate"),
-            "specify bytes per second, such as 50MB",
-        )
-    };
-    let rate = arguments
-        .value("throttle")
-        .map(|text| throttle::rate(text).ok_or_else(|| invalid_rate(text)));
+    let rate = throttle_option(arguments)?;
     let id = arguments.number("id").unwrap_or(-1);
-    let command =
-        DrainCommand { admin, id, rate: rate.transpose()?, connection: connection(arguments) };
+    let command = DrainCommand { admin, id, rate, connection: connection(arguments) };
     let placement = Placement::read(admin).await.map_err(client_error)?;
     command.check_nothing_is_hidden(&placement).await?;
     if arguments.has("dry-run") {
@@ -330,6 +321,17 @@ impl DrainCommand<'_> {
     fn reassignment_error(&self, error: &ReassignmentError) -> EarlyExit {
         error_with_hint(format!("cannot drain broker {}: {error}", self.id), error.hint())
     }
+}
+
+/// Returns the value of `--throttle` in bytes per second.
+pub(super) fn throttle_option(arguments: &Arguments) -> Result<Option<i64>, EarlyExit> {
+    let Some(text) = arguments.value("throttle") else { return Ok(None) };
+    throttle::rate(text).map(Some).ok_or_else(|| {
+        error_with_hint(
+            format!("--throttle {text} is not a valid rate"),
+            "specify bytes per second, such as 50MB",
+        )
+    })
 }
 
 /// Returns the connection options from the command line, quoted for a shell.
