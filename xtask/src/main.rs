@@ -120,7 +120,7 @@ enum UnixTask {
     Clients(clients::Options),
     /// Install the packages for Python, JavaScript, Java, Go and Rust in empty projects, and test them
     TestKit(clients::test_kit::Options),
-    /// Test the Helm chart against a real Kubernetes API server and controllers (as root)
+    /// Test the Helm chart against a real Kubernetes API server and controllers
     Kubernetes(clients::kubernetes::Options),
 }
 

@@ -34,6 +34,7 @@ use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::output;
 use rustix::fs::{Access, access};
 
+pub(crate) use self::pod::record_start;
 use self::storage::Storage;
 use self::variables::Variables;
 use self::volumes::Volumes;

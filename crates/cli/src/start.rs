@@ -201,6 +201,7 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             tracing::info!("stopped");
             return Ok(());
         };
+        container::record_start();
         let mut services = EmbeddedServices::default();
         let uses_defaults = options.file.is_none();
         let embedded =

@@ -1,6 +1,6 @@
 """Turns a container's specification into a command line.
 
-The command runs as the pod's user in the pod's network namespace. Its root directory is not writable, and holds
+The command runs as the pod's user in the pod's network namespace. Its root directory is read-only, and holds
 the machine's programs in place of the image's, the `ottla` binary, and the pod's volumes.
 """
 
@@ -12,6 +12,10 @@ from pathlib import Path
 
 from control_plane import PORT, ApiError, ControlPlane, Object
 from network import HOST_IP
+
+# Without root, the suite runs in a user namespace with a single user, who owns all files. Only a run as root checks
+# that the pod's user has permission to read its secrets and write its volumes.
+HAS_ONE_USER = Path("/proc/self/uid_map").read_text().split()[2:] == ["1"]
 
 
 def expand(text: str, variables: dict[str, str]) -> str:
@@ -40,13 +44,13 @@ class Sandbox:
         script += [f"ln -s usr/{name} {name}" for name in ["bin", "lib", "lib64"]]
         script += ["printf 'hosts: files\\n' > etc/nsswitch.conf", "touch etc/hosts opt/ottla"]
         script += ["mount --bind /etc/hosts etc/hosts", f"mount --bind {shlex.quote(os.environ['OTTLA_BINARY'])} opt/ottla"]
-        mounts = [(Path(path), path, path == "/usr") for path in ["/usr", "/dev", "/proc"]]
+        for path in ["/usr", "/dev", "/proc"]:
+            script += [f"mkdir .{path}", f"mount --rbind {path} .{path}"]
         for mount in container.get("volumeMounts", []):
-            mounts.append((self.volumes[mount["name"]], mount["mountPath"], mount.get("readOnly", False)))
-        for source, target, is_read_only in mounts:
-            script += [f"mkdir -p .{target}", f"mount --bind {'-r' if is_read_only else ''} {source} .{target}"]
-        user = f"{self.security['runAsUser']}:{self.security['runAsGroup']}"
-        script.append(f'exec chroot --userspec={user} --groups={self.security["fsGroup"]} . env -i "$@"')
+            source = shlex.quote(str(self.volumes[mount["name"]]))
+            options = "bind,ro" if mount.get("readOnly") else "bind"
+            script += [f"mkdir -p .{mount['mountPath']}", f"mount -o {options} {source} .{mount['mountPath']}"]
+        script += ["mount -o remount,bind,ro .", f'exec {self.enter_root()} env -i "$@"']
 
         variables = self.variables(container)
         if arguments is None:
@@ -54,6 +58,14 @@ class Sandbox:
         environment = [f"{name}={value}" for name, value in variables.items()]
         # `ip netns exec` also creates a mount namespace, so the mounts disappear with the process.
         return ["ip", "netns", "exec", self.address, "sh", "-ec", "\n".join(script), "sh", *environment, *arguments]
+
+    def enter_root(self) -> str:
+        """Returns the prefix that runs a program as the pod's user, with the current directory as its root."""
+        user = self.security["runAsUser"]
+        group = self.security["runAsGroup"]
+        if HAS_ONE_USER:
+            return f"unshare --map-user={user} --map-group={group} --root=."
+        return f"/usr/sbin/chroot --userspec={user}:{group} --groups={self.security['fsGroup']} ."
 
     def variables(self, container: Object) -> dict[str, str]:
         metadata = self.pod["metadata"]
@@ -77,13 +89,14 @@ class Sandbox:
         return variables
 
     def create_volume(self, volume: Object) -> Path:
-        path = self.directory / volume["name"]
+        path: Path = self.directory / volume["name"]
         if "persistentVolumeClaim" in volume:
             claim = self.api.request("GET", f"{self.prefix}/persistentvolumeclaims/{volume['persistentVolumeClaim']['claimName']}")
             path = self.claims / claim["metadata"]["uid"]
             (path / "lost+found").mkdir(mode=0o700, parents=True, exist_ok=True)
         path.mkdir(exist_ok=True)
-        os.chown(path, 0, self.security["fsGroup"])
+        if not HAS_ONE_USER:
+            os.chown(path, 0, self.security["fsGroup"])
         path.chmod(0o2775)
         for name, text in self.files(volume).items():
             (path / name).write_text(text)

@@ -16,7 +16,7 @@ Object = dict[str, Any]
 
 PORT = 6443
 TOKEN = "test"
-CONTROLLERS = "statefulset,job,disruption,serviceaccount,garbagecollector"
+CONTROLLERS = "statefulset,job,disruption,serviceaccount,garbagecollector,pvc-protection"
 
 
 class ApiError(Exception):

@@ -38,7 +38,6 @@ class Kubelet:
             pod.deleted.set()
         for pod in self.pods.values():
             pod.thread.join()
-            self.network.remove_pod(pod.sandbox.address)
 
     def running(self) -> list[Pod]:
         return [pod for pod in list(self.pods.values()) if not pod.has_finished]
@@ -66,7 +65,7 @@ class Kubelet:
                 self.api.request("POST", f"{self.prefix}/pods/{name}/binding", {"metadata": {"name": name}, "target": {"name": "host"}})
             except ApiError:
                 continue
-            self.pods[uid] = Pod(Sandbox(self.api, spec, self.network.add_pod(), self.directory))
+            self.pods[uid] = Pod(Sandbox(self.api, spec, self.network.add_pod(), self.directory), self.network)
             new.append(self.pods[uid])
         return new
 

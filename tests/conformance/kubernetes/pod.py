@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from container import Sandbox
 from control_plane import ApiError, Object
+from network import Network
 
 # These are shorter than in Kubernetes, so that a node that reports readiness too early, or that is restarted at a
 # bad moment, is more likely to be noticed.
@@ -17,8 +18,9 @@ RESTART_SECONDS = 0.5
 
 
 class Pod:
-    def __init__(self, sandbox: Sandbox) -> None:
+    def __init__(self, sandbox: Sandbox, network: Network) -> None:
         self.sandbox = sandbox
+        self.network = network
         self.metadata = sandbox.pod["metadata"]
         self.spec = sandbox.pod["spec"]
         self.path = f"{sandbox.prefix}/pods/{self.metadata['name']}"
@@ -45,6 +47,8 @@ class Pod:
             elif not self.deleted.wait(RESTART_SECONDS):
                 self.restarts += 1
         self.has_finished = True
+        # As in Kubernetes, connections to the old address now get no response.
+        self.network.remove_pod(self.sandbox.address)
         self.request("DELETE", self.path, {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}})
 
     def run_container(self, container: Object) -> int:

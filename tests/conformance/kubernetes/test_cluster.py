@@ -59,6 +59,7 @@ def evict_only_one_node(release: Release) -> None:
 def test_cluster_survives_scaling_an_upgrade_and_an_eviction(release: Release) -> None:
     release.apply()
     release.wait()
+    release.execute("ottla", "status")
     create_orders(release)
     with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
         scale_up_to_four(release)
@@ -164,6 +165,40 @@ def test_rollback_repairs_a_cluster_that_does_not_start(release: Release) -> Non
     release.helm("rollback", "ottla", "1", "--timeout=2m")
     release.wait()
     assert release.brokers() == [0]
+
+
+@pytest.mark.long
+def test_node_that_is_decommissioned_by_hand_stays_out_until_its_pod_is_deleted(release: Release) -> None:
+    release.apply(replicas=4)
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        release.tool("cluster decommission", "--id 1")
+        until("the container has been restarted", lambda: release.nodes()[1].restarts > 1)
+        assert release.brokers() == release.voters() == [0, 2, 3]
+        release.kubectl("delete", "pod", "ottla-1")
+        until("the node has its share again", lambda: release.replicas("orders").count(1) == 6)
+        # Node 3 is now a voter, and hands its vote back.
+        release.apply(replicas=3)
+        assert_three_nodes_remain(release)
+
+
+@pytest.mark.long
+def test_node_with_a_lost_volume_is_rebuilt(release: Release) -> None:
+    release.apply()
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        lost = release.nodes()[0]
+        release.kubectl("delete", "persistentvolumeclaim", "data-ottla-0", "--wait=false")
+        release.kubectl("delete", "pod", "ottla-0")
+        new = until("the pod is replaced", lambda: release.nodes().get(0))
+        assert new.sandbox.volumes["data"] != lost.sandbox.volumes["data"]
+        until("the node has caught up", lambda: new.is_ready)
+        assert release.tool("topics", "--describe --under-replicated-partitions") == ""
+        # This succeeds only when the new directory is a voter.
+        release.tool("cluster safe-to-stop", "--id 1 --wait 60")
+        assert_three_nodes_remain(release)
 
 
 @pytest.mark.long

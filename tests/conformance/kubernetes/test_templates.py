@@ -57,6 +57,10 @@ def test_config_overrides_defaults_but_keeps_the_administrator() -> None:
     assert found["super.users"] == "User:$(ADMIN_USERNAME);User:bob"
 
 
+def test_unquoted_off_turns_the_balancer_off() -> None:
+    assert "ottla.balancer.mode=off" in run("helm", "template", CHART, "--values=-", stdin="config: {ottla.balancer.mode: off}")
+
+
 def test_domain_replaces_the_lookup_of_the_load_balancer() -> None:
     external = {"type": "LoadBalancer", "domain": "example.org"}
     assert settings(external=external)["advertised.listeners"].endswith(",EXTERNAL://$(POD_NAME).example.org:9095")

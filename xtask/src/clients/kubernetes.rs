@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use tooling::{Clients, cache_directory};
 
 use crate::commands;
-use crate::install::{CondaEnvironment, path_with};
+use crate::install::{CondaEnvironment, is_on_path, path_with};
 
 const PROGRAMS: CondaEnvironment<'static> = CondaEnvironment {
     name: "kubernetes",
@@ -35,10 +35,7 @@ pub struct Options {
 
 /// Installs the programs, and runs the suite with pytest.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    ensure!(
-        cfg!(target_os = "linux") && rustix::process::geteuid().is_root(),
-        "the suite needs network and mount namespaces\nhint: run it as root on Linux"
-    );
+    check_machine()?;
     let binary = match &options.binary {
         Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string())?,
         None => super::build(root)?,
@@ -48,15 +45,41 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let python = clients.cache.join("kubernetes-python");
     clients.python_environment(&python, &sources.join("requirements.txt"))?;
 
-    // Nothing in these namespaces can reach the host's network, and the kernel ends all their
-    // processes when pytest exits.
-    let mut pytest = Command::new("unshare");
-    pytest.args(["--net", "--mount", "--pid", "--mount-proc", "--kill-child"]);
+    let mut pytest = unshare();
     pytest.arg(python.join("bin/python")).args(["-m", "pytest"]).current_dir(sources);
     if let Some(text) = &options.only {
         pytest.args(["-k", text]);
     }
     pytest.env("OTTLA_BINARY", binary);
     pytest.env("PATH", path_with(vec![PROGRAMS.install()?.join("bin")])?);
+    pytest.env("MYPY_CACHE_DIR", python.join("mypy-cache"));
     commands::run(pytest.env("PYTHONDONTWRITEBYTECODE", "1"))
+}
+
+/// Fails if the machine cannot run the suite, before anything is built or installed.
+fn check_machine() -> Result<()> {
+    ensure!(cfg!(target_os = "linux"), "the suite needs the namespaces of Linux");
+    for (program, package) in
+        [("unshare", "util-linux"), ("ip", "iproute2"), ("openssl", "openssl")]
+    {
+        ensure!(is_on_path(program), "the suite needs {program}\nhint: install {package}");
+    }
+    let script = "ip link add type bridge && ip link add type veth";
+    commands::stdout_of(unshare().args(["sh", "-c", script])).map(drop).map_err(|error| {
+        anyhow!(
+            "cannot create namespaces with a private network: {error:#}\nhint: allow unprivileged \
+             user namespaces, or run the suite as root; a container must be privileged"
+        )
+    })
+}
+
+/// Returns the prefix that runs a program in new namespaces. Nothing in them can reach the host's
+/// network, and the kernel ends all their processes when the program exits.
+fn unshare() -> Command {
+    let mut command = Command::new("unshare");
+    if !rustix::process::geteuid().is_root() {
+        command.arg("--map-root-user");
+    }
+    command.args(["--net", "--mount", "--pid", "--mount-proc", "--kill-child"]);
+    command
 }

@@ -1,10 +1,14 @@
 //! Lets a pod of the Helm chart reuse the volume of a decommissioned node.
 //!
 //! A decommissioned node exits, and does not start again from the same directories. Kubernetes
-//! restarts it regardless, and keeps its volume when the pod is removed. The chart therefore
-//! publishes the requested number of nodes before it decommissions any. A node whose ID is below
-//! that number is wanted again, so its directories are emptied and it joins as a new node. No data
-//! is lost, because a node marks its directories only after all its replicas have moved.
+//! restarts its container regardless, and keeps its volume when the pod is removed. If the node is
+//! wanted again, its directories are emptied and it joins as a new node. No data is lost, because a
+//! node marks its directories only after all its replicas have moved.
+//!
+//! A node must not return while its decommission is completing, or just before Helm removes its pod.
+//! It is therefore wanted again only if both of these conditions hold:
+//! - It runs in a new pod, and not in the pod in which it was a member of the cluster.
+//! - Its ID is below the number of nodes, which the chart publishes before it decommissions any.
 
 use std::fs;
 use std::io;
@@ -20,24 +24,50 @@ use crate::storage::{directories, metadata_directory};
 /// The environment variable with the requested number of nodes.
 const REPLICAS: &str = "OTTLA_POD_REPLICAS";
 
+/// The environment variable with the path of a file that is deleted with the pod. The file exists
+/// once the node has started in this pod.
+const STARTED_FILE: &str = "OTTLA_POD_STARTED_FILE";
+
 /// The file that a decommissioned node leaves in its metadata directory.
 const MARKER: &str = "ottla-decommissioned";
+
+/// What a container knows about its pod.
+#[derive(Debug)]
+struct Pod {
+    /// `None` if the release was deployed without its hooks.
+    replicas: Option<i64>,
+    has_started: bool,
+}
 
 /// Empties the directories if their node was decommissioned and is wanted again. `arguments` are
 /// those of `ottla start`.
 pub(super) fn reuse_volume(arguments: &[String]) -> Result<()> {
     let (config, _) = start::configuration(&start::options(arguments)?)?;
-    let replicas = std::env::var(REPLICAS).ok().map(|text| text.parse()).transpose();
-    empty_if_wanted(&config, replicas.with_context(|| format!("{REPLICAS} is not a number"))?)
+    let replicas = std::env::var(REPLICAS).ok().filter(|text| !text.is_empty());
+    let replicas = replicas.map(|text| text.parse()).transpose();
+    let pod = Pod {
+        replicas: replicas.with_context(|| format!("{REPLICAS} is not a number"))?,
+        has_started: std::env::var_os(STARTED_FILE).is_some_and(|file| Path::new(&file).exists()),
+    };
+    empty_if_wanted(&config, &pod)
 }
 
-fn empty_if_wanted(config: &ServerConfig, replicas: Option<i64>) -> Result<()> {
+/// Records that the node is a member of the cluster in this pod. Does nothing outside the chart.
+pub(crate) fn record_start() {
+    let Some(file) = std::env::var_os(STARTED_FILE) else { return };
+    if let Err(error) = fs::write(&file, "") {
+        tracing::warn!(%error, path = %file.display(), "cannot write the file in {STARTED_FILE}");
+    }
+}
+
+fn empty_if_wanted(config: &ServerConfig, pod: &Pod) -> Result<()> {
     let marker = metadata_directory(config).map(|directory| directory.join(MARKER));
     let Some(marker) = marker.filter(|marker| marker.exists()) else { return Ok(()) };
     let id = config.long("node.id");
-    if replicas.is_none_or(|replicas| id >= replicas) {
+    if pod.has_started || pod.replicas.is_some_and(|replicas| id >= replicas) {
         warn(format_args!(
-            "node {id} is decommissioned; hint: to add it again, raise the chart's replicas"
+            "node {id} is decommissioned; hint: to add it again, upgrade the release with replicas \
+             above {id}, and delete this pod"
         ));
         return Ok(());
     }
@@ -76,13 +106,15 @@ mod tests {
 
     #[test]
     fn only_a_decommissioned_node_that_is_wanted_again_loses_its_files() {
-        for (id, seeds, is_marked, replicas, is_emptied) in [
-            (3, "a:1,b:1", true, Some(4), true),
-            (3, "a:1,b:1", false, Some(4), false),
-            (3, "a:1,b:1", true, Some(3), false),
-            (3, "a:1,b:1", true, None, false),
-            (1, "a:1", true, Some(2), true),
-            (0, "a:1", true, Some(2), false),
+        for (id, seeds, is_marked, replicas, has_started, is_emptied) in [
+            (3, "a:1,b:1", true, Some(4), false, true),
+            (3, "a:1,b:1", true, Some(4), true, false),
+            (3, "a:1,b:1", false, Some(4), false, false),
+            (3, "a:1,b:1", true, Some(3), false, false),
+            (3, "a:1,b:1", true, None, false, true),
+            (3, "a:1,b:1", true, None, true, false),
+            (1, "a:1", true, Some(2), false, true),
+            (0, "a:1", true, Some(2), false, false),
         ] {
             let directory = tempfile::tempdir().expect("a directory");
             let path = directory.path();
@@ -93,9 +125,10 @@ mod tests {
                 path.display()
             );
             let (config, _) = ServerConfig::new(parse(&text)).expect("valid values");
-            empty_if_wanted(&config, replicas).expect("a writable directory");
+            let pod = Pod { replicas, has_started };
+            empty_if_wanted(&config, &pod).expect("a writable directory");
             let left = fs::read_dir(path).expect("a directory").count();
-            assert_eq!(left, if is_emptied { 0 } else { 2 }, "{text} {replicas:?}");
+            assert_eq!(left, if is_emptied { 0 } else { 2 }, "{text} {pod:?}");
         }
     }
 }

@@ -136,6 +136,10 @@ listener.name.{{ $listener }}.plain.sasl.jaas.config: >-
 {{- if has $key (list "node.id" "broker.id" "process.roles" "controller.quorum.voters") -}}
 {{- fail (printf "config must not set %s, because the chart assigns the IDs and roles of the nodes" $key) -}}
 {{- end -}}
+{{- /* YAML reads an unquoted `off` as false. */ -}}
+{{- if and (eq $key "ottla.balancer.mode") (eq $value "false") -}}
+{{- $value = "off" -}}
+{{- end -}}
 {{- /* The nodes depend on the chart's entries in these lists. */ -}}
 {{- $separator := get (dict "super.users" ";" "config.providers" ",") $key -}}
 {{- if and $separator (hasKey $settings $key) -}}

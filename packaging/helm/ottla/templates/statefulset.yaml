@@ -88,7 +88,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            # Kubernetes reads this value whenever it restarts the container.
+            # These two variables tell a decommissioned node whether it should join again.
+            - name: OTTLA_POD_STARTED_FILE
+              value: /run/ottla/started
             - name: OTTLA_POD_REPLICAS
               valueFrom:
                 configMapKeyRef:
@@ -136,6 +138,8 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/ottla
+            - name: run
+              mountPath: /run/ottla
             {{- with include "ottla.securityMounts" . }}
             {{- trim . | nindent 12 }}
             {{- end }}
@@ -144,8 +148,9 @@ spec:
               mountPath: /etc/ottla/external
               readOnly: true
             {{- end }}
-      {{- if or $isNodePort $discoversAddress (include "ottla.securityVolumes" .) }}
       volumes:
+        - name: run
+          emptyDir: {}
         {{- with include "ottla.securityVolumes" . }}
         {{- trim . | nindent 8 }}
         {{- end }}
@@ -157,7 +162,6 @@ spec:
         - name: external
           emptyDir: {}
         {{- end }}
-      {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
