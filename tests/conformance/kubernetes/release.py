@@ -11,8 +11,8 @@ from processes import run, until
 
 CHART = Path(__file__).parents[3] / "packaging/helm/ottla"
 
-# These settings only make the tests faster.
-FAST = {"ottla.balancer.interval.ms": 500, "offsets.topic.num.partitions": 3}
+# These settings make the tests faster, and independent of how full the machine's disk is.
+CONFIG = {"ottla.balancer.interval.ms": 500, "offsets.topic.num.partitions": 3, "ottla.balancer.disk.max.load": 1}
 
 
 class Release:
@@ -20,7 +20,7 @@ class Release:
         self.kubelet = kubelet
         self.namespace = kubelet.namespace
         self.bootstrap = f"ottla.{self.namespace}.svc.cluster.local:9092"
-        self.values: Object = {"config": FAST}
+        self.values: Object = {"config": CONFIG}
 
     def helm(self, *arguments: str | Path, stdin: str | None = None) -> str:
         return run("helm", "--kubeconfig", self.kubelet.api.kubeconfig, "--namespace", self.namespace, *arguments, stdin=stdin)

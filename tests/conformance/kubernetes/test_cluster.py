@@ -5,7 +5,7 @@ from confluent_kafka import KafkaException, Producer
 from control_plane import ApiError
 from network import HOST_IP
 from processes import CommandError, until
-from release import FAST, Release
+from release import CONFIG, Release
 from traffic import traffic
 
 
@@ -29,7 +29,7 @@ def assert_three_nodes_remain(release: Release) -> None:
 
 def upgrade_one_node_at_a_time(release: Release) -> None:
     before = set(release.nodes().values())
-    release.apply(config=FAST | {"log.retention.bytes": 10_000_000_000})
+    release.apply(config=CONFIG | {"log.retention.bytes": 10_000_000_000})
 
     def is_replaced() -> bool:
         ready = {pod for pod in release.nodes().values() if pod.is_ready}
@@ -83,7 +83,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
     release.kubectl("create", "secret", "generic", "tls", *files)
     password = "s3=$(x);[]'&"
     release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", f"--from-literal=password={password}")
-    with pytest.raises(CommandError, match="has no password"):
+    with pytest.raises(CommandError, match="has no username"):
         release.apply(auth={"secretName": "tls"}, tls={"secretName": "tls"}, external={"type": "none"})
 
     notes = release.apply(replicas=4, tls={"secretName": "tls"}, auth={"secretName": "admin"}, external={"type": "NodePort"})
@@ -132,7 +132,7 @@ def test_single_node_grows_behind_load_balancers(release: Release) -> None:
 
         # The notes explain how to add voters.
         key, seeds = notes.strip().splitlines()[-1].strip().split(": ")
-        assert "cannot\ntolerate" not in release.apply(config=FAST | {key: seeds})
+        assert "cannot\ntolerate" not in release.apply(config=CONFIG | {key: seeds})
         release.wait()
         until("all seeds are voters", lambda: release.voters() == [0, 1, 2])
 
