@@ -21,7 +21,7 @@ storage:
 config: {}
 
 tls:
-  # A secret with tls.crt, tls.key and ca.crt. If it is set, all Kafka listeners use TLS.
+  # A secret with tls.crt, tls.key (in PKCS #8 format) and ca.crt. If it is set, all Kafka listeners use TLS.
   secretName: ""
 
 auth:

@@ -15,10 +15,10 @@ class Authority:
         run("openssl", "req", "-x509", "-key", self.key, *subject, "-out", self.certificate)
 
     def issue(self, name: str, alternative_names: list[str]) -> tuple[Path, Path]:
-        """Returns a certificate and its key. The key is in PKCS #1 format, which is cert-manager's default."""
+        """Returns a certificate and its key."""
         certificate = self.directory / f"{name}.crt"
         key = self.directory / f"{name}.key"
-        run("openssl", "genrsa", "-traditional", "-out", key, "2048")
+        run("openssl", "genrsa", "-out", key, "2048")
         issuer: list[str | Path] = ["-CA", self.certificate, "-CAkey", self.key]
         extensions = ["-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName={','.join(alternative_names)}"]
         run("openssl", "req", "-x509", "-key", key, "-subj", f"/CN={name}", *issuer, *extensions, "-out", certificate)

@@ -4,7 +4,7 @@ import pytest
 from confluent_kafka import KafkaException, Producer
 from control_plane import ApiError
 from network import HOST_IP
-from processes import CommandError, until
+from processes import CommandError, run, until
 from release import CONFIG, Release
 from traffic import traffic
 
@@ -79,8 +79,12 @@ def test_cluster_survives_scaling_an_upgrade_and_an_eviction(release: Release) -
 def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> None:
     authority = release.kubelet.api.authority
     certificate, key = authority.issue("nodes", [f"DNS:{release.host(0).replace('ottla-0', '*')}", f"IP:{HOST_IP}"])
-    files = [f"--from-file=tls.crt={certificate}", f"--from-file=tls.key={key}", f"--from-file=ca.crt={authority.certificate}"]
-    release.kubectl("create", "secret", "generic", "tls", *files)
+    files = [f"--from-file=tls.crt={certificate}", f"--from-file=ca.crt={authority.certificate}"]
+    release.kubectl("create", "secret", "generic", "tls", *files, f"--from-file=tls.key={key}")
+    pkcs1 = run("openssl", "rsa", "-traditional", "-in", key)
+    release.kubectl("create", "secret", "generic", "pkcs1", *files, f"--from-literal=tls.key={pkcs1}")
+    with pytest.raises(CommandError, match="not in PKCS #8 format"):
+        release.apply(tls={"secretName": "pkcs1"})
     password = "s3=$(x);[]'&"
     release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", f"--from-literal=password={password}")
     with pytest.raises(CommandError, match="has no username"):

@@ -16,6 +16,8 @@
 {{- $text := dig "data" $key "" $secret | b64dec -}}
 {{- if not $text -}}
 {{- fail (printf "the secret %s in %s.secretName has no %s" $secretName $value $key) -}}
+{{- else if and (eq $key "tls.key") (regexMatch "BEGIN (RSA|EC) PRIVATE KEY" $text) -}}
+{{- fail (printf "tls.key in the secret %s is not in PKCS #8 format; convert it with `openssl pkcs8 -topk8 -nocrypt`, or set privateKey.encoding to PKCS8 in cert-manager's Certificate" $secretName) -}}
 {{- else if and (eq $key "username") (not (regexMatch "^[A-Za-z0-9_-]+$" $text)) -}}
 {{- fail (printf "the username in the secret %s may contain only letters, digits, _ and -" $secretName) -}}
 {{- else if and (eq $key "password") (regexMatch "[\\s\",\\\\]" $text) -}}
