@@ -1,5 +1,7 @@
 """Installs, scales and upgrades the chart, with real nodes and a producer that must lose no record."""
 
+from collections.abc import Sequence
+
 import pytest
 from confluent_kafka import KafkaException, Producer
 from control_plane import ApiError
@@ -11,6 +13,14 @@ from traffic import traffic
 
 def create_orders(release: Release) -> None:
     release.tool("topics", "--create --topic orders --partitions 8")
+
+
+def create_tls_secret(release: Release, name: str = "tls", key_options: Sequence[str] = ()) -> None:
+    authority = release.kubelet.api.authority
+    certificate, key = authority.issue("nodes", [f"DNS:{release.host(0).replace('ottla-0', '*')}", f"IP:{HOST_IP}"])
+    key_text = run("openssl", "pkey", "-in", key, *key_options)
+    files = [f"--from-file=tls.crt={certificate}", f"--from-file=ca.crt={authority.certificate}"]
+    release.kubectl("create", "secret", "generic", name, *files, f"--from-literal=tls.key={key_text}")
 
 
 def scale_up_to_four(release: Release) -> None:
@@ -77,12 +87,8 @@ def test_cluster_survives_scaling_an_upgrade_and_an_eviction(release: Release) -
 
 
 def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> None:
-    authority = release.kubelet.api.authority
-    certificate, key = authority.issue("nodes", [f"DNS:{release.host(0).replace('ottla-0', '*')}", f"IP:{HOST_IP}"])
-    files = [f"--from-file=tls.crt={certificate}", f"--from-file=ca.crt={authority.certificate}"]
-    release.kubectl("create", "secret", "generic", "tls", *files, f"--from-file=tls.key={key}")
-    pkcs1 = run("openssl", "rsa", "-traditional", "-in", key)
-    release.kubectl("create", "secret", "generic", "pkcs1", *files, f"--from-literal=tls.key={pkcs1}")
+    create_tls_secret(release)
+    create_tls_secret(release, "pkcs1", ["-traditional"])
     with pytest.raises(CommandError, match="not in PKCS #8 format"):
         release.apply(tls={"secretName": "pkcs1"})
     password = "s3=$(x);[]'&"
@@ -98,7 +104,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
     settings = {
         "bootstrap.servers": f"{HOST_IP}:31090",
         "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(authority.certificate),
+        "ssl.ca.location": str(release.kubelet.api.authority.certificate),
         "sasl.mechanism": "SCRAM-SHA-512",
         "sasl.username": "admin",
         "sasl.password": password,
@@ -217,3 +223,30 @@ def test_node_that_was_down_during_its_decommission_can_be_added_again(release: 
         assert_three_nodes_remain(release)
         release.kubelet.unschedulable.clear()
         scale_up_to_four(release)
+
+
+@pytest.mark.long
+def test_volumes_outlast_a_change_of_security_and_a_new_installation(release: Release) -> None:
+    release.apply()
+    release.wait()
+    create_orders(release)
+    topic_id = release.tool("topics", "--describe --topic orders").split("TopicId: ")[1].split()[0]
+
+    release.tool("configs", "--alter --user admin --add-config SCRAM-SHA-512=[password=secret]")
+    release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", "--from-literal=password=secret")
+    release.kubectl("delete", "statefulset", "ottla", "--cascade=foreground")
+    release.apply(auth={"secretName": "admin"})
+    release.wait()
+    assert topic_id in release.tool("topics", "--describe --topic orders")
+
+    release.helm("uninstall", "ottla")
+    until("the nodes have stopped", lambda: not release.nodes())
+    create_tls_secret(release)
+    release.apply(auth={"secretName": ""}, tls={"secretName": "tls"})
+    release.wait()
+    assert topic_id in release.tool("topics", "--describe --topic orders")
+
+    release.helm("uninstall", "ottla")
+    kinds = "persistentvolumeclaims,configmaps,jobs"
+    release.kubectl("delete", kinds, "--selector", "app.kubernetes.io/instance=ottla")
+    assert release.kubectl("get", kinds, "--output=name") == ""

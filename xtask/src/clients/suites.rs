@@ -78,7 +78,7 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         TestSuite::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
         TestSuite::new("notes", 0.5, &["pipeline", "--notes"]),
         TestSuite::xtask("clouds", 4.0, &["clouds"]),
-        TestSuite::xtask("kubernetes-long", 2.5, &["kubernetes", "--only", "long"]),
+        TestSuite::xtask("kubernetes-long", 4.5, &["kubernetes", "--only", "long"]),
     ];
     for part in ["controller", "quorum", "voters"] {
         let name = format!("mixed-cluster-{part}");
