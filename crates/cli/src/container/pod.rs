@@ -31,7 +31,7 @@ const STARTED_FILE: &str = "OTTLA_POD_STARTED_FILE";
 /// The file that a decommissioned node leaves in its metadata directory.
 const MARKER: &str = "ottla-decommissioned";
 
-/// What a container knows about its pod.
+/// The facts about a pod that decide whether its node is wanted again.
 #[derive(Debug)]
 struct Pod {
     /// `None` if the release was deployed without its hooks.
