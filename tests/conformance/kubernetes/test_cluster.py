@@ -1,16 +1,26 @@
 """Installs, scales and upgrades the chart, with real nodes and a producer that must lose no record."""
 
+from collections.abc import Sequence
+
 import pytest
 from confluent_kafka import KafkaException, Producer
 from control_plane import ApiError
 from network import HOST_IP
-from processes import CommandError, until
-from release import FAST, Release
+from processes import CommandError, run, until
+from release import CONFIG, Release
 from traffic import traffic
 
 
 def create_orders(release: Release) -> None:
     release.tool("topics", "--create --topic orders --partitions 8")
+
+
+def create_tls_secret(release: Release, name: str = "tls", key_options: Sequence[str] = ()) -> None:
+    authority = release.kubelet.api.authority
+    certificate, key = authority.issue("nodes", [f"DNS:{release.host(0).replace('ottla-0', '*')}", f"IP:{HOST_IP}"])
+    key_text = run("openssl", "pkey", "-in", key, *key_options)
+    files = [f"--from-file=tls.crt={certificate}", f"--from-file=ca.crt={authority.certificate}"]
+    release.kubectl("create", "secret", "generic", name, *files, f"--from-literal=tls.key={key_text}")
 
 
 def scale_up_to_four(release: Release) -> None:
@@ -29,7 +39,7 @@ def assert_three_nodes_remain(release: Release) -> None:
 
 def upgrade_one_node_at_a_time(release: Release) -> None:
     before = set(release.nodes().values())
-    release.apply(config=FAST | {"log.retention.bytes": 10_000_000_000})
+    release.apply(config=CONFIG | {"log.retention.bytes": 10_000_000_000})
 
     def is_replaced() -> bool:
         ready = {pod for pod in release.nodes().values() if pod.is_ready}
@@ -59,6 +69,7 @@ def evict_only_one_node(release: Release) -> None:
 def test_cluster_survives_scaling_an_upgrade_and_an_eviction(release: Release) -> None:
     release.apply()
     release.wait()
+    release.execute("ottla", "status")
     create_orders(release)
     with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
         scale_up_to_four(release)
@@ -76,13 +87,13 @@ def test_cluster_survives_scaling_an_upgrade_and_an_eviction(release: Release) -
 
 
 def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> None:
-    authority = release.kubelet.api.authority
-    certificate, key = authority.issue("nodes", [f"DNS:{release.host(0).replace('ottla-0', '*')}", f"IP:{HOST_IP}"])
-    files = [f"--from-file=tls.crt={certificate}", f"--from-file=tls.key={key}", f"--from-file=ca.crt={authority.certificate}"]
-    release.kubectl("create", "secret", "generic", "tls", *files)
+    create_tls_secret(release)
+    create_tls_secret(release, "pkcs1", ["-traditional"])
+    with pytest.raises(CommandError, match="not in PKCS #8 format"):
+        release.apply(tls={"secretName": "pkcs1"})
     password = "s3=$(x);[]'&"
     release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", f"--from-literal=password={password}")
-    with pytest.raises(CommandError, match="has no password"):
+    with pytest.raises(CommandError, match="has no username"):
         release.apply(auth={"secretName": "tls"}, tls={"secretName": "tls"}, external={"type": "none"})
 
     notes = release.apply(replicas=4, tls={"secretName": "tls"}, auth={"secretName": "admin"}, external={"type": "NodePort"})
@@ -93,7 +104,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
     settings = {
         "bootstrap.servers": f"{HOST_IP}:31090",
         "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(authority.certificate),
+        "ssl.ca.location": str(release.kubelet.api.authority.certificate),
         "sasl.mechanism": "SCRAM-SHA-512",
         "sasl.username": "admin",
         "sasl.password": password,
@@ -131,7 +142,7 @@ def test_single_node_grows_behind_load_balancers(release: Release) -> None:
 
         # The notes explain how to add voters.
         key, seeds = notes.strip().splitlines()[-1].strip().split(": ")
-        assert "cannot\ntolerate" not in release.apply(config=FAST | {key: seeds})
+        assert "cannot\ntolerate" not in release.apply(config=CONFIG | {key: seeds})
         release.wait()
         until("all seeds are voters", lambda: release.voters() == [0, 1, 2])
 
@@ -167,6 +178,40 @@ def test_rollback_repairs_a_cluster_that_does_not_start(release: Release) -> Non
 
 
 @pytest.mark.long
+def test_node_that_is_decommissioned_by_hand_stays_out_until_its_pod_is_deleted(release: Release) -> None:
+    release.apply(replicas=4)
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        release.tool("cluster decommission", "--id 1")
+        until("the container has been restarted", lambda: release.nodes()[1].restarts > 1)
+        assert release.brokers() == release.voters() == [0, 2, 3]
+        release.kubectl("delete", "pod", "ottla-1")
+        until("the node has its share again", lambda: release.replicas("orders").count(1) == 6)
+        # Node 3 is now a voter, and hands its vote back.
+        release.apply(replicas=3)
+        assert_three_nodes_remain(release)
+
+
+@pytest.mark.long
+def test_node_with_a_lost_volume_is_rebuilt(release: Release) -> None:
+    release.apply()
+    release.wait()
+    create_orders(release)
+    with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
+        lost = release.nodes()[0]
+        release.kubectl("delete", "persistentvolumeclaim", "data-ottla-0", "--wait=false")
+        release.kubectl("delete", "pod", "ottla-0")
+        new = until("the pod is replaced", lambda: release.nodes().get(0))
+        assert new.sandbox.volumes["data"] != lost.sandbox.volumes["data"]
+        until("the node has caught up", lambda: new.is_ready)
+        assert release.tool("topics", "--describe --under-replicated-partitions") == ""
+        # This succeeds only when the new directory is a voter.
+        release.tool("cluster safe-to-stop", "--id 1 --wait 60")
+        assert_three_nodes_remain(release)
+
+
+@pytest.mark.long
 def test_node_that_was_down_during_its_decommission_can_be_added_again(release: Release) -> None:
     release.apply(replicas=4)
     release.wait()
@@ -178,3 +223,30 @@ def test_node_that_was_down_during_its_decommission_can_be_added_again(release: 
         assert_three_nodes_remain(release)
         release.kubelet.unschedulable.clear()
         scale_up_to_four(release)
+
+
+@pytest.mark.long
+def test_volumes_outlast_a_change_of_security_and_a_new_installation(release: Release) -> None:
+    release.apply()
+    release.wait()
+    create_orders(release)
+    topic_id = release.tool("topics", "--describe --topic orders").split("TopicId: ")[1].split()[0]
+
+    release.tool("configs", "--alter --user admin --add-config SCRAM-SHA-512=[password=secret]")
+    release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", "--from-literal=password=secret")
+    release.kubectl("delete", "statefulset", "ottla", "--cascade=foreground")
+    release.apply(auth={"secretName": "admin"})
+    release.wait()
+    assert topic_id in release.tool("topics", "--describe --topic orders")
+
+    release.helm("uninstall", "ottla")
+    until("the nodes have stopped", lambda: not release.nodes())
+    create_tls_secret(release)
+    release.apply(auth={"secretName": ""}, tls={"secretName": "tls"})
+    release.wait()
+    assert topic_id in release.tool("topics", "--describe --topic orders")
+
+    release.helm("uninstall", "ottla")
+    kinds = "persistentvolumeclaims,configmaps,jobs"
+    release.kubectl("delete", kinds, "--selector", "app.kubernetes.io/instance=ottla")
+    assert release.kubectl("get", kinds, "--output=name") == ""
