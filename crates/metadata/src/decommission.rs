@@ -122,7 +122,7 @@ pub struct Progress {
     pub stage: Stage,
     /// The number of replicas that the node still has.
     pub replicas: u32,
-    /// What blocks the next step, other than the replicas.
+    /// The obstacle to the next step, other than the replicas.
     pub obstacle: Option<String>,
 }
 

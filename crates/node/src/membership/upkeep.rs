@@ -63,7 +63,7 @@ const SEEDS_JOB: JobKind = JobKind {
     grace: Duration::from_secs(60),
 };
 
-/// What blocks each node's next step, and since when.
+/// The obstacle to each node's next step, and when it appeared.
 pub(crate) type Obstacles = BTreeMap<NodeId, (String, Instant)>;
 
 /// Describes the decommissions for `ottla cluster decommission`.

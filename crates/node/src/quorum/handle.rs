@@ -32,7 +32,7 @@ pub struct QuorumHandle {
     pub(super) listener: String,
     pub(super) random: Arc<dyn Random>,
     pub(super) mutation_quotas: ControllerMutationQuotas,
-    /// What blocks decommissions and voter changes while this node is the active controller.
+    /// Obstacles to decommissions and voter changes while this node is the active controller.
     pub(crate) obstacles: parking_lot::Mutex<Obstacles>,
     pub(super) worker: parking_lot::Mutex<Option<Worker>>,
 }

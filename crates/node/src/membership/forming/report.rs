@@ -1,4 +1,4 @@
-//! What a seed reports about itself, in a tagged field of DescribeCluster on the controller
+//! A seed's report about itself, in a tagged field of DescribeCluster on the controller
 //! listener.
 
 use ottla_ids::NodeId;

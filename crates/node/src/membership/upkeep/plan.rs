@@ -58,7 +58,7 @@ pub(super) struct Plan {
     pub obstacles: BTreeMap<NodeId, String>,
 }
 
-/// What one active controller has observed. Losing it only delays decisions or changes the choice
+/// One active controller's observations. Losing them only delays decisions or changes the choice
 /// between suitable controllers.
 pub(super) struct Planner {
     policy: Policy,

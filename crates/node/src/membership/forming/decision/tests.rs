@@ -62,7 +62,7 @@ fn order_case_and_repetitions_in_the_seed_list_do_not_matter() {
     assert_eq!(shuffled.report(), node(key(0, 0), 2).report());
 }
 
-/// What a node has on its disk besides its directory ID.
+/// The contents of a node's disk besides its directory ID.
 #[derive(Clone, Debug)]
 struct Formatted {
     cluster_id: String,
