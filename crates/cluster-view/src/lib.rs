@@ -16,6 +16,7 @@
 //! - [`activity`]: changes and denied requests
 //! - [`moves`]: brokers and partition reassignments
 //! - [`stop_safety`]: whether a node can be stopped without an outage
+//! - [`balancing`]: the balancer's status and decommissions
 //! - [`transactions`]: open transactions
 //! - [`records`]: reading, decoding, filtering and producing records
 //! - [`authorized_operations`]: a user's authorized operations
@@ -28,6 +29,7 @@
 
 pub mod activity;
 pub mod authorized_operations;
+pub mod balancing;
 pub mod flow;
 pub mod format;
 pub mod groups;

@@ -152,7 +152,7 @@ impl Render for PageError {
 }
 
 /// Capitalizes a message and adds a final period.
-fn sentence(message: &dyn std::fmt::Display) -> String {
+pub(crate) fn sentence(message: &dyn std::fmt::Display) -> String {
     let mut text = message.to_string().trim_end().to_owned();
     // Do not capitalize the name of a setting or topic.
     let is_word = text.split(' ').next().is_some_and(|word| word.chars().all(char::is_alphabetic));

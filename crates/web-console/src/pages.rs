@@ -79,6 +79,7 @@ fn show(context: &RequestContext) -> BoxFuture<'_, PageResult> {
         ["connectors"] => connectors::show(context).boxed(),
         ["queries"] => queries::show(context).boxed(),
         ["brokers"] => brokers::show(context).boxed(),
+        ["brokers", "balancing"] => brokers::balancing::show(context).boxed(),
         ["transactions"] => transactions::show(context).boxed(),
         ["security"] => security::show(context).boxed(),
         ["activity"] => activity::show(context).boxed(),

@@ -36,14 +36,16 @@ export function properties(name, settings) {
   return path;
 }
 
-// Starts a server, and waits until this address of it answers.
+// Starts a server, waits until it responds at this URL, and returns its process.
 export async function start(words, url) {
   const path = join(folder, `${children.length}-${words[0]}.log`);
   const log = openSync(path, "w");
-  children.push(spawn(BINARY, words, { cwd: folder, stdio: ["ignore", log, log] }));
+  const child = spawn(BINARY, words, { cwd: folder, stdio: ["ignore", log, log] });
+  children.push(child);
   await until(url, async () => (await fetch(url)).ok).catch((error) => {
     throw new Error(readFileSync(path, "utf8"), { cause: error });
   });
+  return child;
 }
 
 // Runs a tool, and returns what it prints.

@@ -334,6 +334,69 @@ test("brokers, transactions, security and activity are shown", async () => {
   await page.keyboard.press("j");
   await go(page);
   await check(page, "broker");
+  await section("Brokers");
+  await go(page, find("link", "Balancing"));
+  await shows(skipsKafka.skip ? "No balancer" : "Keep the cluster balanced");
+  await check(page, "balancing-off");
+});
+
+test("a stalled balancer is found from the overview, and its page follows a decommission", skipsKafka, async () => {
+  const url = `http://${host}:9321`;
+  const address = (id) => `${host}:94${id}2`;
+  const startNode = (id, settings) => start(["start", properties(`node-${id}`, {
+    "node.id": id,
+    "process.roles": "broker",
+    listeners: `PLAINTEXT://${address(id)}`,
+    "controller.listener.names": "CONTROLLER",
+    "controller.quorum.bootstrap.servers": `${host}:9413`,
+    "log.dirs": join(folder, `node-${id}`),
+    "ottla.auto.format": true,
+    "ottla.http.listener": `${host}:94${id}4`,
+    // Small fetches let the throttle hold back a small topic.
+    "replica.fetch.max.bytes": 16_384,
+    "broker.heartbeat.interval.ms": 500,
+    ...settings,
+  })], `http://${host}:94${id}4/readyz`);
+  const run = (subcommand, ...words) => ottla([subcommand, ...words, "--bootstrap-server", address(1)]);
+  const configure = (entity, setting) => run("configs", "--alter", "--entity-type", "brokers", ...entity, "--add-config", setting);
+  await startNode(1, {
+    "process.roles": "broker,controller",
+    listeners: `PLAINTEXT://${address(1)},CONTROLLER://${host}:9413`,
+    "ottla.console.listener": url,
+    "ottla.console.cluster.name": "production",
+    "ottla.balancer.mode": "continuous",
+    "ottla.balancer.heal.after.ms": 0,
+    "ottla.balancer.throttle.bytes.per.second": 1000,
+  });
+  const second = await startNode(2);
+  run("topics", "--create", "--topic", "orders", "--partitions", "24", "--replication-factor", "2");
+  const lines = Array.from({ length: 24_000 }, (_, index) => `${index}\t${"x".repeat(500)}`);
+  ottla(["console-producer", "--bootstrap-server", address(1), "--topic", "orders", "--reader-property", "parse.key=true"], lines.join("\n"));
+  const own = await open(browser, url);
+  await own.goto("/brokers/balancing");
+  await shows("Nothing has to move", own);
+  await check(own, "balancing-balanced");
+
+  second.kill();
+  await shows("Stalled", own);
+  await own.goto("/");
+  await shows("24 obstacles", own);
+  await check(own, "overview-stalled");
+  await go(own, find("link", "Balancing", own));
+  await shows("too few brokers", own);
+  await check(own, "balancing-stalled");
+
+  await startNode(3);
+  configure(["--entity-name", "2"], "ottla.decommission=true");
+  await find("row", /^Node 2/, own).waitFor();
+  await shows("Left to copy", own);
+  await check(own, "balancing-moving");
+  await go(own, find("link", "Show partitions", own));
+  await check(own, "brokers-moving");
+  await own.goto("/brokers/balancing");
+  configure(["--entity-default"], "ottla.balancer.throttle.bytes.per.second=1000000000");
+  await shows("Finished: node 2", own);
+  await own.context().close();
 });
 
 test("a form of another site changes nothing", async () => {
@@ -388,7 +451,7 @@ test("two users see and change only what is theirs", skipsKafka, async () => {
     await go(own, find("link", `of-${user}`, own));
     assert.equal(await find("button", "Produce", own).count(), user === "alice" ? 1 : 0);
     await check(own, `of-${user}`);
-    for (const path of ["", "connectors", "groups", "brokers", "security", "activity", "transactions", `topics/of-${other}`]) {
+    for (const path of ["", "connectors", "groups", "brokers", "brokers/balancing", "security", "activity", "transactions", `topics/of-${other}`]) {
       await own.goto(`/${path}?whole`);
       assert.doesNotMatch(await own.getByRole("main").innerText(), new RegExp(`notes-to-file|User:${other}|${path.includes(other) ? "partition" : `of-${other}`}`));
     }

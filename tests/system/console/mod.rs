@@ -1,6 +1,7 @@
 //! Tests for the console over HTTP, and for the subcommands that show the same information in a
 //! terminal. `cargo xtask conformance console` tests the console's JavaScript in Chromium.
 
+mod balancing;
 pub mod browser;
 mod cluster;
 mod counters;

@@ -3,11 +3,13 @@
 //!
 //! # Layout
 //! - `list`: all brokers
+//! - `balancing`: the balancer and decommissions
 //! - `quorum`: the replicas of the metadata log
 //! - `broker`: one broker's disks, replicas, configuration and log levels
 //! - `plans`: previews and starts drains and reassignments
 //! - `reassignments`: progress, cancellation and throttles
 
+pub(super) mod balancing;
 mod broker;
 mod list;
 mod plans;
@@ -19,8 +21,12 @@ use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::moves::{Broker, BrokerState};
 
 use crate::error::PageError;
+use crate::parts::layout::tabs;
 use crate::parts::settings;
 use crate::request_context::{PageResult, RequestContext};
+
+const BROKERS_TAB: &str = "Brokers";
+const BALANCING_TAB: &str = "Balancing";
 
 pub(super) async fn show(context: &RequestContext) -> PageResult {
     let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
@@ -42,6 +48,12 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
         (reassignments::UNTHROTTLE, None) => reassignments::remove_throttle(context).await,
         _ => Err(PageError::unknown_action()),
     }
+}
+
+fn tab_bar(context: &RequestContext, current: &str) -> Markup {
+    let urls = context.urls();
+    let links = [(BROKERS_TAB, urls.page(&["brokers"])), (BALANCING_TAB, urls.balancing())];
+    tabs("Cluster", &links, current)
 }
 
 /// Renders a broker's state as a short label.

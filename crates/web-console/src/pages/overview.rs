@@ -3,12 +3,17 @@
 mod findings;
 mod traffic;
 
+use futures_util::future::join;
 use maud::{Markup, html};
+use ottla_client::admin::AclOperation;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::balancing::Balancing;
 use ottla_cluster_view::health::{Gap, Health, Sources};
 use ottla_cluster_view::services::{Service, ServiceKind};
-use ottla_cluster_view::timeouts::WAIT_TIMEOUT;
+use ottla_cluster_view::timeouts::{WAIT_TIMEOUT, controller_client, with_timeout};
 use tokio::time::timeout;
 
+use super::brokers::balancing;
 use crate::error::PageError;
 use crate::parts::layout::deferred_fragment;
 use crate::request_context::{PageResult, RequestContext};
@@ -29,15 +34,26 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 }
 
 async fn overview(context: &RequestContext) -> Result<Markup, PageError> {
-    let health = check_health(context).await?;
+    let (health, balancer) = join(check_health(context), fetch_balancing(context)).await;
+    let health = health?;
     let growth = traffic::growth(context, &health.facts).await;
     Ok(html! {
         p.facts { @for phrase in health.facts.summary() { span { (phrase) } } }
         (findings::findings(context, &health))
+        @if let Some(balancer) = &balancer { (balancing::summary(context, balancer)) }
         (traffic::charts(&health.facts))
         (traffic::nodes(context, &health.facts))
         (growth)
     })
+}
+
+/// Ignores failures, because the health check reports missing permissions and controllers.
+async fn fetch_balancing(context: &RequestContext) -> Option<Balancing> {
+    let authorized = AuthorizedOperations::for_cluster(context.admin());
+    if !with_timeout("DescribeCluster", authorized).await.ok()?.may_allow(AclOperation::Describe) {
+        return None;
+    }
+    Balancing::fetch(&controller_client(context.admin()).await).await.ok()?
 }
 
 async fn check_health(context: &RequestContext) -> Result<Health, PageError> {

@@ -74,6 +74,10 @@ impl UrlBuilder {
         self.page(&["brokers"]).with("id", id)
     }
 
+    pub(crate) fn balancing(&self) -> PageUrl {
+        self.page(&["brokers", "balancing"])
+    }
+
     /// Returns the URL of the current request.
     pub(crate) fn for_request(&self, request: &PageRequest) -> PageUrl {
         let segments: Vec<&str> = request.path.iter().map(String::as_str).collect();

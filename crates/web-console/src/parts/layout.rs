@@ -152,7 +152,7 @@ pub(crate) fn deferred_fragment(
 fn brand(cluster: Option<&str>) -> Markup {
     html! {
         b.brand { "ottla" }
-        @if let Some(cluster) = cluster { " " span.cluster-name { span.unseen { "Cluster " } (visible(cluster)) } }
+        @if let Some(cluster) = cluster { " " span.cluster-name title=(visible(cluster)) { span.unseen { "Cluster " } (visible(cluster)) } }
     }
 }
 

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::{OptionFuture, join, join3};
+use futures_util::future::{OptionFuture, join3};
 use maud::{Markup, html};
 use ottla_client::Error;
 use ottla_client::admin::{AclOperation, QuorumInfo};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
+use ottla_cluster_view::balancing::Balancing;
 use ottla_cluster_view::format::{bytes, count, pluralize};
+use ottla_cluster_view::moves::status::State;
 use ottla_cluster_view::moves::{Broker, BrokerState, Placement, throttle};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::{controller_client, with_timeout};
 
-use super::{quorum, reassignments, state};
+use super::{BROKERS_TAB, balancing, quorum, reassignments, state, tab_bar};
 use crate::error::PageError;
 use crate::parts::table::table;
 use crate::parts::values::or_dash;
@@ -25,6 +27,8 @@ const REFRESH_SECONDS: u8 = 2;
 struct Details {
     moves: Result<(), Error>,
     quorum: Result<QuorumInfo, Error>,
+    /// `None` if there is no balancer or its status is unavailable. Its own tab shows the reason.
+    balancing: Option<Balancing>,
     /// Throttles by broker.
     rates: BTreeMap<i32, i64>,
 }
@@ -38,11 +42,15 @@ pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperati
         None
     };
     let quorum = details.as_ref().and_then(|details| details.quorum.as_ref().ok());
-    let is_changing = placement.moving().next().is_some()
+    let balancing = details.as_ref().and_then(|details| details.balancing.as_ref());
+    let is_balancing = balancing.is_some_and(|found| found.status.state == State::Moving);
+    let is_changing = is_balancing
+        || placement.moving().next().is_some()
         || details.as_ref().is_some_and(|details| !details.rates.is_empty());
     let down =
         placement.brokers.values().filter(|broker| broker.state != BrokerState::Live).count();
     context.page("Brokers", html! {
+        (tab_bar(context, BROKERS_TAB))
         div #brokers data-late[may_describe && details.is_none()] data-refresh=[is_changing.then_some(REFRESH_SECONDS)] {
             p.facts {
                 span { (pluralize(placement.brokers.len(), "broker")) }
@@ -55,8 +63,12 @@ pub(super) async fn show(context: &RequestContext, authorized: AuthorizedOperati
                     p.warn { "Disk information for broker " (broker.node.id) " is unavailable: " (visible(&error.to_string())) }
                 }
             }
-            @if let Some(Details { moves, quorum, rates }) = &details {
-                h2 { "Moves" }
+            @if let Some(Details { moves, quorum, rates, .. }) = &details {
+                h2 #moves { "Moves" }
+                @if let Some(found) = balancing { (balancing::summary(context, found)) }
+                @if is_balancing && placement.moving().next().is_some() {
+                    p.soft { "If you cancel one of the balancer's moves, the balancer plans the move again." }
+                }
                 @match moves {
                     Ok(()) => { (reassignments::show(context, &placement, rates, authorized)) }
                     Err(error) => { (PageError::from(error.clone())) }
@@ -96,13 +108,14 @@ async fn details(
         let own = controller_client(admin).await;
         let moves =
             with_timeout("ListPartitionReassignments", own.list_partition_reassignments(None));
-        join(moves, with_timeout("DescribeQuorum", own.describe_metadata_quorum())).await
+        let quorum = with_timeout("DescribeQuorum", own.describe_metadata_quorum());
+        join3(moves, quorum, Balancing::fetch(&own)).await
     };
-    let ((moves, quorum), rates, ()) =
+    let ((moves, quorum, balancing), rates, ()) =
         join3(controller_requests, OptionFuture::from(rates), placement.add_directories(admin))
             .await;
     let moves = moves.map(|moves| placement.add_moves(moves));
-    Details { moves, quorum, rates: rates.unwrap_or_default() }
+    Details { moves, quorum, balancing: balancing.ok().flatten(), rates: rates.unwrap_or_default() }
 }
 
 fn brokers(context: &RequestContext, placement: &Placement, quorum: Option<&QuorumInfo>) -> Markup {
