@@ -91,9 +91,27 @@ pub fn parse_duration_ms(text: &str) -> Option<i64> {
         "m" | "min" => 60,
         "h" => 3600,
         "d" => 86_400,
+        "w" => 604_800,
         _ => return None,
     };
     number.parse::<i64>().ok()?.checked_mul(seconds * 1000)
+}
+
+/// Parses a size with a decimal unit, such as `500MB` or `1.5 TB`. Returns `None` if it is invalid,
+/// has no unit, or is less than one byte.
+#[must_use]
+pub fn parse_bytes(text: &str) -> Option<i64> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit = match text[number.len()..].to_ascii_uppercase().as_str() {
+        "B" => 1.0,
+        "K" | "KB" => 1e3,
+        "M" | "MB" => 1e6,
+        "G" | "GB" => 1e9,
+        "T" | "TB" => 1e12,
+        _ => return None,
+    };
+    let size = number.trim().parse::<f64>().ok()? * unit;
+    (1.0..1e18).contains(&size).then_some(size.round() as i64)
 }
 
 /// Formats a timestamp in UTC: `2026-03-01T14:31:07.912Z`. Returns `None` if the timestamp is out

@@ -3,17 +3,26 @@
 //! # Layout
 //! - [`redrive`]: sends dead-letter records back to their original partitions
 //! - `dead_letter`: maps dead-letter records to their origin
+//! - `originals`: decides what to send for a dead-letter record
+//! - `resend`: writes the records
+//! - `lookup`: topic and offset requests
+//! - `error`: the errors of a redrive
 //! - `reader`: reads records at specific offsets
 //! - `usability`: checks whether a topic can receive dead-letter records
 
 mod dead_letter;
+mod error;
+mod lookup;
+mod originals;
 mod reader;
 pub mod redrive;
+mod resend;
 mod usability;
 
 use ottla_client::admin::{ConfigResource, ConfigResourceKind};
 use ottla_client::{Admin, Error};
 
+pub use lookup::describe_topic;
 pub use usability::{Problem, dead_letter_problem};
 
 use crate::settings;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use futures_util::FutureExt as _;
-use ottla_client::{Admin, Cluster, Error};
+use ottla_client::{Admin, Cluster, Error, Uuid};
 use ottla_cluster_view::queues::redrive::{Counts, Mode, Redrive, Scope};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -70,9 +70,14 @@ impl Redrives {
         Ok(state)
     }
 
-    /// Returns the state of a group's latest redrive.
-    pub(crate) fn state(&self, group: &str) -> Option<State> {
-        Some(self.0.lock().get(group)?.state.borrow().clone())
+    /// Returns the ID of the dead-letter topic and the state of a group's latest redrive.
+    pub(crate) fn latest(&self, group: &str) -> Option<(Uuid, State)> {
+        self.0.lock().get(group).map(|run| (run.scope.topic_id, run.state.borrow().clone()))
+    }
+
+    /// Discards the outcome of a deleted group's last redrive.
+    pub(crate) fn forget(&self, group: &str) {
+        self.0.lock().retain(|known, run| known != group || run.is_running());
     }
 }
 

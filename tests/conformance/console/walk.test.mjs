@@ -382,7 +382,7 @@ test("a stalled balancer is found from the overview, and its page follows a deco
   await own.goto("/");
   await shows("24 obstacles", own);
   await check(own, "overview-stalled");
-  await go(own, find("link", "Balancing", own));
+  await go(own, find("link", "Show all obstacles", own));
   await shows("too few brokers", own);
   await check(own, "balancing-stalled");
 

@@ -49,7 +49,7 @@ fn obstacles_moves_and_a_decommission_are_shown() {
         )
         .assert_contains("Dead brokers Broker 2");
     let overview = browser.get("/");
-    overview.assert_contains("Balancing Stalled 4 obstacles");
+    overview.assert_contains("Balancing Stalled 4 obstacles").assert_contains("Show all obstacles");
     assert!(overview.html.contains(&format!("href=\"{PAGE}\"")));
 
     cluster.join();

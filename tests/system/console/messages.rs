@@ -543,3 +543,29 @@ fn expanded_row_is_masked_and_bounded() {
     large.assert_contains("Only the first 64.0 KB are shown").assert_contains("50 more headers");
     assert!(large.html.len() < 200_000, "{} bytes", large.html.len());
 }
+
+#[test]
+fn expanded_row_reports_stored_sizes_and_altered_json() {
+    let setup = with_console(Setup::new());
+    let node = setup.start();
+    Client::connect(node.address).create_topic("odd", 1, &[]);
+    let record = |value: &'static str| ProducerRecord::new("odd", value);
+    let records = [
+        record("a").with_header("trace", vec![0_u8; 16]),
+        ProducerRecord::new("odd", vec![1_u8; 30_000]),
+        record(r#"{"a":1,"a":2}"#),
+        record(r#"{"a":"\ud800"}"#),
+        record(r#"{"a": "\ud83d\ude00 \\ud800", "b": [ ]}"#),
+    ];
+    write(&setup, records);
+    let mut browser = Browser::new(address(&setup));
+    let mut expanded =
+        |offset: i64| browser.get(&format!("/topics/odd/expanded?partition=0&offset={offset}"));
+    expanded(0).assert_contains("22 bytes");
+    let binary = expanded(1);
+    binary.assert_contains("Only the first 16.0 KB are shown");
+    assert_eq!(binary.text().split(' ').filter(|word| *word == "01").count(), 16_000);
+    expanded(2).assert_contains("duplicate names or unpaired surrogates");
+    expanded(3).assert_contains("duplicate names or unpaired surrogates");
+    expanded(4).assert_not_contains("duplicate names");
+}

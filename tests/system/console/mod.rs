@@ -11,6 +11,7 @@ mod login_provider;
 mod logins;
 mod messages;
 mod queues;
+mod redrives;
 mod services;
 mod sessions;
 mod storage;

@@ -14,17 +14,32 @@ use crate::harness::tools::Tools;
 
 const GROUP_PAGE: &str = "/groups?id=workers";
 const SETTINGS_PAGE: &str = "/groups?id=workers&show=config";
-const DEAD_LETTERS_PAGE: &str = "/groups?id=workers&show=dead-letters";
+pub(super) const DEAD_LETTERS_PAGE: &str = "/groups?id=workers&show=dead-letters";
 const TOPIC_SETTING: &str = "errors.deadletterqueue.topic.name";
 
-fn small_node() -> Setup {
+pub(super) fn small_node() -> Setup {
     with_console(Setup::new())
         .set("offsets.topic.num.partitions", 1)
         .set("share.coordinator.state.topic.num.partitions", 1)
 }
 
+/// Returns the client settings of the super user from [`with_logins`].
+pub(super) fn admin_settings(setup: &Setup) -> Settings {
+    let login = format!(
+        "org.apache.kafka.common.security.plain.PlainLoginModule required username=admin password={PASSWORD};"
+    );
+    let mut client = records::at(&setup.address().to_string());
+    let sasl = [
+        ("security.protocol", "SASL_PLAINTEXT"),
+        ("sasl.mechanism", "PLAIN"),
+        ("sasl.jaas.config", &login),
+    ];
+    client.extend(sasl.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    client
+}
+
 /// Creates the topics `jobs` and `dlq.jobs`, and the share group `workers`.
-fn create_queue(tools: &Tools<'_>, client: &Settings, jobs: usize) {
+pub(super) fn create_queue(tools: &Tools<'_>, client: &Settings, jobs: usize) {
     tools.create_topic("jobs").expect("creation succeeds");
     let enabled = "errors.deadletterqueue.group.enable=true";
     tools
@@ -44,7 +59,7 @@ fn create_queue(tools: &Tools<'_>, client: &Settings, jobs: usize) {
 }
 
 /// Writes the dead-letter records that a broker would write for these offsets of `jobs`.
-fn fail_jobs(client: &Settings, offsets: Range<usize>) {
+pub(super) fn fail_jobs(client: &Settings, offsets: Range<usize>) {
     let dead_letter = |offset: usize| {
         ProducerRecord { topic: "dlq.jobs".to_owned(), ..ProducerRecord::default() }
             .with_header("__dlq.errors.group", "workers")
@@ -57,7 +72,7 @@ fn fail_jobs(client: &Settings, offsets: Range<usize>) {
 }
 
 /// Submits the redrive form of a preview.
-fn confirm(browser: &mut Browser, preview: &Page) -> Page {
+pub(super) fn confirm(browser: &mut Browser, preview: &Page) -> Page {
     let fields = ["topic", "topic-id", "ends"].map(|name| (name, preview.field(name)));
     let fields = fields.each_ref().map(|(name, value)| (*name, value.as_str()));
     browser.post(DEAD_LETTERS_PAGE, "redrive", &fields)
@@ -157,16 +172,7 @@ fn redrive_sends_nothing_until_the_user_has_every_permission() {
     let setup = with_logins(small_node());
     let _node = setup.start();
     let tools = tools_for(&setup, "admin");
-    let login = format!(
-        "org.apache.kafka.common.security.plain.PlainLoginModule required username=admin password={PASSWORD};"
-    );
-    let mut client = records::at(&setup.address().to_string());
-    let sasl = [
-        ("security.protocol", "SASL_PLAINTEXT"),
-        ("sasl.mechanism", "PLAIN"),
-        ("sasl.jaas.config", &login),
-    ];
-    client.extend(sasl.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    let client = admin_settings(&setup);
     create_queue(&tools, &client, 3);
     fail_jobs(&client, 0..3);
     let allow = |operation: &str, resources: &[&str]| {

@@ -63,6 +63,11 @@ fn new_topic_has_retention_and_compaction_and_described_settings() {
     let setup = with_console(Setup::new());
     let _node = setup.start();
     let mut browser = Browser::new(address(&setup));
+    let sized = |size| [("name", "large"), ("retention-time", "2w"), ("retention-size", size)];
+    browser.post("/topics", "create", &sized("10")).assert_contains("10 is not a value such as");
+    browser
+        .post("/topics", "create", &sized("1TB"))
+        .assert_contains("Its retention is 14 d or 1.0 TB per partition.");
     let mut create = |cleanup, time, settings| {
         let fields = [
             ("name", "orders"),
@@ -73,7 +78,8 @@ fn new_topic_has_retention_and_compaction_and_described_settings() {
         ];
         browser.post("/topics", "create", &fields)
     };
-    create("", "7", "").assert_contains("Retention time: 7 is not a value such as 7d");
+    create("", "7", "").assert_contains("Retention time: 7 is not a value such as");
+    create("", "6M", "").assert_contains("Retention time: 6M is not a value such as 30min");
     create("", "7d", "retention.ms=1").assert_contains("retention.ms is also set in its own field");
     create("compact", "7d", "").assert_contains("Retention has no effect");
     create("compact,delete", "36h", "").assert_contains("--config retention.ms=129600000");

@@ -4,23 +4,48 @@ use std::collections::BTreeMap;
 
 use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 
-/// A group's dead-letter records.
-pub(super) struct DeadLetterRecords {
-    /// Keyed by original partition and offset, which deduplicates records that a broker wrote
-    /// twice.
-    pub by_partition: BTreeMap<TopicPartition, BTreeMap<i64, ConsumerRecord>>,
+/// A record in a dead-letter topic, with the partition and offset of its original.
+pub(super) struct DeadLetter {
+    pub partition: TopicPartition,
+    pub offset: i64,
+    pub record: ConsumerRecord,
 }
 
-impl DeadLetterRecords {
-    /// Selects the records for `group`, since other groups may share the dead-letter topic.
-    pub fn for_group(group: &str, records: Vec<ConsumerRecord>) -> Self {
-        let mut by_partition = BTreeMap::<_, BTreeMap<_, _>>::new();
-        for record in records {
-            if let Some((partition, offset)) = origin(group, &record) {
-                by_partition.entry(partition).or_default().insert(offset, record);
+impl DeadLetter {
+    /// Selects the records for `group`, since other groups may share the dead-letter topic, and
+    /// sorts them by origin. Of a record that a broker wrote twice, only the last is kept.
+    pub fn for_group(group: &str, records: Vec<ConsumerRecord>) -> Vec<Self> {
+        let by_origin: BTreeMap<_, _> = records
+            .into_iter()
+            .filter_map(|record| Some((origin(group, &record)?, record)))
+            .collect();
+        let dead_letter = |((partition, offset), record)| Self { partition, offset, record };
+        by_origin.into_iter().map(dead_letter).collect()
+    }
+
+    /// Returns false if the copy shows that `original` is another record. A recreated topic has
+    /// different records at the same offsets.
+    pub fn is_for(&self, original: &ConsumerRecord) -> bool {
+        !self.has_copy() || (original.key == self.record.key && original.value == self.record.value)
+    }
+
+    /// Returns the record to resend: preferably the original, which still has its headers, and
+    /// otherwise the copy in the dead-letter record.
+    pub fn record_to_resend(&self, original: Option<ConsumerRecord>) -> Option<ProducerRecord> {
+        let (key, value, headers) = match original.filter(|original| self.is_for(original)) {
+            Some(original) => (original.key, original.value, original.headers),
+            None if self.has_copy() => {
+                (self.record.key.clone(), self.record.value.clone(), Vec::new())
             }
-        }
-        Self { by_partition }
+            None => return None,
+        };
+        let topic = self.partition.topic.to_string();
+        let partition = Some(self.partition.partition);
+        Some(ProducerRecord { topic, partition, timestamp: None, key, value, headers })
+    }
+
+    fn has_copy(&self) -> bool {
+        self.record.key.is_some() || self.record.value.is_some()
     }
 }
 
@@ -33,26 +58,4 @@ fn origin(group: &str, dead_letter: &ConsumerRecord) -> Option<(TopicPartition, 
     let partition = TopicPartition::new(topic, header("__dlq.errors.partition")?.parse().ok()?);
     let offset = header("__dlq.errors.offset")?.parse().ok()?;
     (header("__dlq.errors.group")? == group).then_some((partition, offset))
-}
-
-/// Returns the record to resend: preferably the original, which still has its headers, and
-/// otherwise the copy in the dead-letter record.
-pub(super) fn record_to_resend(
-    partition: &TopicPartition,
-    dead_letter: ConsumerRecord,
-    original: Option<ConsumerRecord>,
-) -> Option<ProducerRecord> {
-    let is_copy = dead_letter.key.is_some() || dead_letter.value.is_some();
-    // A recreated topic has different records at the same offsets.
-    let is_same = |it: &ConsumerRecord| {
-        !is_copy || (it.key == dead_letter.key && it.value == dead_letter.value)
-    };
-    let (key, value, headers) = match original.filter(is_same) {
-        Some(original) => (original.key, original.value, original.headers),
-        None if is_copy => (dead_letter.key, dead_letter.value, Vec::new()),
-        None => return None,
-    };
-    let topic = partition.topic.to_string();
-    let partition = Some(partition.partition);
-    Some(ProducerRecord { topic, partition, timestamp: None, key, value, headers })
 }

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use ottla_client::admin::Admin;
+use ottla_client::admin::{Admin, IsolationLevel};
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 
-use super::redrive::RedriveError;
+use super::error::RedriveError;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for reading from a partition, long enough to cover a leader election.
@@ -22,9 +22,10 @@ pub(super) struct PartitionReader {
 }
 
 impl PartitionReader {
-    pub fn new(admin: &Admin) -> Self {
+    pub fn new(admin: &Admin, isolation: IsolationLevel) -> Self {
         let config = ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
+            isolation,
             create_topics: false,
             // A prefetch must not delay the next fetch, which is for different offsets.
             fetch_wait_max: Duration::from_millis(10),
@@ -46,8 +47,8 @@ impl PartitionReader {
         Ok((records.cloned().collect(), end))
     }
 
-    /// Returns the record at `offset`, or `None` if it was removed. The offset must be below the
-    /// log end offset.
+    /// Returns the record at `offset`, or `None` if it was removed or is not visible at the
+    /// isolation level. The offset must be below the end offset for that level.
     pub async fn record(
         &mut self,
         partition: &TopicPartition,

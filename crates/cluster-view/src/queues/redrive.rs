@@ -3,49 +3,30 @@
 //! The records stay in the dead-letter topic. Progress is stored in the offsets of a separate share
 //! group, `GROUP.redrive`, because share group offsets, unlike consumer group offsets, never
 //! expire. The offsets advance only after the re-sent records are acknowledged. Killing a run
-//! therefore loses nothing, although the next run may resend the last batch. Nothing here prevents
-//! two concurrent runs for one group from sending the same records.
+//! therefore loses nothing, although the next run may resend the last batch. There is no lock: a
+//! run stops when it finds that another run has advanced the progress, so two concurrent runs can
+//! both send the batch that they were working on.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use ottla_client::admin::{IsolationLevel, OffsetSpec, TopicRef};
-use ottla_client::{
-    Admin, ApiError, ConsumerRecord, Error, ErrorCode, Producer, ProducerConfig, TopicPartition,
-    Uuid,
-};
+use ottla_client::admin::{ConfigResource, ConfigResourceKind, IsolationLevel, OffsetSpec};
+use ottla_client::{Admin, ConsumerRecord, Error, TopicPartition, Uuid};
 
-use super::dead_letter::{DeadLetterRecords, record_to_resend};
+use super::dead_letter::DeadLetter;
+pub use super::error::RedriveError;
+use super::lookup::{describe_topic, offsets, start_offsets};
+use super::originals::{Originals, Verdict};
 use super::reader::PartitionReader;
+use super::resend::{Outcome, Resend, Resender};
+use crate::settings;
+use crate::timeouts::with_timeout;
 
 /// The suffix of the share group that stores a group's redrive progress.
 pub const PROGRESS_SUFFIX: &str = ".redrive";
 
-/// The reason why a redrive stopped.
-#[derive(Debug, thiserror::Error)]
-pub enum RedriveError {
-    #[error(transparent)]
-    Client(#[from] Error),
-    #[error(
-        "cannot tell which dead-letter records of {partition} were sent before: share group \
-         '{progress_group}' has no offset for it\nhint: its share coordinator may be unavailable; \
-         try again"
-    )]
-    UnknownProgress { partition: TopicPartition, progress_group: String },
-    #[error(
-        "cannot store the progress in share group '{progress_group}': {cause}\nhint: a redrive \
-         needs Read on that group, which must have no members"
-    )]
-    ProgressRejected { progress_group: String, cause: ApiError },
-    #[error("offset {offset} of {partition} was not read within a minute")]
-    ReadTimeout { partition: TopicPartition, offset: i64 },
-}
-
-impl From<ApiError> for RedriveError {
-    fn from(error: ApiError) -> Self {
-        Self::Client(error.into())
-    }
-}
+/// Size of the records to send above which a batch is shortened.
+const BATCH_BYTES_MAX: usize = 32_000_000;
 
 /// The records that a dead-letter topic held at one moment. A redrive stays within its scope, so a
 /// record that fails again in the meantime is left for the next run.
@@ -68,8 +49,8 @@ pub enum Mode {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub sent: u64,
-    /// Records that could not be sent, because the original is gone and there is no copy, or
-    /// because the group does not consume the partition.
+    /// Records that could not be sent: the original is gone and there is no copy, its transaction
+    /// was aborted, or the group does not consume the partition.
     pub skipped: u64,
 }
 
@@ -85,15 +66,23 @@ pub struct Skipped {
 pub struct Redrive {
     admin: Admin,
     group: String,
-    /// The group's partitions. Records are never sent anywhere else, regardless of their headers.
-    group_partitions: HashMap<TopicPartition, Option<i64>>,
     /// The offsets that are left in each partition of the dead-letter topic.
     remaining: VecDeque<(TopicPartition, Range<i64>)>,
     dead_letters: PartitionReader,
-    originals: PartitionReader,
+    originals: Originals,
     /// `None` in a dry run.
-    producer: Option<Producer>,
+    resender: Option<Resender>,
     counts_by_partition: BTreeMap<TopicPartition, Counts>,
+    /// An error for the next step, so that the step that ran into it can still report its skips.
+    failure: Option<RedriveError>,
+}
+
+/// Consecutive dead-letter records. The keys are their offsets in the dead-letter topic.
+struct Batch {
+    resends: BTreeMap<i64, (TopicPartition, Resend)>,
+    skipped: BTreeMap<i64, Skipped>,
+    /// The offset after the last record.
+    end: i64,
 }
 
 impl Scope {
@@ -102,15 +91,11 @@ impl Scope {
     /// # Errors
     /// Fails if the topic does not exist, the user may not describe it, or a leader is unavailable.
     pub async fn current(admin: &Admin, topic: &str) -> Result<Self, Error> {
-        const PARTITIONS_PER_RESPONSE: i32 = 2000;
-        let topics = [TopicRef::Name(topic.to_owned())];
-        let described = admin.describe_topics(&topics, PARTITIONS_PER_RESPONSE).await?;
-        let (_, described) =
-            described.into_iter().next().ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let described = described?;
+        let described = describe_topic(admin, topic).await?;
         let key = |index| TopicPartition::new(topic, index);
         let partitions: Vec<_> = described.partitions.iter().map(|it| key(it.partition)).collect();
-        let ends = offsets(admin, &partitions, OffsetSpec::Latest).await?;
+        let ends = offsets(admin, &partitions, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
+            .await?;
         Ok(Self { topic: topic.to_owned(), topic_id: described.topic_id, ends })
     }
 }
@@ -129,12 +114,12 @@ impl Redrive {
         let mut redrive = Self {
             admin: admin.clone(),
             group: group.to_owned(),
-            group_partitions: start_offsets(admin, group).await?,
+            originals: Originals::open(admin, group, mode == Mode::Execute).await?,
             remaining: remaining(admin, group, scope).await?,
-            dead_letters: PartitionReader::new(admin),
-            originals: PartitionReader::new(admin),
-            producer: (mode == Mode::Execute).then(|| producer(admin)),
+            dead_letters: PartitionReader::new(admin, IsolationLevel::ReadUncommitted),
+            resender: (mode == Mode::Execute).then(|| Resender::new(admin)),
             counts_by_partition: BTreeMap::new(),
+            failure: None,
         };
         // A user who may write records but not the progress would send duplicates on every attempt.
         if let Some((partition, offsets)) = redrive.remaining.front().cloned() {
@@ -153,17 +138,36 @@ impl Redrive {
     /// # Errors
     /// Fails if a record cannot be read or written, or the progress cannot be stored.
     pub async fn step(&mut self) -> Result<Vec<Skipped>, RedriveError> {
+        if let Some(error) = self.failure.take() {
+            return Err(error);
+        }
         let Some((partition, offsets)) = self.remaining.front().cloned() else {
             return Ok(Vec::new());
         };
-        let (records, next) = self.dead_letters.read(&partition, offsets.clone()).await?;
-        let skipped = self.send(records).await?;
+        let (records, end) = self.dead_letters.read(&partition, offsets.clone()).await?;
+        let Batch { resends, mut skipped, end } = self.prepare(records, end).await?;
+        self.check_progress(&partition, offsets.start).await?;
+        let failure = self.send(resends).await;
+        let next = failure.as_ref().map_or(end, |(offset, _)| *offset);
+        self.check_progress(&partition, offsets.start).await?;
         self.commit_progress(&partition, next).await?;
+
+        skipped.retain(|offset, _| *offset < next);
+        for Skipped { partition, .. } in skipped.values() {
+            self.counts_by_partition.entry(partition.clone()).or_default().skipped += 1;
+        }
+        self.failure = failure.map(|(offset, cause)| RedriveError::NotWritten {
+            partition: partition.clone(),
+            offset,
+            sent: self.total().sent,
+            progress_group: progress_group(&self.group),
+            cause: Box::new(cause),
+        });
         self.remaining.pop_front();
         if next < offsets.end {
             self.remaining.push_front((partition, next..offsets.end));
         }
-        Ok(skipped)
+        Ok(skipped.into_values().collect())
     }
 
     /// Returns the counts so far, by original partition.
@@ -181,49 +185,78 @@ impl Redrive {
         })
     }
 
-    /// Resends a batch of dead-letter records and waits for the acknowledgments.
-    async fn send(&mut self, records: Vec<ConsumerRecord>) -> Result<Vec<Skipped>, RedriveError> {
-        let mut deliveries = Vec::new();
-        let mut skipped = Vec::new();
-        for (partition, dead_letters) in
-            DeadLetterRecords::for_group(&self.group, records).by_partition
-        {
-            let mut log_range = 0..0;
-            let is_group_partition = self.group_partitions.contains_key(&partition);
-            if is_group_partition {
-                let only = std::slice::from_ref(&partition);
-                log_range = offsets(&self.admin, only, OffsetSpec::Earliest).await?[0]
-                    ..offsets(&self.admin, only, OffsetSpec::Latest).await?[0];
+    /// Returns the topics that have records to send so far.
+    #[must_use]
+    pub fn destinations(&self) -> BTreeSet<&str> {
+        let sending = self.counts_by_partition.iter().filter(|(_, counts)| counts.sent > 0);
+        sending.map(|(partition, _)| &*partition.topic).collect()
+    }
+
+    /// Decides what to send for the dead-letter records before `end`, or for as many as fit.
+    async fn prepare(
+        &mut self,
+        records: Vec<ConsumerRecord>,
+        end: i64,
+    ) -> Result<Batch, RedriveError> {
+        let mut batch = Batch { resends: BTreeMap::new(), skipped: BTreeMap::new(), end };
+        let mut bytes = 0;
+        for dead_letter in DeadLetter::for_group(&self.group, records) {
+            let dead_letter_offset = dead_letter.record.offset;
+            if dead_letter_offset >= batch.end {
+                continue;
             }
-            let counts = self.counts_by_partition.entry(partition.clone()).or_default();
-            for (offset, dead_letter) in dead_letters {
-                let original = if log_range.contains(&offset) {
-                    self.originals.record(&partition, offset).await?
-                } else {
-                    None
-                };
-                let Some(record) = record_to_resend(&partition, dead_letter, original)
-                    .filter(|_| is_group_partition)
-                else {
-                    let reason = if is_group_partition {
-                        "its record is gone"
-                    } else {
-                        "the group does not read it"
-                    };
-                    skipped.push(Skipped { partition: partition.clone(), offset, reason });
-                    counts.skipped += 1;
-                    continue;
-                };
-                if let Some(producer) = &self.producer {
-                    deliveries.push(producer.send(record).await?);
+            let verdict = self.originals.verdict(&dead_letter).await?;
+            let DeadLetter { partition, offset, .. } = dead_letter;
+            match verdict {
+                Verdict::Skip(reason) => {
+                    batch.skipped.insert(dead_letter_offset, Skipped { partition, offset, reason });
                 }
-                counts.sent += 1;
+                Verdict::Send(record) => {
+                    let resend = Resend { dead_letter_offset, original_offset: offset, record };
+                    bytes += resend.size();
+                    batch.resends.insert(dead_letter_offset, (partition, resend));
+                }
+            }
+            while bytes > BATCH_BYTES_MAX && batch.resends.len() > 1 {
+                let (last, (_, resend)) = batch.resends.pop_last().expect("there are two records");
+                bytes -= resend.size();
+                batch.end = last;
             }
         }
-        for delivery in deliveries {
-            delivery.await?;
+        Ok(batch)
+    }
+
+    /// Writes and counts records. Returns the first dead-letter offset that failed, with its error.
+    async fn send(
+        &mut self,
+        resends: BTreeMap<i64, (TopicPartition, Resend)>,
+    ) -> Option<(i64, Error)> {
+        let (partitions, resends): (BTreeMap<_, _>, Vec<_>) = resends
+            .into_iter()
+            .map(|(offset, (partition, resend))| ((offset, partition), resend))
+            .unzip();
+        let outcome = match &mut self.resender {
+            Some(resender) => resender.write(resends).await,
+            None => Outcome { written: partitions.keys().copied().collect(), failure: None },
+        };
+        for offset in &outcome.written {
+            self.counts_by_partition.entry(partitions[offset].clone()).or_default().sent += 1;
         }
-        Ok(skipped)
+        outcome.failure
+    }
+
+    /// Fails if another run has advanced the progress beyond `expected`.
+    async fn check_progress(
+        &mut self,
+        partition: &TopicPartition,
+        expected: i64,
+    ) -> Result<(), RedriveError> {
+        if self.resender.is_none() {
+            return Ok(());
+        }
+        let progress = start_offsets(&self.admin, &progress_group(&self.group)).await?;
+        let stored = progress.get(partition).copied().flatten();
+        if stored > Some(expected) { Err(RedriveError::Concurrent) } else { Ok(()) }
     }
 
     async fn commit_progress(
@@ -231,7 +264,7 @@ impl Redrive {
         partition: &TopicPartition,
         next: i64,
     ) -> Result<(), RedriveError> {
-        if self.producer.is_none() {
+        if self.resender.is_none() {
             return Ok(());
         }
         let progress_group = progress_group(&self.group);
@@ -249,6 +282,24 @@ pub fn progress_group(group: &str) -> String {
     format!("{group}{PROGRESS_SUFFIX}")
 }
 
+/// Returns a warning for each destination that is compacted, if the user may read its settings.
+pub async fn compaction_warnings(admin: &Admin, destinations: BTreeSet<&str>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for topic in destinations {
+        let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.into() };
+        let entries = with_timeout("DescribeConfigs", settings::entries(admin, &resource));
+        let entries = entries.await.unwrap_or_default();
+        let policy = settings::value(&entries, "cleanup.policy").unwrap_or_default();
+        if policy.contains("compact") {
+            warnings.push(format!(
+                "topic '{topic}' is compacted, so a redriven record replaces any later value \
+                 or tombstone for its key"
+            ));
+        }
+    }
+    warnings
+}
+
 /// Returns the offsets in `scope` that earlier runs have not covered.
 async fn remaining(
     admin: &Admin,
@@ -264,7 +315,8 @@ async fn remaining(
     if let Some(unknown) = partitions.iter().find(|key| progress.get(key) == Some(&None)) {
         return Err(RedriveError::UnknownProgress { partition: unknown.clone(), progress_group });
     }
-    let starts = offsets(admin, &partitions, OffsetSpec::Earliest).await?;
+    let starts =
+        offsets(admin, &partitions, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await?;
     let mut remaining = VecDeque::new();
     for ((partition, start), end) in partitions.into_iter().zip(starts).zip(&scope.ends) {
         let next = progress.get(&partition).copied().flatten().unwrap_or(0).max(start);
@@ -273,40 +325,4 @@ async fn remaining(
         }
     }
     Ok(remaining)
-}
-
-fn producer(admin: &Admin) -> Producer {
-    // The topics have accepted these records before, so only the topics' own size limits apply.
-    let config = ProducerConfig::new("");
-    let config =
-        ProducerConfig { request_size_max: config.buffer_memory, create_topics: false, ..config };
-    Producer::with_cluster(admin.cluster().clone(), config)
-}
-
-/// Returns a share group's start offsets, or the first error of any partition.
-async fn start_offsets(
-    admin: &Admin,
-    group: &str,
-) -> Result<HashMap<TopicPartition, Option<i64>>, Error> {
-    let mut offsets = HashMap::new();
-    for (partition, offset) in admin.list_share_group_offsets(group, None).await? {
-        offsets.insert(partition, offset?.map(|offset| offset.start_offset));
-    }
-    Ok(offsets)
-}
-
-/// Returns one offset for each partition, in the same order, or the first error of any partition.
-async fn offsets(
-    admin: &Admin,
-    partitions: &[TopicPartition],
-    spec: OffsetSpec,
-) -> Result<Vec<i64>, Error> {
-    let queries: Vec<_> = partitions.iter().map(|key| (key.clone(), spec)).collect();
-    let mut results: HashMap<_, _> =
-        admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await?.into_iter().collect();
-    let mut offsets = Vec::new();
-    for partition in partitions {
-        offsets.push(results.remove(partition).ok_or(ErrorCode::UnknownTopicOrPartition)??.offset);
-    }
-    Ok(offsets)
 }

@@ -83,6 +83,29 @@ pub(super) fn detect(bytes: &Bytes) -> Payload {
     part(content, bytes)
 }
 
+/// Returns whether the bytes are a JSON object or array that parsing alters, because it has
+/// duplicate names or unpaired surrogates.
+#[must_use]
+pub fn is_ambiguous_json(bytes: &[u8]) -> bool {
+    let Some(json) = nested_json(bytes) else { return false };
+    count_values(format!("{json:#}").as_bytes()) != count_values(bytes)
+        || char::decode_utf16(escaped_code_units(bytes)).any(|character| character.is_err())
+}
+
+/// Returns the code unit of each `\u` escape in valid JSON, and zero for every other character.
+fn escaped_code_units(mut json: &[u8]) -> impl Iterator<Item = u16> {
+    std::iter::from_fn(move || {
+        let length = match json {
+            [b'\\', b'u', ..] => 6,
+            [b'\\', ..] => 2,
+            _ => 1,
+        };
+        let token = json.split_off(..length)?;
+        let digits = std::str::from_utf8(token.get(2..).unwrap_or_default()).unwrap_or_default();
+        Some(u16::from_str_radix(digits, 16).unwrap_or(0))
+    })
+}
+
 async fn decode_with_schema(
     framed: Framed<'_>,
     bytes: &[u8],

@@ -38,7 +38,7 @@ mod search;
 mod selector;
 mod timeline;
 
-pub use decode::Format;
+pub use decode::{Format, is_ambiguous_json};
 pub use encode::{EncodeError, Encoder, has_schema_id};
 pub use filter::Filter;
 pub use live::{LiveReader, Sample};

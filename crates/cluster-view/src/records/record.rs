@@ -28,6 +28,8 @@ pub struct Record {
 pub struct Header {
     pub name: String,
     pub value: Content,
+    /// Serialized size of the name and value in bytes.
+    pub size: usize,
 }
 
 /// A key or a value.
@@ -59,8 +61,7 @@ impl Record {
     /// Returns the total size in bytes of the key, value and headers.
     #[must_use]
     pub fn size(&self) -> usize {
-        let headers =
-            self.headers.iter().map(|header| header.name.len() + header.value.text().len());
+        let headers = self.headers.iter().map(|header| header.size);
         self.key.size + self.value.size + headers.sum::<usize>()
     }
 
@@ -169,7 +170,8 @@ impl Record {
     /// Returns a record at offset 7 of partition 2, with the header `source: web`.
     pub(super) fn sample(key: &str, value: &[u8]) -> Self {
         let part = |bytes: &[u8]| super::decode::detect(&Bytes::copy_from_slice(bytes));
-        let header = Header { name: "source".to_owned(), value: Content::Text("web".to_owned()) };
+        let header =
+            Header { name: "source".to_owned(), value: Content::Text("web".to_owned()), size: 9 };
         let key = part(key.as_bytes());
         let value = part(value);
         Self { partition: 2, offset: 7, timestamp_ms: 1500, key, value, headers: vec![header] }

@@ -70,7 +70,8 @@ impl Selector {
             .map(|header| {
                 let mut value = header.value.as_ref().map_or(Content::Null, Content::text_or_bytes);
                 self.masked.apply_to_header(&mut value);
-                Header { name: String::from_utf8_lossy(&header.key).into_owned(), value }
+                let size = header.key.len() + header.value.as_deref().map_or(0, <[u8]>::len);
+                Header { name: String::from_utf8_lossy(&header.key).into_owned(), value, size }
             })
             .collect();
         let record = Record {

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::Admin;
-use ottla_cluster_view::queues::redrive::{Counts, Mode, Redrive, RedriveError, Scope, Skipped};
+use ottla_cluster_view::queues::redrive::{
+    Counts, Mode, Redrive, RedriveError, Scope, Skipped, compaction_warnings,
+};
 use ottla_cluster_view::queues::{self, DEAD_LETTER_TOPIC};
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
@@ -26,6 +28,11 @@ pub(super) async fn redrive(admin: &Admin, options: &Options<'_>) -> Result<(), 
     while !redrive.is_done() {
         for Skipped { partition, offset, reason } in redrive.step().await.map_err(command_error)? {
             output::warn(format_args!("skipped offset {offset} of {partition}: {reason}"));
+        }
+    }
+    if mode == Mode::DryRun {
+        for warning in compaction_warnings(admin, redrive.destinations()).await {
+            output::warn(warning);
         }
     }
     Ok(output::line(report(group, &topic, mode, redrive.counts_by_partition()))?)

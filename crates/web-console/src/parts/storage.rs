@@ -48,7 +48,8 @@ pub(crate) fn legend<'a>(usages: impl IntoIterator<Item = &'a Usage>) -> Markup 
     });
     html! {
         p.soft {
-            "Size counts each record once, whether it is on a local disk, in object storage, or both."
+            "Size counts each record once, whether it is on a local disk, in object storage, or both. \
+             Object storage does not include the snapshots of topics that are neither tiered nor diskless."
             @if is_incomplete {
                 " The size in object storage is known only once an Ottla leader has measured it, and \
                  only to users with Describe on the cluster. Apache Kafka brokers do not report it."

@@ -22,6 +22,15 @@ pub(crate) fn link(to: &PageUrl, name: &str) -> Markup {
     html! { a href=(to) { @if name.is_empty() { i { "empty name" } } @else { (visible(name)) } } }
 }
 
+/// Renders a message in which commands are between backticks.
+pub(crate) fn with_code(message: &str) -> Markup {
+    html! {
+        @for (index, part) in visible(message).split('`').enumerate() {
+            @if index.is_multiple_of(2) { (part) } @else { code { (part) } }
+        }
+    }
+}
+
 /// Returns the value, or a dash if it is unknown.
 pub(crate) fn or_dash(value: Option<String>) -> String {
     value.unwrap_or_else(|| "–".to_owned())

@@ -14,7 +14,7 @@ use super::{BALANCING_TAB, ids, tab_bar};
 use crate::error::{PageError, sentence};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::table;
-use crate::parts::values::link;
+use crate::parts::values::{link, with_code};
 use crate::request_context::{PageResult, RequestContext};
 
 /// Refresh intervals while the balancer is moving replicas, and otherwise.
@@ -247,13 +247,4 @@ fn commands(context: &RequestContext) -> Markup {
 fn nodes(node_ids: &[i32]) -> String {
     let noun = if node_ids.len() == 1 { "node" } else { "nodes" };
     format!("{noun} {}", ids(node_ids))
-}
-
-/// Renders a message from the controller, in which commands are between backticks.
-fn with_code(message: &str) -> Markup {
-    html! {
-        @for (index, part) in visible(message).split('`').enumerate() {
-            @if index.is_multiple_of(2) { (part) } @else { code { (part) } }
-        }
-    }
 }

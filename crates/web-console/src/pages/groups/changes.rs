@@ -258,6 +258,7 @@ async fn delete(context: &RequestContext, group: &Group) -> PageResult {
     for (_, deleted) in context.admin().delete_groups(std::slice::from_ref(&group.id)).await? {
         deleted?;
     }
+    context.console.redrives.forget(&group.id);
     let command = command(context, group, &["--delete".to_owned()]);
     context.redirect_with_notice(
         &context.urls().page(&["groups"]),

@@ -9,18 +9,19 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use futures_util::future::join;
 use maud::{Markup, html};
-use ottla_client::admin::{AclOperation, TopicRef};
+use ottla_client::Uuid;
+use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{count, join_truncated, pluralize};
 use ottla_cluster_view::groups::Group;
-use ottla_cluster_view::queues::redrive::{Counts, Mode, Redrive, Scope};
-use ottla_cluster_view::queues::{DEAD_LETTER_TOPIC, dead_letter_topic};
+use ottla_cluster_view::queues::redrive::{Counts, Mode, Redrive, Scope, compaction_warnings};
+use ottla_cluster_view::queues::{DEAD_LETTER_TOPIC, dead_letter_topic, describe_topic};
 use ottla_cluster_view::text::visible;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::changes::command;
 use super::queue::{self, DEAD_LETTERS, SETTINGS, TAB, tab_url};
-use crate::error::PageError;
+use crate::error::{PageError, sentence};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::table::table;
 use crate::parts::values::{link, time};
@@ -89,7 +90,8 @@ pub(super) async fn redrive(context: &RequestContext, group: &Group) -> PageResu
     let state = state.borrow().clone();
     let result = match state {
         State::Running(_) => {
-            "The redrive has started. It continues if you leave this page.".to_owned()
+            "The redrive has started. It continues if you leave this page, until your session ends."
+                .to_owned()
         }
         State::Finished { counts, .. } if counts == Counts::default() => {
             "Nothing was sent: these records have already been redriven.".to_owned()
@@ -117,24 +119,50 @@ async fn submitted_scope(context: &RequestContext) -> Result<Scope, PageError> {
 }
 
 async fn topic_section(context: &RequestContext, group: &Group, topic: &str) -> Markup {
-    let state = context.console.redrives.state(&group.id);
-    let is_running = matches!(state, Some(State::Running(_)));
-    let pending =
-        async { if is_running { Ok(html! {}) } else { preview(context, group, topic).await } };
-    let (warning, pending) =
-        join(queue::unusable_topic_warning(context, topic), context.with_deadline(pending)).await;
+    let is_configured = context.text(TOPIC).trim().is_empty();
+    let run = context.console.redrives.latest(&group.id);
+    let is_running = matches!(run, Some((_, State::Running(_))));
+    let warning = queue::unusable_topic_warning(context, if is_configured { topic } else { "" });
+    let pending = context.with_deadline(pending_records(context, group, topic, run));
+    let (warning, pending) = join(warning, pending).await;
     html! {
         (warning)
         p {
-            "Records that are rejected or reach the delivery limit are written to "
+            @if is_configured { "Records that are rejected or reach the delivery limit are written to " }
+            @else { "This page looks for the group's dead-letter records in " }
             (link(&context.urls().topic(topic), topic)) "."
         }
         h2 { "Records to redrive" }
         div #redrive data-refresh=[is_running.then_some(REFRESH_SECONDS)] {
-            @if let Some(state) = state.filter(|_| context.error.is_none()) { (last_run(&state)) }
             (deferred_fragment(context, "preview", "the dead-letter records", pending))
         }
     }
+}
+
+/// Renders the group's latest redrive from this topic, and a preview unless a redrive is running.
+async fn pending_records(
+    context: &RequestContext,
+    group: &Group,
+    topic: &str,
+    run: Option<(Uuid, State)>,
+) -> Result<Markup, PageError> {
+    let described = describe_topic(context.admin(), topic).await?;
+    if !AuthorizedOperations(described.authorized_operations).may_allow(AclOperation::Read) {
+        return Ok(
+            html! { p.soft { "Counting and redriving these records needs Read on " (visible(topic)) "." } },
+        );
+    }
+    let is_running = matches!(run, Some((_, State::Running(_))));
+    let run = run.filter(|(topic_id, _)| *topic_id == described.topic_id);
+    let preview = if is_running { None } else { Some(preview(context, group, topic).await) };
+    Ok(html! {
+        @if let Some((_, state)) = run.as_ref().filter(|_| context.error.is_none()) { (last_run(state)) }
+        @match preview {
+            Some(Ok(preview)) => { (preview) }
+            Some(Err(error)) => { (error) }
+            None => { @if run.is_none() { p { "A redrive of this group from another topic is running." } } }
+        }
+    })
 }
 
 fn last_run(state: &State) -> Markup {
@@ -163,11 +191,6 @@ async fn preview(
     group: &Group,
     topic: &str,
 ) -> Result<Markup, PageError> {
-    if !denied_topics(context, BTreeSet::from([topic]), AclOperation::Read).await?.is_empty() {
-        return Ok(
-            html! { p.soft { "Counting and redriving these records needs Read on " (visible(topic)) "." } },
-        );
-    }
     let _permit = context.console.record_pages.acquire().await;
     let deadline = Instant::now() + PREVIEW_TIMEOUT;
     let admin = separate_client(&context.session)?;
@@ -189,33 +212,26 @@ async fn preview(
     if dry_run.is_done() && dry_run.counts_by_partition().is_empty() {
         return Ok(html! { p.empty { "There are no new dead-letter records for this group." } });
     }
-    let targets = dry_run.counts_by_partition().iter().filter(|(_, counts)| counts.sent > 0);
-    let targets = targets.map(|(partition, _)| &*partition.topic).collect();
-    let denied = denied_topics(context, targets, AclOperation::Write).await?;
+    let denied = unwritable_topics(context, dry_run.destinations()).await?;
+    let warnings = compaction_warnings(&admin, dry_run.destinations()).await;
     Ok(html! {
         (counts_table(context, &dry_run))
+        @for warning in &warnings { p.warn { (visible(&sentence(warning))) } }
         @if !group.authorized_operations.may_allow(AclOperation::Read) { p.soft { "A redrive needs Read on the group." } }
         @else if !denied.is_empty() { p.soft { "A redrive needs Write on " (join_truncated(&denied, 10)) "." } }
         @else { (confirmation(context, &scope, &dry_run)) }
     })
 }
 
-/// Returns the topics on which the user lacks a permission.
-async fn denied_topics(
+/// Returns the topics on which the user lacks Write.
+async fn unwritable_topics(
     context: &RequestContext,
     topics: BTreeSet<&str>,
-    operation: AclOperation,
 ) -> Result<Vec<String>, PageError> {
-    const PARTITIONS_PER_RESPONSE: i32 = 2000;
-    let topics: Vec<_> = topics.into_iter().map(|topic| TopicRef::Name(topic.to_owned())).collect();
     let mut denied = Vec::new();
-    // A request without topics would describe all topics.
-    if topics.is_empty() {
-        return Ok(denied);
-    }
-    for (_, described) in context.admin().describe_topics(&topics, PARTITIONS_PER_RESPONSE).await? {
-        let described = described?;
-        if !AuthorizedOperations(described.authorized_operations).may_allow(operation) {
+    for topic in topics {
+        let described = describe_topic(context.admin(), topic).await?;
+        if !AuthorizedOperations(described.authorized_operations).may_allow(AclOperation::Write) {
             denied.push(described.name);
         }
     }
@@ -246,7 +262,7 @@ fn counts_table(context: &RequestContext, dry_run: &Redrive) -> Markup {
         @if dry_run.total().skipped > 0 {
             p.soft {
                 "A record is skipped if its original has been deleted and the dead-letter record has no \
-                 copy, or if the group does not read its partition."
+                 copy, if its transaction was aborted, or if the group does not read its partition."
             }
         }
     }
@@ -255,6 +271,8 @@ fn counts_table(context: &RequestContext, dry_run: &Redrive) -> Markup {
 fn confirmation(context: &RequestContext, scope: &Scope, dry_run: &Redrive) -> Markup {
     let ends: Vec<String> = scope.ends.iter().map(i64::to_string).collect();
     let bound = if dry_run.is_done() { "" } else { "at least " };
+    let Counts { sent, skipped } = dry_run.total();
+    let sends = sent > 0 || !dry_run.is_done();
     context.collapsed_form(
         "Redrive",
         REDRIVE,
@@ -262,12 +280,16 @@ fn confirmation(context: &RequestContext, scope: &Scope, dry_run: &Redrive) -> M
             input type="hidden" name=(TOPIC) value=(scope.topic);
             input type="hidden" name=(TOPIC_ID) value=(scope.topic_id);
             input type="hidden" name=(ENDS) value=(ends.join(","));
-            p.full {
-                "This appends the records to their original partitions as new records, so "
-                b { "every group that consumes those topics receives them again" }
-                ". They also stay in the dead-letter topic. It cannot be undone."
+            @if sends {
+                p.full {
+                    "This appends the records to their original partitions as new records, so "
+                    b { "every group that consumes those topics receives them again" }
+                    ". They also stay in the dead-letter topic. It cannot be undone."
+                }
             }
-            button.primary { "Send " (bound) (pluralize(dry_run.total().sent, "record")) }
+            @if skipped > 0 { p.full { "Skipped records are marked as done, so later redrives do not offer them again." } }
+            @if sends { button.primary { "Send " (bound) (pluralize(sent, "record")) } }
+            @else { button.danger { "Skip " (pluralize(skipped, "record")) } }
         },
     )
 }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, ConfigEntry};
 use ottla_cluster_view::format::duration;
 use ottla_cluster_view::groups::Group;
+use ottla_cluster_view::queues::redrive::PROGRESS_SUFFIX;
 use ottla_cluster_view::queues::{
     DEAD_LETTER_TOPIC, Problem, config_resource, dead_letter_problem, is_share_setting,
 };
@@ -58,6 +59,16 @@ pub(super) async fn show_settings(context: &RequestContext, group: &Group) -> Pa
 
 /// Renders the settings that determine what happens to a record, if the user may read them.
 pub(super) async fn summary(context: &RequestContext, group: &Group) -> Markup {
+    // A group that stores a redrive's progress never has members.
+    if let Some(owner) = group.id.strip_suffix(PROGRESS_SUFFIX).filter(|_| !group.is_active()) {
+        return html! {
+            p {
+                "This group records which dead-letter records of " (link(&context.urls().group(owner), owner))
+                " have been redriven. "
+                b { "If you rewind or delete its offsets, the next redrive sends those records again." }
+            }
+        };
+    }
     if !group.authorized_operations.may_allow(AclOperation::DescribeConfigs) {
         return html! {};
     }

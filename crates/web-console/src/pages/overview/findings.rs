@@ -6,7 +6,7 @@ use ottla_cluster_view::health::{Finding, Health, Subject, Urgency};
 use ottla_cluster_view::text::visible;
 
 use crate::parts::address::PageUrl;
-use crate::parts::values::{link, time};
+use crate::parts::values::{link, time, with_code};
 use crate::request_context::RequestContext;
 
 /// Number of findings shown in full per rule. The rest are listed by name only.
@@ -74,9 +74,12 @@ fn line(context: &RequestContext, finding: &Finding) -> Markup {
                             (visible(&key.topic)) " " (key.partition) ", offset " (offset)
                         }
                     }
-                    ". Impact: " (visible(impact)) "."
+                    ". Impact: " (with_code(impact)) "."
                 }
-                p.soft { "Next: " (visible(next_step)) "." }
+                p.soft {
+                    "Next: " (with_code(next_step)) "."
+                    @if finding.rule == "balancer-stalled" { " " a href=(context.urls().balancing()) { "Show all obstacles" } }
+                }
             }
             @if let Subject::Connector(name) = subject {
                 (context.form(&context.urls().connector(name), "restart", html! {

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_cluster_view::format::parse_duration_ms;
-use ottla_cluster_view::moves::throttle;
+use ottla_cluster_view::format::{bytes, duration, parse_bytes, parse_duration_ms};
 
 use crate::error::PageError;
 use crate::pages::topic::exists;
@@ -53,17 +52,14 @@ pub(in crate::pages) async fn submit(context: &RequestContext) -> PageResult {
         ..NewTopic::default()
     };
     let command = command(context, &topic);
+    let result = format!("Created the topic {name}.{}", retention_sentence(&topic));
     for (_, created) in
         context.admin().create_topics(&[topic], CreateTopicsOptions::default()).await?
     {
         created?;
     }
     wait_until_visible(|| exists(context, name)).await;
-    context.redirect_with_notice(
-        &context.urls().topic(name),
-        format!("Created the topic {name}."),
-        Some(command),
-    )
+    context.redirect_with_notice(&context.urls().topic(name), result, Some(command))
 }
 
 /// Combines the dedicated fields with the free-form settings.
@@ -75,8 +71,9 @@ fn settings(context: &RequestContext) -> Result<BTreeMap<String, String>, PageEr
         settings.insert(key.trim().to_owned(), value.trim().to_owned());
     }
     let policy = Some(context.text("cleanup")).filter(|policy| !policy.is_empty());
-    let time = limit(context, "retention-time", "Retention time", "7d", parse_duration_ms)?;
-    let size = limit(context, "retention-size", "Retention size", "10GB", throttle::rate)?;
+    let time =
+        limit(context, "retention-time", "Retention time", "30min, 12h or 7d", parse_time_ms)?;
+    let size = limit(context, "retention-size", "Retention size", "10GB", parse_bytes)?;
     let has_limit = [time, size].into_iter().flatten().any(|limit| limit >= 0);
     for (key, value) in [
         ("cleanup.policy", policy.map(str::to_owned)),
@@ -100,6 +97,29 @@ fn settings(context: &RequestContext) -> Result<BTreeMap<String, String>, PageEr
     Ok(settings)
 }
 
+/// Rejects the unit `m`, because mistaking minutes for months would delete records.
+fn parse_time_ms(text: &str) -> Option<i64> {
+    parse_duration_ms(text).filter(|_| !text.ends_with('m'))
+}
+
+/// States a topic's own retention limits in readable units, after a space.
+fn retention_sentence(topic: &NewTopic) -> String {
+    let limit = |name: &str| {
+        let (_, value) = topic.configs.iter().find(|(key, _)| key == name)?;
+        value.parse::<i64>().ok().filter(|limit| *limit >= 0)
+    };
+    let limits = [
+        limit("retention.ms").map(duration),
+        limit("retention.bytes").map(|size| format!("{} per partition", bytes(size))),
+    ];
+    let limits: Vec<_> = limits.into_iter().flatten().collect();
+    if limits.is_empty() {
+        String::new()
+    } else {
+        format!(" Its retention is {}.", limits.join(" or "))
+    }
+}
+
 /// Parses a retention field. Kafka's value for no limit is -1.
 fn limit(
     context: &RequestContext,
@@ -108,11 +128,12 @@ fn limit(
     example: &str,
     parse: fn(&str) -> Option<i64>,
 ) -> Result<Option<i64>, PageError> {
-    match context.text(name).trim().to_lowercase().as_str() {
+    let typed = context.text(name).trim();
+    match typed.to_lowercase().as_str() {
         "" => Ok(None),
         "forever" | "unlimited" | "-1" => Ok(Some(-1)),
         text => parse(text).map(Some).ok_or_else(|| {
-            PageError::invalid_input(format!("{label}: {text} is not a value such as {example}."))
+            PageError::invalid_input(format!("{label}: {typed} is not a value such as {example}."))
         }),
     }
 }

@@ -10,9 +10,10 @@ use crate::pages::topic::Topic;
 use crate::parts::values::link;
 use crate::request_context::RequestContext;
 
-/// Limits for an expanded row: the size of a key or value, the number of headers, and the size of
-/// a header's name or value.
+/// Limits for an expanded row: the size of a key or value as text and as hex, the number of
+/// headers, and the size of a header's name or value.
 const BRIEF_BYTES_MAX: usize = 64_000;
+const BRIEF_HEX_BYTES_MAX: usize = 16_000;
 const BRIEF_HEADERS_MAX: usize = 100;
 const BRIEF_HEADER_BYTES_MAX: usize = 1000;
 
@@ -62,8 +63,7 @@ async fn payload(
         None => html! {},
     };
     let name = if field == Field::Key { "Key" } else { "Value" };
-    let text = payload.content.lines();
-    let shown = prefix(&text, extent.limit(BRIEF_BYTES_MAX));
+    let (shown, cut_after_bytes) = start_of(&payload.content, extent);
     html! {
         (extent.heading(html! { (name) " " span.soft { (payload.format()) (schema) } }))
         @if let Some(problem) = &payload.error { p.warn { "Not decoded: " (visible(problem)) "." } }
@@ -75,14 +75,26 @@ async fn payload(
                 // An expanded row scrolls, so it must be focusable. HTML drops a line feed that
                 // follows the tag.
                 pre data-syntax=[content.syntax()] tabindex=[(extent == Extent::Brief).then_some(0)] {
-                    "\n" (visible_lines(shown))
+                    "\n" (visible_lines(&shown))
                 }
             }
         }
-        @if shown.len() < text.len() {
-            p.warn { "Only the first " (bytes(BRIEF_BYTES_MAX as i64)) " are shown. Open the record to see the rest." }
+        @if let Some(size) = cut_after_bytes {
+            p.warn { "Only the first " (bytes(size as i64)) " are shown. Open the record to see the rest." }
         }
     }
+}
+
+/// Returns the text to show, and the limit in bytes if the content exceeds it.
+fn start_of(content: &Content, extent: Extent) -> (String, Option<usize>) {
+    if let Content::Bytes(raw) = content {
+        let length = raw.len().min(extent.limit(BRIEF_HEX_BYTES_MAX));
+        let text = Content::Bytes(raw.slice(..length)).lines().into_owned();
+        return (text, (length < raw.len()).then_some(length));
+    }
+    let text = content.lines();
+    let start = prefix(&text, extent.limit(BRIEF_BYTES_MAX));
+    (start.to_owned(), (start.len() < text.len()).then_some(BRIEF_BYTES_MAX))
 }
 
 /// Renders a schema's subject and version, preferring the topic's own subject.

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{ConsumerRecord, Error};
 use ottla_cluster_view::format::{count, pluralize};
-use ottla_cluster_view::records::{Filter, Record, Search, Source};
+use ottla_cluster_view::records::{Content, Filter, Record, Search, Source, is_ambiguous_json};
 
 use super::contents::{Extent, contents};
 use super::list::FORMATS;
@@ -22,9 +22,10 @@ use crate::request_context::{PageResult, RequestContext};
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
     let (consumed, is_committed) = find(context, topic).await?;
     let record = decode(context, topic, &consumed).await?;
+    let below_value = html! { (ambiguity_warning(&consumed, &record)) (formats(context, topic)) };
     let (path_section, contents) = join(
         context.with_deadline(flow::record_path(context, topic, &consumed)),
-        contents(context, topic, &record, Extent::Full, formats(context, topic)),
+        contents(context, topic, &record, Extent::Full, below_value),
     )
     .await;
     topic.page(
@@ -45,7 +46,8 @@ pub(super) async fn show_expanded(context: &RequestContext, topic: &Topic) -> Pa
     let (consumed, is_committed) = find(context, topic).await?;
     let record = decode(context, topic, &consumed).await?;
     let full = context.urls().record(&topic.name, record.partition, record.offset);
-    let contents = contents(context, topic, &record, Extent::Brief, html! {}).await;
+    let warning = ambiguity_warning(&consumed, &record);
+    let contents = contents(context, topic, &record, Extent::Brief, warning).await;
     context.page(
         &topic.name,
         html! {
@@ -69,6 +71,15 @@ async fn decode(
 ) -> Result<Record, PageError> {
     let mut selector = selector(context, topic, Filter::default())?;
     Ok(selector.select(consumed).await.expect("an empty filter matches every record"))
+}
+
+fn ambiguity_warning(consumed: &ConsumerRecord, record: &Record) -> Markup {
+    let is_parsed = matches!(record.value.content, Content::Json(_));
+    html! {
+        @if is_parsed && consumed.value.as_deref().is_some_and(is_ambiguous_json) {
+            p.warn { "The stored JSON has duplicate names or unpaired surrogates, which only the text format shows." }
+        }
+    }
 }
 
 fn uncommitted_warning() -> Markup {
