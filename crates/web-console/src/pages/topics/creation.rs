@@ -105,7 +105,7 @@ fn parse_time_ms(text: &str) -> Option<i64> {
 /// States a topic's own retention limits in readable units, after a space.
 fn retention_sentence(topic: &NewTopic) -> String {
     let limit = |name: &str| {
-        let (_, value) = topic.configs.iter().find(|(key, _)| key == name)?;
+        let value = topic.configs.get(name)?;
         value.parse::<i64>().ok().filter(|limit| *limit >= 0)
     };
     let limits = [
