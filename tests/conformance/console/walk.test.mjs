@@ -358,7 +358,6 @@ test("a stalled balancer is found from the overview, and its page follows a deco
     ...settings,
   })], `http://${host}:94${id}4/readyz`);
   const run = (subcommand, ...words) => ottla([subcommand, ...words, "--bootstrap-server", address(1)]);
-  const configure = (entity, setting) => run("configs", "--alter", "--entity-type", "brokers", ...entity, "--add-config", setting);
   await startNode(1, {
     "process.roles": "broker,controller",
     listeners: `PLAINTEXT://${address(1)},CONTROLLER://${host}:9413`,
@@ -383,18 +382,19 @@ test("a stalled balancer is found from the overview, and its page follows a deco
   await shows("24 obstacles", own);
   await check(own, "overview-stalled");
   await go(own, find("link", "Show all obstacles", own));
-  await shows("too few brokers", own);
+  await shows("1 of 2 brokers are fenced", own);
   await check(own, "balancing-stalled");
 
   await startNode(3);
-  configure(["--entity-name", "2"], "ottla.decommission=true");
+  await start(["cluster", "decommission", "--id", "2", "--bootstrap-server", address(1)], url);
   await find("row", /^Node 2/, own).waitFor();
   await shows("Left to copy", own);
   await check(own, "balancing-moving");
   await go(own, find("link", "Show partitions", own));
   await check(own, "brokers-moving");
   await own.goto("/brokers/balancing");
-  configure(["--entity-default"], "ottla.balancer.throttle.bytes.per.second=1000000000");
+  const fast = "ottla.balancer.throttle.bytes.per.second=1000000000";
+  run("configs", "--alter", "--entity-type", "brokers", "--entity-default", "--add-config", fast);
   await shows("Finished: node 2", own);
   await own.context().close();
 });

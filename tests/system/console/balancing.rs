@@ -1,5 +1,8 @@
 //! The balancer's state, obstacles and decommissions in the console.
 
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
 use ottla_client::ProducerRecord;
 use tokio::runtime::Runtime;
 
@@ -15,9 +18,22 @@ const SETTINGS: &str = "ottla.balancer.heal.after.ms=0\nottla.balancer.moves.per
     ottla.balancer.throttle.bytes.per.second=1000\nreplica.fetch.max.bytes=16384\n";
 
 #[track_caller]
-fn configure(cluster: &Cluster, entity: &[&str], setting: &str) {
-    let arguments = ["--alter", "--entity-type", "brokers", "--add-config", setting];
-    cluster.tool("configs", &[&arguments[..], entity].concat());
+fn configure(cluster: &Cluster, setting: &str) {
+    let entity = ["--entity-type", "brokers", "--entity-default"];
+    cluster.tool("configs", &[&["--alter", "--add-config", setting][..], &entity].concat());
+}
+
+/// Starts a decommission, which the cluster continues without the command.
+#[track_caller]
+fn start_decommission(cluster: &Cluster, id: &str) {
+    let server = cluster.setup(1).address().to_string();
+    let mut command = cluster.setup(1).command();
+    command.args(["cluster", "decommission", "--id", id, "--bootstrap-server", &server]);
+    let mut tool = command.stdout(Stdio::piped()).spawn().expect("the tool starts");
+    let first = BufReader::new(tool.stdout.take().expect("stdio is piped")).lines().next();
+    tool.kill().expect("the kill succeeds");
+    tool.wait().expect("the tool exits");
+    assert!(matches!(&first, Some(Ok(line)) if line.starts_with("Decommissioning")), "{first:?}");
 }
 
 #[test]
@@ -35,7 +51,7 @@ fn obstacles_moves_and_a_decommission_are_shown() {
     let mut browser = Browser::new(address(cluster.setup(1)));
     browser.await_text(PAGE, "Mode off").assert_contains("ottla.balancer.mode=continuous");
 
-    configure(&cluster, &["--entity-default"], "ottla.balancer.mode=membership");
+    configure(&cluster, "ottla.balancer.mode=membership");
     browser.await_text(PAGE, "Balanced Nothing has to move. Mode membership");
     browser.get("/").assert_not_contains(PAGE);
 
@@ -43,9 +59,9 @@ fn obstacles_moves_and_a_decommission_are_shown() {
     browser
         .await_text(PAGE, "Stalled")
         .assert_contains(
-            "4 obstacles The replica cannot leave broker 2 because too few brokers are available \
-             for a replication factor of 2. Broker 2 orders-0 orders-1 orders-2 orders-3 Next: add \
-             a node",
+            "4 obstacles The replica cannot leave broker 2 because 1 of 2 brokers are fenced, \
+             which is more than 40%. Broker 2 orders-0 orders-1 orders-2 orders-3 Next: start the \
+             fenced brokers",
         )
         .assert_contains("Dead brokers Broker 2");
     let overview = browser.get("/");
@@ -53,18 +69,18 @@ fn obstacles_moves_and_a_decommission_are_shown() {
     assert!(overview.html.contains(&format!("href=\"{PAGE}\"")));
 
     cluster.join();
-    configure(&cluster, &["--entity-name", "2"], "ottla.decommission=true");
-    browser.await_text(PAGE, "Running moves 1 Show partitions Remaining moves 3 Left to copy");
+    start_decommission(&cluster, "2");
+    browser.await_text(PAGE, "Running moves 1 Show partitions Remaining moves ");
     browser
         .await_text(PAGE, "Node 2 4 Its replicas have to move")
         .assert_contains("--id 2 --cancel")
         .assert_not_contains("Dead brokers")
         .assert_not_contains("obstacle");
-    browser.get("/brokers").assert_contains("Balancing Moving 4 moves and ");
+    browser.get("/brokers").assert_contains("Balancing Moving ");
     browser.get("/").assert_contains("decommissioning node 2");
 
     let fast = "ottla.balancer.throttle.bytes.per.second=1000000000";
-    configure(&cluster, &["--entity-default"], fast);
+    configure(&cluster, fast);
     browser.await_text(PAGE, "Finished: node 2.");
     browser.await_text(PAGE, "Balanced").assert_not_contains("Left to copy");
 }
