@@ -365,6 +365,7 @@ test("a stalled balancer is found from the overview, and its page follows a deco
     "ottla.console.cluster.name": "production",
     "ottla.balancer.mode": "continuous",
     "ottla.balancer.heal.after.ms": 0,
+    "ottla.balancer.disk.max.load": 0.99,
     "ottla.balancer.throttle.bytes.per.second": 1000,
   });
   const second = await startNode(2);
@@ -386,7 +387,8 @@ test("a stalled balancer is found from the overview, and its page follows a deco
   await check(own, "balancing-stalled");
 
   await startNode(3);
-  await start(["cluster", "decommission", "--id", "2", "--bootstrap-server", address(1)], url);
+  await startNode(2);
+  run("configs", "--alter", "--broker", "2", "--add-config", "ottla.decommission=true");
   await find("row", /^Node 2/, own).waitFor();
   await shows("Left to copy", own);
   await check(own, "balancing-moving");

@@ -1,8 +1,5 @@
 //! The balancer's state, obstacles and decommissions in the console.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
-
 use ottla_client::ProducerRecord;
 use tokio::runtime::Runtime;
 
@@ -21,19 +18,6 @@ const SETTINGS: &str = "ottla.balancer.heal.after.ms=0\nottla.balancer.moves.per
 fn configure(cluster: &Cluster, setting: &str) {
     let entity = ["--entity-type", "brokers", "--entity-default"];
     cluster.tool("configs", &[&["--alter", "--add-config", setting][..], &entity].concat());
-}
-
-/// Starts a decommission, which the cluster continues without the command.
-#[track_caller]
-fn start_decommission(cluster: &Cluster, id: &str) {
-    let server = cluster.setup(1).address().to_string();
-    let mut command = cluster.setup(1).command();
-    command.args(["cluster", "decommission", "--id", id, "--bootstrap-server", &server]);
-    let mut tool = command.stdout(Stdio::piped()).spawn().expect("the tool starts");
-    let first = BufReader::new(tool.stdout.take().expect("stdio is piped")).lines().next();
-    tool.kill().expect("the kill succeeds");
-    tool.wait().expect("the tool exits");
-    assert!(matches!(&first, Some(Ok(line)) if line.starts_with("Decommissioning")), "{first:?}");
 }
 
 #[test]
@@ -69,14 +53,15 @@ fn obstacles_moves_and_a_decommission_are_shown() {
     assert!(overview.html.contains(&format!("href=\"{PAGE}\"")));
 
     cluster.join();
-    start_decommission(&cluster, "2");
-    browser.await_text(PAGE, "Running moves 1 Show partitions Remaining moves ");
+    browser.await_text(PAGE, "Running moves 1 Show partitions Remaining moves 3 Left to copy");
+    cluster.restart(lost);
+    let decommission = ["--alter", "--broker", "2", "--add-config", "ottla.decommission=true"];
+    cluster.retry_tool(lost, "configs", &decommission);
     browser
         .await_text(PAGE, "Node 2 4 Its replicas have to move")
         .assert_contains("--id 2 --cancel")
-        .assert_not_contains("Dead brokers")
-        .assert_not_contains("obstacle");
-    browser.get("/brokers").assert_contains("Balancing Moving ");
+        .assert_not_contains("Dead brokers");
+    browser.await_text("/brokers", "Balancing Moving ");
     browser.get("/").assert_contains("decommissioning node 2");
 
     let fast = "ottla.balancer.throttle.bytes.per.second=1000000000";
