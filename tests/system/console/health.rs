@@ -299,7 +299,7 @@ fn a_broker_that_hangs_leaves_the_figures_of_the_others_on_the_pages() {
     let page = "/topics/orders/partitions";
     assert!(browser.await_text(page, "1 broker 3 3 0 0").html.contains("/brokers?topic=orders"));
     cluster.signal(3, Signal::STOP);
-    browser.get("/topics?sort=bytes").assert_contains("orders 2 0 0 B");
+    browser.get("/topics?sort=bytes").assert_contains("orders 2 0 at least 0 B");
 }
 
 #[test]
