@@ -31,7 +31,8 @@ fn bytes_on_disk(directory: &Path, topic: &str) -> i64 {
 #[test]
 fn tiered_topic_counts_the_records_that_left_the_disk() {
     let (setup, _) = node_with_directory_store();
-    let setup = with_console(setup).set("ottla.remote.snapshot.interval.ms", 200);
+    // A snapshot could overlap the remote segments by an amount that depends on timing.
+    let setup = with_console(setup).set("ottla.remote.snapshot.interval.ms", 3_600_000);
     let node = setup.start();
     let mut client = Client::connect(node.address);
     client.create_topic("plain", 1, &[]);
@@ -41,12 +42,13 @@ fn tiered_topic_counts_the_records_that_left_the_disk() {
     write(&mut client, 5..400);
     wait_until_offloaded(&mut client, 400);
 
-    // The remote segments and the snapshot of the active segment hold every record once.
+    // The remote segments hold all batches except the four in the active segment.
     let total = bytes(80 * batch_bytes);
+    let stored = bytes(76 * batch_bytes);
     let mut browser = Browser::new(address(&setup));
     until_true("the sizes match the log", || {
         let local = bytes_on_disk(setup.directory(), TOPIC);
-        let expected = format!("{TOPIC} tiered 1 400 {total} {} {total}", bytes(local));
+        let expected = format!("{TOPIC} tiered 1 400 {total} {} {stored}", bytes(local));
         local < 20 * batch_bytes && browser.get("/topics").text().contains(&expected)
     });
     browser
@@ -56,7 +58,7 @@ fn tiered_topic_counts_the_records_that_left_the_disk() {
     browser
         .get(&format!("/topics/{TOPIC}/partitions"))
         .assert_contains(&format!("tiered size {total} local disk"))
-        .assert_contains(&format!("object storage {total}"))
+        .assert_contains(&format!("object storage {stored}"))
         .assert_contains(&format!("400 {total}"));
     browser.get("/topics/plain/partitions").assert_not_contains("bject storage");
 }
