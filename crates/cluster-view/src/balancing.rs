@@ -10,7 +10,7 @@ pub use ottla_metadata::decommission::{Progress as Decommission, Stage};
 use crate::moves::status::{self, BalancerStatus, Obstacle};
 use crate::timeouts::with_timeout;
 
-/// What the balancer is doing, and which nodes are leaving the cluster.
+/// The state of the balancer and of the nodes that are leaving the cluster.
 #[derive(Clone, Debug)]
 pub struct Balancing {
     pub status: BalancerStatus,

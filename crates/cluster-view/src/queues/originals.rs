@@ -11,7 +11,7 @@ use super::lookup::{describe_topic, offsets, start_offsets};
 use super::reader::PartitionReader;
 use crate::authorized_operations::AuthorizedOperations;
 
-/// What a redrive does with a dead-letter record.
+/// The action that a redrive takes for a dead-letter record.
 pub(super) enum Verdict {
     Send(ProducerRecord),
     /// Holds the reason.
