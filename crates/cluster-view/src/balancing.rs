@@ -3,6 +3,7 @@
 use ottla_client::wire::additions::Addition as _;
 use ottla_client::wire::messages::DescribeQuorumRequest;
 use ottla_client::wire::messages::describe_quorum_request::{PartitionData, TopicData};
+use ottla_client::wire::messages::describe_quorum_response::PartitionData as QuorumDescription;
 use ottla_client::{Admin, ApiError, Error, ErrorCode, Target};
 use ottla_metadata::decommission::DecommissionReport;
 pub use ottla_metadata::decommission::{Progress as Decommission, Stage};
@@ -29,7 +30,8 @@ impl Balancing {
     pub async fn fetch(admin: &Admin) -> Result<Option<Self>, Error> {
         let status = with_timeout("ListPartitionReassignments", status::fetch_if_supported(admin));
         let Some(status) = status.await? else { return Ok(None) };
-        let decommissions = with_timeout("DescribeQuorum", decommissions(admin)).await?;
+        let described = with_timeout("DescribeQuorum", describe_decommissions(admin)).await?;
+        let decommissions = described.map(|(_, nodes)| nodes).unwrap_or_default();
         // The status can be one round older than a decommission that has just been canceled.
         let metadata = admin.cluster().metadata();
         let is_dead = |id: &i32| {
@@ -63,7 +65,14 @@ impl Balancing {
     }
 }
 
-async fn decommissions(admin: &Admin) -> Result<Vec<Decommission>, Error> {
+/// Returns the active controller's description of the quorum and its decommissions, or `None` if it
+/// does not support decommissioning.
+///
+/// # Errors
+/// Fails if no controller responds, or if the user is not authorized.
+pub async fn describe_decommissions(
+    admin: &Admin,
+) -> Result<Option<(QuorumDescription, Vec<Decommission>)>, Error> {
     let topic = TopicData {
         topic_name: "__cluster_metadata".to_owned(),
         partitions: vec![PartitionData::default()],
@@ -75,12 +84,12 @@ async fn decommissions(admin: &Admin) -> Result<Vec<Decommission>, Error> {
     };
     let response = admin.cluster().send(&Target::Any, &request).await?;
     ApiError::check(response.error_code, response.error_message)?;
-    for quorum in response.topics.into_iter().flat_map(|topic| topic.partitions) {
-        ApiError::check(quorum.error_code, quorum.error_message)?;
-    }
+    let quorum = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+    let Some(mut quorum) = quorum else { return Ok(None) };
+    ApiError::check(quorum.error_code, quorum.error_message.take())?;
     let report = DecommissionReport::find(&response.unknown_tagged_fields).map_err(|error| {
         let message = Some(format!("the controller's report is malformed: {error}"));
         ApiError { code: ErrorCode::UnknownServerError, message }
     })?;
-    Ok(report.unwrap_or_default().nodes)
+    Ok(report.map(|report| (quorum, report.nodes)))
 }

@@ -89,16 +89,8 @@ impl Transfers {
 pub fn rate(text: &str) -> Option<i64> {
     let text = text.trim().to_ascii_uppercase();
     let text = text.strip_suffix("/S").unwrap_or(&text);
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let unit = match &text[number.len()..] {
-        "" | "B" => 1.0,
-        "K" | "KB" => 1e3,
-        "M" | "MB" => 1e6,
-        "G" | "GB" => 1e9,
-        _ => return None,
-    };
-    let rate = number.trim().parse::<f64>().ok()? * unit;
-    (1.0..1e18).contains(&rate).then_some(rate.round() as i64)
+    let has_unit = text.ends_with(char::is_alphabetic);
+    crate::format::parse_bytes(&format!("{text}{}", if has_unit { "" } else { "B" }))
 }
 
 /// Builds an alteration that applies the same change to several settings on a topic or broker.

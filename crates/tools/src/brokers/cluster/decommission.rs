@@ -7,19 +7,18 @@ use std::time::Duration;
 use ottla_client::admin::{Admin, DescribeClusterOptions};
 use ottla_client::cluster::Topics;
 use ottla_client::{ApiError, Error, ErrorCode, Target};
+use ottla_cluster_view::balancing::describe_decommissions;
 use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::status;
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_metadata::ResourceType;
-use ottla_metadata::decommission::{DecommissionReport, Progress, REQUESTED, Stage};
+use ottla_metadata::decommission::{Progress, REQUESTED, Stage};
 use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
 use ottla_tool_options::{connect, output};
-use ottla_wire::additions::Addition as _;
-use ottla_wire::messages::describe_quorum_request::{PartitionData, TopicData};
+use ottla_wire::messages::IncrementalAlterConfigsRequest;
 use ottla_wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
-use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest};
 use tokio::time::{Instant, sleep};
 
 use super::drain::{client_error, error_with_hint};
@@ -261,31 +260,14 @@ async fn describe_with_retries(admin: &Admin, id: i32) -> Result<Option<NodeStat
 
 /// Returns `None` if the active controller does not support decommissioning.
 async fn describe(admin: &Admin, id: i32) -> Result<Option<NodeState>, Error> {
-    let topic = TopicData {
-        topic_name: "__cluster_metadata".to_owned(),
-        partitions: vec![PartitionData::default()],
-        ..TopicData::default()
-    };
-    let request = DescribeQuorumRequest {
-        topics: vec![topic],
-        unknown_tagged_fields: vec![DecommissionReport::question()],
-    };
-    let response = admin.cluster().send(&Target::Any, &request).await?;
-    ApiError::check(response.error_code, response.error_message)?;
-    let quorum = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
-    let Some(quorum) = quorum else { return Ok(None) };
-    ApiError::check(quorum.error_code, quorum.error_message)?;
+    let Some((quorum, nodes)) = describe_decommissions(admin).await? else { return Ok(None) };
     if quorum.high_watermark < 0 {
         // The new leader does not know yet which records are committed.
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
-    let report = DecommissionReport::find(&response.unknown_tagged_fields).map_err(|error| {
-        let message = Some(format!("the controller's report is malformed: {error}"));
-        ApiError { code: ErrorCode::UnknownServerError, message }
-    })?;
     let voter = quorum.current_voters.iter().find(|voter| voter.replica_id == id);
-    Ok(report.map(|report| NodeState {
-        progress: report.nodes.into_iter().find(|node| node.node_id == id),
+    Ok(Some(NodeState {
+        progress: nodes.into_iter().find(|node| node.node_id == id),
         is_static_voter: voter.is_some_and(|voter| voter.replica_directory_id.is_zero()),
     }))
 }
