@@ -1,8 +1,13 @@
 //! The balancer, and `ottla cluster balance`.
 
 use std::fs;
+use std::time::Instant;
 
+use ottla_client::{Admin, ClientConfig};
+use ottla_cluster_view::moves::balance::ClientBalancer;
+use ottla_cluster_view::moves::status::State;
 use serde_json::Value;
+use tokio::runtime::Runtime;
 
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::wait::{until, until_true};
@@ -164,4 +169,46 @@ fn dead_node_stalls_the_balancer_until_another_node_can_take_its_replicas() {
     wait_for_shares(&cluster, &[1, 2, 4], 3, 1);
     wait_for_state(&cluster, "balanced");
     assert_eq!(cluster.client(cluster.leader(TOPIC, 0)).read_all(TOPIC).len(), RECORDS);
+}
+
+/// The command uses this balancer if the active controller is Apache Kafka's.
+#[test]
+fn client_balancer_removes_only_its_own_moves_and_throttles() {
+    let cluster = Cluster::start(2, Voters::Configured, SETTINGS);
+    create(&cluster, TOPIC, "1:2,1:2");
+    for topic in ["a", "b"] {
+        create(&cluster, topic, "1");
+        fill(&cluster, topic);
+        let list = "leader.replication.throttled.replicas=9:1";
+        cluster.tool("configs", &["--alter", "--topic", topic, "--add-config", list]);
+    }
+    let settings = until("the operator's lists are visible", || {
+        Some(dynamic_settings(&cluster)).filter(|text| text.matches("=9:1 ").count() == 2)
+    });
+    let runtime = Runtime::new().expect("a runtime");
+    let _entered = runtime.enter();
+    let client = ottla_client::Cluster::new(ClientConfig::new(&cluster.bootstrap()));
+    let admin = Admin::new(client.expect("the config is valid"));
+    let started_at = Instant::now();
+    let run_until = |throttle, state| {
+        let mut balancer = ClientBalancer::new(throttle);
+        until_true(&format!("the client's balancer is {state:?}"), || {
+            let status = runtime.block_on(balancer.poll(&admin, started_at.elapsed()));
+            status.expect("the poll succeeds").is_some_and(|status| status.state == state)
+        });
+        balancer
+    };
+    let stop = |balancer: ClientBalancer| {
+        runtime.block_on(balancer.stop(&admin)).expect("the cleanup succeeds");
+        assert!(cluster.tool("reassign-partitions", &["--list"]).contains("No partition"));
+        until_true("only the operator's lists are left", || dynamic_settings(&cluster) == settings);
+    };
+
+    let slow = run_until(Some(1), State::Moving);
+    until_true("the move is throttled", || dynamic_settings(&cluster).contains("=9:1,0:1 "));
+    assert!(cluster.tool("reassign-partitions", &["--list"]).contains("adding: 2"));
+    stop(slow);
+    stop(run_until(None, State::Balanced));
+    wait_for_shares(&cluster, &[1, 2], 2, 1);
+    until_true("a topic has moved", || cluster.leader("a", 0) != cluster.leader("b", 0));
 }

@@ -2,8 +2,10 @@
 //!
 //! For each layout, it balances a random placement, checks the balanced cluster, adds a broker, and
 //! replaces a dead broker. Run it with `cargo run --release -p ottla-balancer --example plan-speed`.
+//! It reports CPU time, and runs only on Linux.
 
-use std::time::Instant;
+use std::fs;
+use std::time::Duration;
 
 use ottla_balancer::{
     Broker, BrokerState, Cluster, Departure, Directory, Evening, Goals, NodeId, Partition, Plan,
@@ -97,7 +99,14 @@ fn timed_plan(cluster: &mut Cluster) -> (Plan, u128) {
     for (broker, directory) in cluster.brokers.iter_mut().zip(directories) {
         broker.directories = vec![directory];
     }
-    let started_at = Instant::now();
+    let started_at = cpu_time();
     let plan = Plan::new(cluster, GOALS);
-    (plan, started_at.elapsed().as_millis())
+    (plan, cpu_time().saturating_sub(started_at).as_millis())
+}
+
+/// Returns the CPU time that this thread has used.
+fn cpu_time() -> Duration {
+    let statistics = fs::read_to_string("/proc/thread-self/schedstat").expect("this is Linux");
+    let nanos = statistics.split(' ').next().and_then(|field| field.parse().ok());
+    Duration::from_nanos(nanos.expect("the first field is the CPU time"))
 }

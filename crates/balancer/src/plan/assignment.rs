@@ -150,6 +150,9 @@ impl<R: Rules> Assignment<R> {
     /// Returns the partitions of a topic that have a slot on a broker.
     pub fn cell(&self, topic: usize, broker: usize) -> &[usize] {
         let cells = &self.cells[topic];
+        // A cell's index is its broker, minus the preceding brokers that have no cell.
+        let missing = self.broker_count() - cells.len();
+        let cells = &cells[broker.saturating_sub(missing)..cells.len().min(broker + 1)];
         let found = cells.binary_search_by_key(&broker, |cell| cell.broker);
         found.map_or(&[], |index| &cells[index].partitions)
     }

@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 
 use super::assignment::{Assignment, Rules};
 use super::broker_set::BrokerSet;
-use super::search::Query;
+use super::search::{Hints, Query};
 
 /// The counts to even out.
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +59,7 @@ impl<R: Rules> Assignment<R> {
         let mut unfinished = BrokerSet::full(broker_count);
         let mut regions = vec![unfinished.clone()];
         let mut region_of = vec![0; broker_count];
-        let mut cursors = vec![0; broker_count];
+        let mut hints = Hints::new(broker_count);
         let mut is_stale = false;
         loop {
             let Some(top) = unfinished.iter().max_by_key(|broker| loads[*broker]) else {
@@ -80,7 +80,7 @@ impl<R: Rules> Assignment<R> {
             let query = Query { sources, sinks, region };
             let found = match scope {
                 Scope::Topic(topic) => self.search_topic(topic, &query),
-                Scope::Totals => self.search_totals(&query, &mut cursors),
+                Scope::Totals => self.search_totals(query, &mut hints),
             };
             match found {
                 Ok(path) if self.try_steps(&path) => {

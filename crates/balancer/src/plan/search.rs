@@ -9,6 +9,7 @@ use super::assignment::{Assignment, Rules, Step};
 use super::broker_set::BrokerSet;
 
 /// The ends of a path.
+#[derive(Clone)]
 pub(super) struct Query {
     /// The brokers that may lose a slot, in order of preference.
     pub sources: Vec<usize>,
@@ -16,6 +17,16 @@ pub(super) struct Query {
     pub sinks: BrokerSet,
     /// The brokers that the search may visit.
     pub region: BrokerSet,
+}
+
+/// What earlier searches across topics have learned. It affects only the order in which paths are
+/// found.
+pub(super) struct Hints {
+    /// The topic at which to start on each broker, which skips the topics that were of no use.
+    cursors: Vec<usize>,
+    /// The brokers that had no direct path to any of the `sinks`.
+    indirect: BrokerSet,
+    sinks: BrokerSet,
 }
 
 /// A path, or the brokers that the sources can reach if none of them is a sink.
@@ -71,6 +82,13 @@ impl Query {
     }
 }
 
+impl Hints {
+    pub fn new(broker_count: usize) -> Self {
+        let none = BrokerSet::empty(broker_count);
+        Self { cursors: vec![0; broker_count], indirect: none.clone(), sinks: none }
+    }
+}
+
 impl Trail {
     fn push(&mut self, step: Step, previous: Link) -> Link {
         self.0.push((step, previous));
@@ -111,9 +129,32 @@ impl<R: Rules> Assignment<R> {
         Err(query.visited(&unvisited))
     }
 
-    /// Finds a path that leaves every topic as even as it is. `cursors` holds the topic at which to
-    /// start on each broker, so that repeated searches skip the topics that were of no use.
-    pub fn search_totals(&self, query: &Query, cursors: &mut [usize]) -> Found {
+    /// Finds a path that leaves every topic as even as it is.
+    ///
+    /// Ruling out a direct path takes a pass over all of a source's topics, so the sources for which
+    /// that has been done come last, and are then searched one at a time.
+    pub fn search_totals(&self, mut query: Query, hints: &mut Hints) -> Found {
+        if query.sinks.iter().any(|sink| !hints.sinks.contains(sink)) {
+            hints.indirect = BrokerSet::empty(self.broker_count());
+        }
+        hints.sinks.clone_from(&query.sinks);
+        query.sources.sort_by_key(|source| hints.indirect.contains(*source));
+        if let [first, _, ..] = query.sources[..]
+            && hints.indirect.contains(first)
+        {
+            let single = Query { sources: vec![first], ..query.clone() };
+            if let Ok(path) = self.search_across_topics(&single, &mut hints.cursors) {
+                return Ok(path);
+            }
+        }
+        let path = self.search_across_topics(&query, &mut hints.cursors)?;
+        let is_indirect = |source: &&usize| path.len() > 1 || **source != path[0].from;
+        let passed = query.sources.iter().take_while(is_indirect);
+        passed.for_each(|source| hints.indirect.insert(*source));
+        Ok(path)
+    }
+
+    fn search_across_topics(&self, query: &Query, cursors: &mut [usize]) -> Found {
         let mut search = TotalsSearch {
             assignment: self,
             sinks: &query.sinks,

@@ -10,18 +10,21 @@ use ottla_balancer::{BrokerState, Ledger, NodeId, Outcome, OwnMove, Round, Round
 use ottla_client::{TopicPartition, Uuid};
 use ottla_time::MonotonicTime;
 
-use crate::moves::{Broker, Placement};
+use crate::moves::{Broker, Partition, Placement};
 
 /// The number of polls after which a missing result is no longer attributed to lag.
 const LAGGING_POLLS_MAX: u32 = 10;
+
+/// Each partition's replicas, or `None` while it is moving.
+type RestingReplicas = BTreeMap<TopicPartition, Option<Vec<i32>>>;
 
 #[derive(Debug)]
 pub(super) struct Tracker {
     settings: Settings,
     rounds: Rounds,
     ledger: Ledger,
-    /// The replicas of the partitions that were not moving in the previous poll.
-    previous: BTreeMap<TopicPartition, Vec<i32>>,
+    /// The result of the previous poll.
+    previous: Option<RestingReplicas>,
     /// The replicas that earlier actions lead to.
     expected: BTreeMap<TopicPartition, Vec<i32>>,
     lagging_polls: u32,
@@ -33,7 +36,7 @@ impl Tracker {
             settings,
             rounds: Rounds::default(),
             ledger: Ledger::default(),
-            previous: BTreeMap::new(),
+            previous: None,
             expected: BTreeMap::new(),
             lagging_polls: 0,
         }
@@ -76,16 +79,18 @@ impl Tracker {
     }
 
     fn is_settled(&mut self, placement: &Placement) -> bool {
-        let resting = placement.partitions.iter().filter(|(_, partition)| !partition.is_moving());
-        let current: BTreeMap<_, _> =
-            resting.map(|(key, partition)| (key.clone(), partition.replicas.clone())).collect();
-        let is_stable =
-            current.iter().all(|(key, replicas)| self.previous.get(key) == Some(replicas));
-        let lacks_result = self
-            .expected
-            .iter()
-            .any(|(key, expected)| current.get(key).is_some_and(|replicas| replicas != expected));
-        self.previous = current;
+        let at_rest =
+            |partition: &Partition| (!partition.is_moving()).then(|| partition.replicas.clone());
+        let current: RestingReplicas =
+            placement.partitions.iter().map(|(key, item)| (key.clone(), at_rest(item))).collect();
+        let is_stable = self.previous.as_ref().is_some_and(|previous| {
+            let mut resting = current.iter().filter(|(_, replicas)| replicas.is_some());
+            resting.all(|(key, replicas)| previous.get(key).is_none_or(|before| before == replicas))
+        });
+        let lacks_result = self.expected.iter().any(|(key, expected)| {
+            matches!(current.get(key), Some(Some(replicas)) if replicas != expected)
+        });
+        self.previous = Some(current);
         let is_lagging = lacks_result || placement.brokers.values().any(is_silent);
         self.lagging_polls = if is_lagging { self.lagging_polls + 1 } else { 0 };
         is_stable && (!is_lagging || self.lagging_polls > LAGGING_POLLS_MAX)

@@ -88,7 +88,7 @@ fn replicas_of_unregistered_brokers_leave_together() {
     }
     partition(&mut placement, &key(0)).in_sync = vec![1];
     let plan = Plan::drain(&placement, 5).expect("a plan is possible");
-    assert_eq!((targets(&plan), plan.bytes()), (vec![(0, &[1, 2, 3][..])], 2 * LOG_BYTES));
+    assert_eq!((targets(&plan), plan.bytes()), (vec![(0, &[1, 3, 2][..])], 2 * LOG_BYTES));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn spreading_gives_a_new_broker_its_share_and_leaves_an_even_topic_alone() {
     let placement = cluster(&[""; 4], &[("t", partitions)]);
     assert!(spread(&placement, &[1, 2, 3]).expect("a plan is possible").is_empty());
     let plan = spread(&placement, &[1, 2, 3, 4]).expect("a plan is possible");
-    assert_eq!(targets(&plan), [(0, &[4, 2][..]), (1, &[2, 4]), (3, &[1, 4])]);
+    assert_eq!(targets(&plan), [(2, &[4, 1][..]), (4, &[4, 3]), (5, &[3, 4])]);
 
     let plan = spread(&placement, &[3, 4]).expect("a plan is possible");
     assert_eq!(plan.moves.len(), 6);

@@ -47,17 +47,21 @@ pub(super) fn with_options(command: Command) -> Command {
             false,
             "",
             [
-                Argument::new(&["--throttle"], throttle).placeholder("RATE"),
                 flag(&["--dry-run"], "Print the planned moves without changing anything."),
                 flag(&["--status"], "Print what the balancer is doing, and its obstacles."),
             ],
         )
+        .argument(Argument::new(&["--throttle"], throttle).placeholder("RATE"))
         .argument(flag(&["--json"], "Print the status as JSON."))
 }
 
 /// Runs the command.
 pub(super) async fn run(admin: &Admin, arguments: &Arguments) -> Result<(), EarlyExit> {
+    let throttle = throttle_option(arguments)?;
     if arguments.has("status") {
+        if throttle.is_some() {
+            return Err(error_with_hint("--throttle does not apply to the status", "remove it"));
+        }
         let status = status::fetch(admin).await.map_err(client_error)?;
         return if arguments.has("json") {
             output::line(report::json(&status))
@@ -77,7 +81,6 @@ pub(super) async fn run(admin: &Admin, arguments: &Arguments) -> Result<(), Earl
     if arguments.has("dry-run") {
         return print_preview(admin).await;
     }
-    let throttle = throttle_option(arguments)?;
     let mut monitor = Monitor { printer: Printer::default(), succeeded_at: Instant::now() };
     let status = match balance_on_controller(admin, throttle, &mut monitor).await? {
         Some(status) => status,
