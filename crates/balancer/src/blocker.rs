@@ -31,8 +31,12 @@ pub enum Cause {
     TooManyFenced { fenced: usize, registered: usize },
     /// A directory is above its limit, and no replica can leave it.
     DirectoryFull { path: String, percent: u32 },
-    /// The broker that a running move copies to is down, and the move cannot be canceled safely.
-    DestinationDown,
+    /// The only brokers that could take the replica, such as `destination`, are faulty.
+    FaultyDestination { destination: NodeId },
+    /// Evening out is paused because the broker is faulty.
+    Faulty,
+    /// Evening out cannot finish until another reassignment of the partition has.
+    AwaitsReassignment,
     /// Evening out is paused because the broker is fenced.
     Fenced,
     /// Evening out is paused because the broker's replica is not in sync.
@@ -48,7 +52,9 @@ impl Blocker {
                 "start a broker that had the partition in sync, accept data loss with `ottla \
                  leader-election --election-type unclean`, or delete the topic"
             }
-            Cause::Reassigning => "wait for the reassignment to finish, or cancel it",
+            Cause::Reassigning | Cause::AwaitsReassignment => {
+                "wait for the reassignment to finish, or cancel it"
+            }
             Cause::TooFewBrokers { .. } => {
                 "add a node, uncordon a broker, or lower the topic's replication factor"
             }
@@ -60,7 +66,9 @@ impl Blocker {
             Cause::DirectoryFull { .. } => {
                 "add a node or a disk, delete data, or raise ottla.balancer.disk.max.load"
             }
-            Cause::DestinationDown => "start the broker, or reassign the partition",
+            Cause::FaultyDestination { .. } | Cause::Faulty => {
+                "check that broker's log, advertised.listeners and inter-broker credentials"
+            }
             Cause::Fenced => "start the broker, or remove it with `ottla cluster decommission`",
             Cause::CatchingUp => "wait for the replica to catch up, or check the broker's log",
         }
@@ -92,9 +100,17 @@ impl fmt::Display for Blocker {
                 "the disk of directory {path} on broker {broker} is {percent}% full, and no \
                  replica can move to another directory or broker"
             ),
-            Cause::DestinationDown => {
-                write!(formatter, "the move waits for its destination, broker {broker}")
-            }
+            Cause::FaultyDestination { destination } => write!(
+                formatter,
+                "{stays} broker {destination}, which could take it, is unreachable or copies nothing"
+            ),
+            Cause::Faulty => write!(
+                formatter,
+                "balancing is paused while broker {broker} is unreachable or copies nothing"
+            ),
+            Cause::AwaitsReassignment => formatter.write_str(
+                "balancing cannot finish while another reassignment of the partition is in progress",
+            ),
             Cause::Fenced => {
                 write!(formatter, "balancing is paused while broker {broker} is fenced")
             }

@@ -36,6 +36,10 @@ pub struct Broker {
     pub departure: Option<Departure>,
     /// Whether the replicas in the broker's offline directories must be replaced.
     pub has_lost_directory: bool,
+    /// Whether the broker is live, but refuses connections or copies nothing.
+    pub is_faulty: bool,
+    /// Whether `directories` is from an earlier round, because the last measurement failed.
+    pub has_stale_sizes: bool,
     /// Whether the broker has received more than its share of bytes for a while.
     pub is_overloaded: bool,
     pub supports_tiering: bool,
@@ -246,6 +250,8 @@ impl Broker {
             is_cordoned: false,
             departure: None,
             has_lost_directory: false,
+            is_faulty: false,
+            has_stale_sizes: false,
             is_overloaded: false,
             supports_tiering: true,
             supports_diskless: true,

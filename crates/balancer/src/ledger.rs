@@ -11,10 +11,13 @@
 //! | `ottla.balancer.copying.brokers` | Broker IDs |
 //! | `ottla.balancer.filled.brokers` | Broker IDs |
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::NodeId;
 use ottla_wire::{TopicPartition, Uuid};
+
+use crate::cluster::Partition;
 
 const MOVE_PREFIX: &str = "ottla.balancer.move.";
 const RATE_PREFIX: &str = "ottla.balancer.rate.";
@@ -76,6 +79,14 @@ impl Ledger {
         }
     }
 
+    /// Returns whether a partition is making one of the balancer's moves.
+    #[must_use]
+    pub fn is_running(&self, partition: &Partition) -> bool {
+        self.moves.get(&partition.key).is_some_and(|own| {
+            own.is_running(&partition.replicas, &partition.adding, &partition.removing)
+        })
+    }
+
     /// Returns the values to store.
     #[must_use]
     pub fn to_values(&self) -> BTreeMap<String, String> {
@@ -105,7 +116,29 @@ impl OwnMove {
     pub fn is_running(&self, replicas: &[NodeId], adding: &[NodeId], removing: &[NodeId]) -> bool {
         let remaining = replicas.iter().filter(|id| !removing.contains(id));
         let is_added = |id: &NodeId| self.to.contains(id) && !self.from.contains(id);
-        !adding.is_empty() && adding.iter().all(is_added) && remaining.eq(&self.to)
+        !adding.is_empty()
+            && adding.iter().all(is_added)
+            && removing.iter().all(|id| self.from.contains(id))
+            && remaining.eq(&self.to)
+    }
+
+    /// Returns the replicas that remain if the move is canceled. These are the original replicas,
+    /// except that a new replica that has every committed record takes the place of one that is in a
+    /// worse state. `eligible` are the eligible leader replicas, which are not in sync.
+    #[must_use]
+    pub fn replicas_after_cancel(&self, in_sync: &[NodeId], eligible: &[NodeId]) -> Vec<NodeId> {
+        let worth = |id: &NodeId| (in_sync.contains(id), eligible.contains(id));
+        let mut added: Vec<&NodeId> = self.to.iter().filter(|id| !self.from.contains(id)).collect();
+        added.sort_by_key(|id| Reverse(worth(id)));
+        let mut replicas = self.from.clone();
+        for id in added {
+            let worst =
+                replicas.iter_mut().min_by_key(|other| (worth(other), self.to.contains(other)));
+            if let Some(worst) = worst.filter(|worst| worth(worst) < worth(id)) {
+                *worst = *id;
+            }
+        }
+        replicas
     }
 }
 

@@ -7,14 +7,18 @@
 //! - `failures`: since when brokers and directories have been down
 //! - `history`: recent traffic and moves, for the goals that depend on bytes
 //! - `running`: the balancer's moves in progress, and when to cancel them
+//! - `progress`: destinations that copy nothing
 //! - `pause`: conditions under which nothing is evened out
 //! - `filling`: which brokers are new
 //! - `schedule`: the limit on concurrent moves
+//! - `directories`: the directories of new replicas
 
+mod directories;
 mod failures;
 mod filling;
 mod history;
 mod pause;
+mod progress;
 mod running;
 mod schedule;
 
@@ -28,6 +32,7 @@ use ottla_wire::TopicPartition;
 use self::failures::Failures;
 use self::filling::Filling;
 use self::history::History;
+use self::progress::Progress;
 use self::running::Running;
 use crate::blocker::{Blocker, Cause};
 use crate::cluster::Cluster;
@@ -39,13 +44,17 @@ use crate::status::{BalancerStatus, Mode, OBSTACLES_MAX, Obstacle, State};
 /// How long a pause may postpone moves before it counts as an obstacle. A restart takes less.
 const PAUSE_GRACE: Duration = Duration::from_mins(5);
 
+/// The same for a faulty broker, which may only be about to open its listeners.
+const FAULT_GRACE: Duration = Duration::from_secs(15);
+
 /// The balancer's memory between rounds.
 #[derive(Debug, Default)]
 pub struct Rounds {
     failures: Failures,
     history: History,
-    /// Since when a pause has been postponing moves.
-    postponed_since: Option<MonotonicTime>,
+    progress: Progress,
+    /// Since when a pause has been postponing moves, and its grace period.
+    postponed_since: Option<(MonotonicTime, Duration)>,
 }
 
 /// The input of a round, other than the cluster.
@@ -74,9 +83,11 @@ pub struct Outcome {
 /// What to do now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Actions {
-    /// The balancer's own moves to cancel.
+    /// The balancer's own moves to cancel. See [`crate::OwnMove::replicas_after_cancel`].
     pub cancels: Vec<TopicPartition>,
     pub starts: Vec<(Move, Reason)>,
+    /// The directories to request for the replicas that `starts` add.
+    pub new_logs: Vec<DirectoryMove>,
     pub directory_moves: Vec<DirectoryMove>,
     /// The new value of [`Ledger::copying_brokers`].
     pub copying_brokers: BTreeSet<NodeId>,
@@ -97,9 +108,31 @@ impl Round<'_> {
 
 impl Rounds {
     /// Records which brokers are fenced, for a round that is skipped because there is no work.
-    pub fn skip(&mut self, fenced: impl Iterator<Item = NodeId>, now: MonotonicTime) {
+    pub fn skip(
+        &mut self,
+        fenced: impl Iterator<Item = NodeId>,
+        settings: &Settings,
+        now: MonotonicTime,
+    ) -> BalancerStatus {
         self.failures.observe_fenced(fenced, now);
+        self.progress = Progress::default();
         self.postponed_since = None;
+        let mut status = BalancerStatus::idle(settings);
+        self.add_dead_brokers(&mut status, settings, now);
+        status
+    }
+
+    /// Lists the dead brokers in every mode, because `ottla cluster balance` would replace them.
+    fn add_dead_brokers(
+        &self,
+        status: &mut BalancerStatus,
+        settings: &Settings,
+        now: MonotonicTime,
+    ) {
+        let Some(heal_after) = settings.heal_after else { return };
+        status.leaving_brokers.extend(self.failures.expired(heal_after, now).map(|id| id.0));
+        status.leaving_brokers.sort_unstable();
+        status.leaving_brokers.dedup();
     }
 
     /// Runs a round. The only departures in `cluster` should be decommissions.
@@ -111,6 +144,7 @@ impl Rounds {
         let heal_after = settings.heal_after.filter(|_| round.is_active());
         let failures = self.failures.mark(&mut cluster, heal_after, round.now);
         self.history.mark(&mut cluster, round);
+        let progress_notices = self.progress.mark(&mut cluster, round);
 
         let hosts = cluster.hosts();
         let filling = Filling::new(&cluster, &hosts, round);
@@ -125,26 +159,20 @@ impl Rounds {
         };
         let plan = Plan::new(&cluster, goals);
 
-        let running = Running::new(&cluster, round);
+        let running = Running::new(&cluster, &self.progress.stuck_brokers(), round);
         let mut actions = schedule::actions(&cluster, &plan, &running, round);
         let mut status = running.status(&cluster, &plan, &actions, round);
         let mut blockers = running.blockers(&plan);
         let is_idle = plan.is_empty() && running.is_idle();
-        actions.filled_brokers = filling.finish(is_idle && evens_out);
+        let reassignment = pause::find_reassignment(&cluster).filter(|_| wants_evening);
+        let is_even = is_idle && evens_out && reassignment.is_none();
+        actions.filled_brokers = filling.finish(is_even, &plan.full_brokers);
         self.history.record(&actions, is_idle && pause.is_none(), round.now);
-        status.notices = failures.notices;
-        status.notices.extend(plan.shared_directories.iter().map(|(broker, path)| {
-            format!(
-                "the disk of directory {path} on broker {broker} is above \
-                 ottla.balancer.disk.max.load because of data other than its logs"
-            )
-        }));
-        if wants_evening {
-            status.notices.extend(plan.full_brokers.iter().map(|broker| {
-                format!("broker {broker} receives no more replicas because its disks are too full")
-            }));
-        }
+        self.add_dead_brokers(&mut status, settings, round.now);
+        status.notices =
+            [failures.notices, progress_notices, disk_notices(&plan, wants_evening)].concat();
 
+        let pause = pause.or(reassignment);
         let pause = pause.filter(|_| is_idle && pause::postpones_moves(cluster, goals));
         let grace_end = self.report_pause(pause, round, &mut status, &mut blockers);
         status.state = if !is_idle || (grace_end.is_some() && blockers.is_empty()) {
@@ -158,7 +186,8 @@ impl Rounds {
         };
         status.obstacle_count = blockers.len();
         status.obstacles = blockers.iter().take(OBSTACLES_MAX).map(Obstacle::from).collect();
-        let deadline = failures.deadline.into_iter().chain(grace_end).min();
+        let deadline =
+            [failures.deadline, grace_end, self.progress.deadline()].into_iter().flatten().min();
         Outcome { actions, plan, status, deadline }
     }
 
@@ -175,9 +204,16 @@ impl Rounds {
             self.postponed_since = None;
             return None;
         };
-        let grace_end = self.postponed_since.get_or_insert(round.now).saturating_add(PAUSE_GRACE);
-        // Someone who is waiting for the command should hear of a fenced broker at once.
-        if round.now >= grace_end || (round.is_requested && pause.cause == Cause::Fenced) {
+        let grace = match pause.cause {
+            Cause::Faulty => FAULT_GRACE,
+            // Someone who is waiting for the command should hear of these at once.
+            Cause::Fenced | Cause::AwaitsReassignment if round.is_requested => Duration::ZERO,
+            _ => PAUSE_GRACE,
+        };
+        self.postponed_since.take_if(|(_, earlier_grace)| *earlier_grace != grace);
+        let (since, _) = self.postponed_since.get_or_insert((round.now, grace));
+        let grace_end = since.saturating_add(grace);
+        if round.now >= grace_end {
             blockers.push(pause);
             return None;
         }
@@ -186,10 +222,22 @@ impl Rounds {
     }
 }
 
+fn disk_notices(plan: &Plan, wants_evening: bool) -> Vec<String> {
+    let shared = plan.shared_directories.iter().map(|(broker, path)| {
+        format!(
+            "the disk of directory {path} on broker {broker} is above \
+             ottla.balancer.disk.max.load because of data other than its logs"
+        )
+    });
+    let full = plan.full_brokers.iter().filter(|_| wants_evening).map(|broker| {
+        format!("broker {broker} receives no more replicas because its disks are too full")
+    });
+    shared.chain(full).collect()
+}
+
 impl BalancerStatus {
     /// Returns the status of a balancer that has no work.
-    #[must_use]
-    pub fn idle(settings: &Settings) -> Self {
+    fn idle(settings: &Settings) -> Self {
         Self {
             mode: settings.mode,
             excluded_topics: settings.exclusions.patterns().to_vec(),

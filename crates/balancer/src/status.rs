@@ -36,7 +36,8 @@ pub struct BalancerStatus {
     pub obstacle_count: usize,
     /// Conditions that limit or delay the balancer but do not stall it, as sentence fragments.
     pub notices: Vec<String>,
-    /// Brokers that are being decommissioned or are considered dead.
+    /// Brokers that are being decommissioned or are considered dead. In the mode `off`, a dead
+    /// broker keeps its replicas until `ottla cluster balance` runs.
     pub leaving_brokers: Vec<i32>,
     /// The effective `ottla.balancer.exclude.topics`.
     pub excluded_topics: Vec<String>,

@@ -84,7 +84,8 @@ impl Controller {
             {
                 changes.insert(planned.partition.clone(), record);
                 if let Some(mut own) = own {
-                    throttles.apply(&planned.partition, &mut own);
+                    let partition = self.image.partition(own.topic_id, planned.partition.partition);
+                    throttles.apply(&planned.partition, &mut own, partition.expect("it is moving"));
                     ledger.moves.insert(planned.partition.clone(), own);
                 }
             }
@@ -145,7 +146,7 @@ impl Controller {
         {
             let cancellation = is_canceled.then(|| self.cancel_move(id, partition, own)).flatten();
             if cancellation.is_none() {
-                throttles.apply(key, own);
+                throttles.apply(key, own, partition);
                 return true;
             }
             cancellation
@@ -164,7 +165,8 @@ impl Controller {
         false
     }
 
-    /// Restores the original replicas in their original order, unless that could lose records.
+    /// Restores the original replicas in their original order, except that it never gives up a
+    /// copy of the committed records for a replica that lacks them.
     fn cancel_move(
         &self,
         id: TopicIdPartition,
@@ -172,13 +174,18 @@ impl Controller {
         own: &OwnMove,
     ) -> Option<PartitionChangeRecord> {
         let mut change = self.change(id, partition, |broker| self.is_active(broker));
-        change.isr.retain(|broker| own.from.contains(broker));
+        let replicas = own.replicas_after_cancel(&partition.isr, &partition.elr);
+        change.isr.retain(|broker| replicas.contains(broker));
         let is_intact = own.from.iter().all(|broker| partition.replicas.contains(broker));
         let has_leader = change.isr.iter().any(|broker| self.is_active(*broker));
         if !is_intact || !has_leader {
             return None;
         }
-        change.replicas.clone_from(&own.from);
+        assert!(
+            change.isr.len() >= partition.isr.len().min(replicas.len()),
+            "canceling a move drops an in-sync replica only if all others are in sync"
+        );
+        change.replicas = replicas;
         change.adding.clear();
         change.removing.clear();
         change.build()

@@ -105,7 +105,13 @@ impl Planner<'_> {
         let slots = self.replicas.slots(index);
         let candidates = rules.candidates(index, slots);
         if candidates.is_empty() {
-            return Err(Cause::TooFewBrokers { replication_factor: slots.original.len() });
+            let faulty = self.cluster.brokers.iter().enumerate().find(|(broker, known)| {
+                known.is_open() && known.is_faulty && !slots.original.contains(broker)
+            });
+            return Err(match faulty {
+                Some((_, known)) => Cause::FaultyDestination { destination: known.id },
+                None => Cause::TooFewBrokers { replication_factor: slots.original.len() },
+            });
         }
         self.best_broker(index, &candidates, staying).ok_or(Cause::NoSpace)
     }

@@ -37,7 +37,7 @@ impl ReplicaRules {
             (0..broker).find(is_mate).unwrap_or(broker)
         };
         let racks: Vec<usize> = all.iter().map(rack).collect();
-        let open = all.filter(|broker| brokers[broker].is_open());
+        let open = all.filter(|broker| brokers[broker].is_open() && !brokers[broker].is_faulty);
         let storage: Vec<Storage> = cluster
             .topics
             .iter()

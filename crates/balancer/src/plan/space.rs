@@ -3,6 +3,8 @@
 //! Optional moves fill a directory only up to a ceiling a little below its limit, so that they do
 //! not cause the moves that relieve it. A broker whose sizes are unknown has unlimited space.
 
+use std::collections::BTreeMap;
+
 use super::Goals;
 use super::broker_set::BrokerSet;
 use crate::cluster::{Broker, Cluster, Directory};
@@ -29,6 +31,8 @@ pub(super) struct Space {
     usable: Vec<Vec<i64>>,
     /// Each broker's free bytes in the directories that accept replicas.
     free: Vec<i64>,
+    /// Each broker's free bytes in the best of those directories.
+    free_in_one: Vec<i64>,
     /// Each broker's free bytes below the ceiling, in its best directory.
     room: Vec<i64>,
     /// The bytes that the plan moves to each broker.
@@ -58,6 +62,7 @@ impl Space {
             is_crowded: emptiest.is_some(),
             usable: usable_bytes(cluster),
             free: vec![0; broker_count],
+            free_in_one: vec![0; broker_count],
             room: vec![0; broker_count],
             reserved: vec![0; broker_count],
             tight: BrokerSet::empty(broker_count),
@@ -70,7 +75,8 @@ impl Space {
 
     /// Returns whether a partition fits on a broker at all.
     pub fn fits(&self, broker: usize, partition: usize) -> bool {
-        self.reserved[broker] + self.sizes[partition] <= self.free[broker]
+        let size = self.sizes[partition];
+        size <= self.free_in_one[broker] && self.reserved[broker] + size <= self.free[broker]
     }
 
     /// Returns whether a partition fits below a broker's ceiling.
@@ -118,9 +124,15 @@ impl Space {
         let open = || known.directories.iter().enumerate().filter(|(_, item)| !item.is_cordoned);
         let rooms = open().map(|(index, item)| -self.excess_over_ceiling(broker, index, item));
         let room = rooms.max();
-        let free = open().map(|(index, _)| self.usable[broker][index]).reduce(i64::saturating_add);
+        // Directories that report the same sizes are assumed to share a volume.
+        let mut volumes = BTreeMap::new();
+        for (index, item) in open() {
+            let free = volumes.entry((item.total_bytes, item.usable_bytes)).or_insert(UNLIMITED);
+            *free = self.usable[broker][index].min(*free);
+        }
         self.room[broker] = room.unwrap_or(UNLIMITED);
-        self.free[broker] = free.unwrap_or(UNLIMITED);
+        self.free_in_one[broker] = volumes.values().copied().max().unwrap_or(UNLIMITED);
+        self.free[broker] = volumes.into_values().reduce(i64::saturating_add).unwrap_or(UNLIMITED);
         self.update_tight(broker);
     }
 

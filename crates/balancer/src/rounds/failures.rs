@@ -29,6 +29,18 @@ impl Failures {
         observe(&mut self.fenced, fenced, now);
     }
 
+    /// Returns the brokers that have been fenced for `heal_after`.
+    pub fn expired(
+        &self,
+        heal_after: Duration,
+        now: MonotonicTime,
+    ) -> impl Iterator<Item = NodeId> {
+        let fenced = self.fenced.iter();
+        fenced
+            .filter(move |(_, since)| now.duration_since(**since) >= heal_after)
+            .map(|(id, _)| *id)
+    }
+
     /// Marks the brokers and directories that have been down for `heal_after` as lost.
     pub fn mark(
         &mut self,

@@ -44,11 +44,12 @@ impl Filling {
         !self.new.is_empty()
     }
 
-    /// Returns the brokers that are not new after this round.
-    pub fn finish(self, is_even: bool) -> Option<BTreeSet<NodeId>> {
+    /// Returns the brokers that are not new after this round. `full` brokers had no room for their
+    /// share.
+    pub fn finish(self, is_even: bool, full: &[NodeId]) -> Option<BTreeSet<NodeId>> {
         let mut filled = self.filled?;
         if is_even {
-            filled.extend(self.new);
+            filled.extend(self.new.into_iter().filter(|id| !full.contains(id)));
         }
         Some(filled)
     }

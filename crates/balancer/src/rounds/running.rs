@@ -7,9 +7,10 @@ use ottla_wire::TopicPartition;
 
 use super::{Actions, Round};
 use crate::blocker::{Blocker, Cause};
-use crate::cluster::{BrokerState, Cluster, Departure, Partition};
+use crate::cluster::{Cluster, Departure, Partition};
 use crate::ledger::Reason;
 use crate::plan::Plan;
+use crate::settings::Settings;
 use crate::status::{BalancerStatus, Mode};
 
 /// The moves in the ledger, classified by what happens to them next.
@@ -21,14 +22,15 @@ pub(super) struct Running<'c> {
     pub obsolete: Vec<TopicPartition>,
     /// The brokers on which the balancer's moves between directories continue.
     pub copying_brokers: BTreeSet<NodeId>,
-    /// The moves that can neither continue nor be canceled.
+    /// The moves that can neither continue nor be canceled, because they have no leader.
     stuck: Vec<Blocker>,
     /// Whether a move has ended that still needs its election and the removal of its throttle.
     has_ended: bool,
 }
 
 impl<'c> Running<'c> {
-    pub fn new(cluster: &'c Cluster, round: Round<'_>) -> Self {
+    /// `stuck_brokers` have copied nothing for a while.
+    pub fn new(cluster: &'c Cluster, stuck_brokers: &BTreeSet<NodeId>, round: Round<'_>) -> Self {
         let ledger = round.ledger;
         let mut running = Self::default();
         let mut unfinished = 0;
@@ -36,7 +38,7 @@ impl<'c> Running<'c> {
             let Some(own) = ledger.moves.get(&partition.key) else { continue };
             unfinished += 1;
             if own.is_running(&partition.replicas, &partition.adding, &partition.removing) {
-                running.classify(cluster, partition, own.reason, round.settings.mode);
+                running.classify(cluster, partition, own.reason, stuck_brokers, round.settings);
             }
         }
         let copying = cluster.brokers.iter().filter(|broker| {
@@ -53,32 +55,36 @@ impl<'c> Running<'c> {
         cluster: &Cluster,
         partition: &'c Partition,
         reason: Reason,
-        mode: Mode,
+        stuck_brokers: &BTreeSet<NodeId>,
+        settings: &Settings,
     ) {
         let is_healthy =
             |id: &NodeId| cluster.broker(*id).is_serving() && !partition.offline.contains(id);
         let is_decommissioned =
             |id: &NodeId| cluster.broker(*id).departure == Some(Departure::Decommissioned);
-        let failed_destination = partition.adding.iter().copied().find(|id| !is_healthy(id));
+        let has_failed_destination = partition.adding.iter().any(|id| {
+            let is_unwanted = cluster.broker(*id).is_cordoned || stuck_brokers.contains(id);
+            !is_healthy(id) || (is_unwanted && !partition.in_sync.contains(id))
+        });
+        let key = &partition.key;
         let has_lost_purpose = match reason {
             Reason::Heal => partition.removing.iter().any(is_healthy),
             Reason::Decommission => {
                 partition.removing.iter().any(is_healthy)
                     || !partition.removing.iter().any(is_decommissioned)
             }
-            Reason::Automatic => mode == Mode::Off,
-            Reason::Requested => false,
+            Reason::Automatic if settings.mode == Mode::Off => true,
+            Reason::Automatic | Reason::Requested => settings.exclusions.contains(&key.topic),
         };
-        let key = &partition.key;
-        let stuck = |broker, cause| Blocker { partition: Some(key.clone()), broker, cause };
-        let is_down = |id: &NodeId| cluster.broker(*id).state != BrokerState::Live;
         if partition.leader.is_none() {
-            let broker = partition.removing.first().unwrap_or(&partition.replicas[0]);
-            self.stuck.push(stuck(*broker, Cause::Leaderless));
-        } else if (failed_destination.is_some() || has_lost_purpose) && can_cancel(partition) {
+            let broker = *partition.removing.first().unwrap_or(&partition.replicas[0]);
+            self.stuck.push(Blocker {
+                partition: Some(key.clone()),
+                broker,
+                cause: Cause::Leaderless,
+            });
+        } else if has_failed_destination || has_lost_purpose {
             self.obsolete.push(key.clone());
-        } else if let Some(broker) = failed_destination.filter(is_down) {
-            self.stuck.push(stuck(broker, Cause::DestinationDown));
         } else {
             self.moves.push((partition, reason));
         }
@@ -134,9 +140,4 @@ impl<'c> Running<'c> {
             ..BalancerStatus::idle(round.settings)
         }
     }
-}
-
-/// Returns whether one of the original replicas is in sync, so that canceling loses no records.
-pub(super) fn can_cancel(partition: &Partition) -> bool {
-    partition.in_sync.iter().any(|id| !partition.adding.contains(id))
 }

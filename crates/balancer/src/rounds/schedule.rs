@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_ids::NodeId;
 use ottla_wire::TopicPartition;
 
-use super::running::{Running, can_cancel};
-use super::{Actions, Round};
+use super::running::Running;
+use super::{Actions, Round, directories};
 use crate::blocker::Cause;
 use crate::cluster::{BrokerState, Cluster, Partition};
 use crate::ledger::Reason;
@@ -98,6 +98,8 @@ pub(super) fn actions(
         }
         actions.starts.push((item.clone(), reason(item.goal, round)));
     }
+    let starting = actions.starts.iter().map(|(item, _)| item);
+    actions.new_logs = directories::choose(cluster, starting, round.settings.disk_max_load);
     for item in &plan.directory_moves {
         if !usage.is_busy(item.broker) {
             usage.add(&[item.broker]);
@@ -123,9 +125,8 @@ fn preempted(
         waiting.contains(&partition.key)
             || usage.involved_in_running(partition).iter().any(|id| contended.contains(id))
     };
-    let optional = running.moves.iter().filter(|(partition, reason)| {
-        matches!(reason, Reason::Automatic | Reason::Requested) && can_cancel(partition)
-    });
+    let is_optional = |reason: Reason| matches!(reason, Reason::Automatic | Reason::Requested);
+    let optional = running.moves.iter().filter(|(_, reason)| is_optional(*reason));
     optional.filter(|(item, _)| delays(item)).map(|(item, _)| item.key.clone()).collect()
 }
 

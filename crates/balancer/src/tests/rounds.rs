@@ -50,7 +50,8 @@ impl Model {
         let outcome = self.rounds.run(self.cluster.clone(), round);
         for key in &outcome.actions.cancels {
             let partition = partition(&mut self.cluster, key);
-            partition.replicas.clone_from(&self.ledger.moves[key].from);
+            partition.replicas =
+                self.ledger.moves[key].replicas_after_cancel(&partition.in_sync, &[]);
             partition.adding.clear();
             partition.removing.clear();
         }
@@ -165,19 +166,107 @@ fn decommission_runs_in_mode_off_and_replans_when_its_destination_dies() {
 }
 
 #[test]
-fn move_that_holds_the_only_copy_is_not_canceled() {
-    let mut model = Model::new(Mode::Off, 4, &[&[1, 2]]);
-    for id in [1, 2] {
-        broker(&mut model.cluster, id).departure = Some(Departure::Decommissioned);
+fn canceled_move_keeps_its_in_sync_copy_and_is_planned_again() {
+    for fenced in [&[4][..], &[1, 2, 4]] {
+        let mut model = Model::new(Mode::Off, 5, &[&[1, 2]]);
+        for id in [1, 2] {
+            broker(&mut model.cluster, id).departure = Some(Departure::Decommissioned);
+        }
+        partition(&mut model.cluster, &key(0)).in_sync = vec![NodeId(1)];
+        model.round();
+        partition(&mut model.cluster, &key(0)).in_sync.push(NodeId(3));
+        fenced.iter().for_each(|id| fence(&mut model.cluster, *id));
+        assert_eq!(model.round().actions.cancels, [key(0)]);
+        assert!(model.cluster.partition(&key(0)).replicas.contains(&NodeId(3)));
+        assert_eq!((model.settle(), model.replicas()), (State::Off, vec![0, 0, 1, 0, 1]));
     }
-    model.round();
-    partition(&mut model.cluster, &key(0)).in_sync.push(NodeId(3));
-    for id in [1, 2, 4] {
-        fence(&mut model.cluster, id);
+}
+
+#[test]
+fn broker_that_joins_during_an_operators_reassignment_is_filled_afterward() {
+    let mut model = Model::new(Mode::Membership, 2, &[&[1], &[1], &[1]]);
+    model.ledger.filled_brokers = Some([NodeId(1), NodeId(2)].into());
+    for partition in model.cluster.partitions_mut() {
+        partition.replicas.push(NodeId(2));
+        partition.adding.push(NodeId(2));
     }
-    let outcome = model.round();
-    assert_eq!((outcome.actions.cancels.len(), outcome.status.state), (0, State::Stalled));
-    assert_eq!(outcome.status.obstacles[0].broker, Some(4));
+    model.add_broker();
+    assert_eq!(model.round().status.state, State::Moving);
+    model.is_requested = true;
+    assert_eq!(model.round().status.state, State::Stalled);
+    model.is_requested = false;
+    model.finish_moves();
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![2, 2, 2]));
+}
+
+#[test]
+fn destination_that_copies_nothing_is_replaced_or_reported() {
+    let mut model = Model::new(Mode::Off, 3, &[&[1]]);
+    add_directory(&mut model.cluster, 1, 100, &[(0, 100)]);
+    add_directory(&mut model.cluster, 2, 0, &[]);
+    add_directory(&mut model.cluster, 3, 0, &[]);
+    broker(&mut model.cluster, 1).departure = Some(Departure::Decommissioned);
+    for destination in [2, 3] {
+        assert_eq!(targets(&model.round().plan), [(0, vec![destination])]);
+        model.round();
+        model.wait(Duration::from_mins(3));
+        if destination == 2 {
+            broker(&mut model.cluster, 2).directories[0].logs.insert(key(0), 10);
+            assert!(model.round().actions.cancels.is_empty(), "the copy has grown");
+            model.wait(Duration::from_mins(3));
+        }
+        assert_eq!(model.round().actions.cancels, [key(0)]);
+    }
+    let status = model.round().status;
+    assert!(status.state == State::Stalled && status.obstacles[0].cause.contains("copies nothing"));
+    model.wait(Duration::from_mins(2));
+    assert_eq!(targets(&model.round().plan), [(0, vec![2])]);
+}
+
+#[test]
+fn unreachable_broker_is_not_filled_and_is_an_obstacle() {
+    let mut model = Model::new(Mode::Membership, 2, &[&[1], &[1]]);
+    broker(&mut model.cluster, 2).is_faulty = true;
+    assert!(model.round().plan.is_empty());
+    model.wait(Duration::from_secs(15));
+    assert_eq!(model.round().status.obstacles[0].broker, Some(2));
+    broker(&mut model.cluster, 2).is_faulty = false;
+    assert_eq!((model.settle(), model.replicas()), (State::Balanced, vec![1, 1]));
+}
+
+#[test]
+fn excluding_the_topic_or_cordoning_the_destination_cancels_a_move() {
+    let changes: [fn(&mut Model); 2] = [
+        |model| model.settings.exclusions = Exclusions::new(vec!["t".to_owned()]),
+        |model| broker(&mut model.cluster, 2).is_cordoned = true,
+    ];
+    for change in changes {
+        let mut model = Model::new(Mode::Continuous, 2, &[&[1], &[1]]);
+        model.round();
+        change(&mut model);
+        assert_eq!((model.round().actions.cancels.len(), model.settle()), (1, State::Balanced));
+    }
+}
+
+#[test]
+fn dead_brokers_are_listed_in_mode_off() {
+    let settings = Settings::default();
+    let mut rounds = Rounds::default();
+    let mut leaving = |now| rounds.skip([NodeId(3)].into_iter(), &settings, now).leaving_brokers;
+    assert!(leaving(MonotonicTime::ZERO).is_empty());
+    assert_eq!(leaving(MonotonicTime(HEAL_AFTER)), [3]);
+}
+
+#[test]
+fn new_replica_must_fit_in_one_directory_and_avoids_a_full_one() {
+    let mut model = Model::new(Mode::Off, 2, &[&[1]]);
+    broker(&mut model.cluster, 1).departure = Some(Departure::Decommissioned);
+    add_directory(&mut model.cluster, 1, 300, &[(0, 300)]);
+    add_directory(&mut model.cluster, 2, 790, &[]);
+    add_directory(&mut model.cluster, 2, 780, &[]);
+    assert_eq!(model.round().status.state, State::Stalled);
+    add_directory(&mut model.cluster, 2, 100, &[]);
+    assert_eq!(model.round().actions.new_logs[0].directory, "/2");
 }
 
 #[test]

@@ -105,21 +105,19 @@ impl ClientBalancer {
         Ok(Some(outcome.status))
     }
 
-    /// Cancels the unfinished moves that it has started, and removes its throttles.
+    /// Cancels the unfinished moves that it has started, unless that would lose a copy, and removes its throttles.
     ///
     /// # Errors
     /// Fails if the cluster does not respond or rejects a request.
     pub async fn stop(mut self, admin: &Admin) -> Result<(), Error> {
-        let own = &self.tracker.ledger().moves;
-        if !own.is_empty() {
-            let mut running = admin.list_partition_reassignments(None).await?;
-            running.retain(|(key, listed)| {
-                let [replicas, adding, removing]: [Vec<NodeId>; 3] =
-                    [&listed.replicas, &listed.adding, &listed.removing]
-                        .map(|ids| NodeId::from_wire(ids));
-                own.get(key).is_some_and(|own| own.is_running(&replicas, &adding, &removing))
-            });
-            cancel(admin, &running.into_iter().map(|(key, _)| key).collect::<Vec<_>>()).await?;
+        let ledger = self.tracker.ledger();
+        if !ledger.moves.is_empty() {
+            let placement = Placement::read(admin).await?;
+            let cluster = placement.snapshot(|key| ledger.moves.contains_key(key));
+            let running = cluster.partitions().filter(|partition| ledger.is_running(partition));
+            let mut keys: Vec<_> = running.map(|partition| partition.key.clone()).collect();
+            keys.retain(|key| !placement.partitions[key].cancel_loses_copy());
+            cancel(admin, &keys).await?;
         }
         self.throttles.remove(admin).await
     }
@@ -127,6 +125,8 @@ impl ClientBalancer {
 
 async fn carry_out(admin: &Admin, actions: &Actions) -> Result<(), Error> {
     cancel(admin, &actions.cancels).await?;
+    // A broker responds that it has no such replica, and remembers the directory (KIP-113).
+    admin.alter_replica_log_dirs(&replica_moves(&actions.new_logs)).await?;
     let moves = || actions.starts.iter().map(|(item, _)| item);
     let changed = moves().filter(|item| item.to != item.from);
     let targets = changed.map(|item| (item.partition.clone(), Some(NodeId::to_wire(&item.to))));
@@ -134,16 +134,21 @@ async fn carry_out(admin: &Admin, actions: &Actions) -> Result<(), Error> {
     let reordered = moves().filter(|item| !item.copies_data());
     elect(admin, &reordered.map(|item| item.partition.clone()).collect::<Vec<_>>()).await?;
 
+    for (_, outcome) in
+        admin.alter_replica_log_dirs(&replica_moves(&actions.directory_moves)).await?
+    {
+        outcome?;
+    }
+    Ok(())
+}
+
+fn replica_moves(moves: &[DirectoryMove]) -> Vec<ReplicaMove> {
     let replica_move = |item: &DirectoryMove| ReplicaMove {
         partition: item.partition.clone(),
         broker: item.broker.0,
         directory: item.directory.clone(),
     };
-    let directory_moves: Vec<_> = actions.directory_moves.iter().map(replica_move).collect();
-    for (_, outcome) in admin.alter_replica_log_dirs(&directory_moves).await? {
-        outcome?;
-    }
-    Ok(())
+    moves.iter().map(replica_move).collect()
 }
 
 async fn elect(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), Error> {

@@ -257,6 +257,13 @@ impl Partition {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 
+    /// Returns whether canceling the reassignment would delete an in-sync replica while an original
+    /// replica is not in sync.
+    pub(super) fn cancel_loses_copy(&self) -> bool {
+        self.adding.iter().any(|id| self.in_sync.contains(id))
+            && !self.original_replicas().iter().all(|id| self.in_sync.contains(id))
+    }
+
     /// Returns the replicas after the reassignment.
     #[must_use]
     pub fn target_replicas(&self) -> Vec<i32> {

@@ -141,6 +141,32 @@ fn operators_throttles_are_kept_even_if_they_equal_the_balancers() {
 }
 
 #[test]
+fn canceling_keeps_a_new_replica_that_is_in_sync_if_an_original_is_not() {
+    for (isr, expected) in [(&[1, 3][..], [1, 3]), (&[1, 2, 3], [1, 2])] {
+        let mut fixture = fixture();
+        fixture.add_brokers(&[4]);
+        run(&mut fixture, start(&[3, 4]), 100);
+        set_isr(&mut fixture, isr);
+        run(&mut fixture, cancel(), 100);
+        let partition = fixture.partition("t", 0);
+        assert_eq!(NodeId::to_wire(&partition.replicas), expected);
+        assert_eq!(NodeId::to_wire(&partition.isr), expected);
+    }
+}
+
+#[test]
+fn leader_is_not_throttled_while_an_original_replica_catches_up() {
+    let mut fixture = fixture();
+    run(&mut fixture, start(&[3, 2]), 100);
+    set_isr(&mut fixture, &[1]);
+    run(&mut fixture, Actions::default(), 100);
+    assert_eq!(lists(&fixture), ["", "0:3"]);
+    set_isr(&mut fixture, &[1, 2]);
+    run(&mut fixture, Actions::default(), 100);
+    assert_eq!(lists(&fixture), ["0:1,0:2", "0:3"]);
+}
+
+#[test]
 fn stale_plan_is_not_carried_out() {
     let changes: [fn(&mut TestController); 4] = [
         recreate_topic,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ottla_balancer::{Ledger, OwnMove, Rate};
 use ottla_ids::NodeId;
 use ottla_metadata::config::list_items;
-use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_metadata::{ConfigResource, MetadataImage, PartitionImage};
 use ottla_wire::TopicPartition;
 use ottla_wire::messages::MetadataRecord;
 
@@ -50,14 +50,26 @@ impl<'a> Throttles<'a> {
     }
 
     /// Throttles a running move, and records in `own` which list entries belong to it.
-    pub fn apply(&mut self, key: &TopicPartition, own: &mut OwnMove) {
+    pub fn apply(&mut self, key: &TopicPartition, own: &mut OwnMove, partition: &PartitionImage) {
         self.brokers.extend(own.from.iter().chain(&own.to));
         let added = own.to.iter().copied().filter(|id| !own.from.contains(id));
         let mut sides = [own.from.clone(), added.collect()];
         let is_slowed = |id: NodeId, rate| {
             self.operator_rate(id, rate).is_some_and(|value| value < self.bytes_per_second)
         };
-        if !sides.iter().zip(RATES).all(|(side, rate)| side.iter().any(|id| is_slowed(*id, rate))) {
+        let is_catching_up = |id: &NodeId| {
+            !partition.isr.contains(id)
+                && self.image.broker(*id).is_some_and(|item| item.is_active())
+        };
+        if own.from.iter().any(is_catching_up) {
+            // The leader's throttle applies to every follower that is not in sync, so it would also
+            // slow down a restarted broker.
+            sides[0].clear();
+        } else if !sides
+            .iter()
+            .zip(RATES)
+            .all(|(side, rate)| side.iter().any(|id| is_slowed(*id, rate)))
+        {
             for (side, rate) in sides.iter_mut().zip(RATES) {
                 side.retain(|id| !is_slowed(*id, rate));
             }

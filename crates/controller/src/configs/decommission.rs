@@ -13,6 +13,9 @@ use super::write::CORDONED;
 use crate::api_error::ApiError;
 use crate::controller::Controller;
 
+/// Holds a broker's own `cordoned.log.dirs` during a decommission, which a cancellation restores.
+const EARLIER_CORDON: &str = "ottla.decommission.earlier.cordon";
+
 /// Settings and their new values. `None` deletes a setting.
 type Changes = Vec<(String, Option<String>)>;
 
@@ -46,14 +49,23 @@ impl Controller {
                 }
                 if self.image.broker(id).is_some() && self.metadata_version().cordons_directories()
                 {
+                    if let Some(earlier) = self.current_overrides(resource).get(CORDONED) {
+                        set(changes, EARLIER_CORDON, Some(earlier));
+                    }
                     set(changes, CORDONED, Some("*"));
                 }
                 return Ok(decommission::replica_count(&self.image, id) > 0);
             }
-            (Some(Stage::Draining), Some(false))
-                if self.current_overrides(resource).contains_key(CORDONED) =>
-            {
-                set(changes, CORDONED, None);
+            (Some(Stage::Draining), Some(false)) => {
+                let values = self.current_overrides(resource);
+                let earlier = values.get(EARLIER_CORDON).map(String::as_str);
+                // Any other value is an operator's later choice.
+                if values.get(CORDONED).is_some_and(|value| value == "*") {
+                    set(changes, CORDONED, earlier);
+                }
+                if earlier.is_some() {
+                    set(changes, EARLIER_CORDON, None);
+                }
             }
             (Some(Stage::Leaving), Some(false)) if decommission::is_registered(&self.image, id) => {
                 return Err(invalid_config(format!(
@@ -183,6 +195,16 @@ mod tests {
         assert_eq!(alter(&mut fixture, 4, REQUESTED, None), "");
         assert!(settings(&fixture, 4).is_empty());
         assert_eq!(alter(&mut fixture, 3, REQUESTED, Some("true")), "");
+    }
+
+    #[test]
+    fn cancellation_restores_an_earlier_cordon() {
+        let mut fixture = TestController::with_brokers(&[1, 2]);
+        assert_eq!(alter(&mut fixture, 2, CORDONED, Some("/failing")), "");
+        assert_eq!(alter(&mut fixture, 2, REQUESTED, Some("true")), "");
+        assert_eq!(alter(&mut fixture, 2, REQUESTED, None), "");
+        let values = fixture.controller.current_overrides(&ConfigResource::broker(NodeId(2)));
+        assert_eq!(Vec::from_iter(values), [(CORDONED.to_owned(), "/failing".to_owned())]);
     }
 
     #[test]

@@ -19,8 +19,8 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_balancer::status::{BalancerStatus, Mode, State};
-use ottla_balancer::{Actions, Ledger, Outcome, Round, Rounds, Settings};
+use ottla_balancer::status::{Mode, State};
+use ottla_balancer::{Actions, Ledger, Outcome, Reason, Round, Rounds, Settings};
 use ottla_controller::Request;
 use ottla_controller::balancer::{BalancerCommand, is_decommissioned, ledger, snapshot};
 use ottla_ids::NodeId;
@@ -45,6 +45,9 @@ const ROUND_GAP_MIN: Duration = Duration::from_millis(50);
 
 /// Backoff after a round has failed.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// How soon an unreachable broker is tried again while there is work.
+const RECONNECT_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The longest sleep, which keeps a huge interval from overflowing a timer.
 const SLEEP_MAX: Duration = Duration::from_hours(24);
@@ -76,6 +79,8 @@ struct Term<'a> {
     brokers: Brokers<'a>,
     /// When the traffic was last measured.
     traffic_at: Option<MonotonicTime>,
+    /// The throttle of the last request to balance, and the configured throttle at that time.
+    requested_throttle: Option<(i64, i64)>,
     job: Job,
 }
 
@@ -150,6 +155,7 @@ impl<'a> Term<'a> {
             settings: Settings::default(),
             brokers: Brokers::new(&balancer.access),
             traffic_at: None,
+            requested_throttle: None,
             job: balancer.jobs.job(&BALANCER),
         }
     }
@@ -187,10 +193,9 @@ impl<'a> Term<'a> {
             return Box::pin(self.round(&image, &requests, now)).await;
         }
         let fenced = image.brokers.values().filter(|broker| !broker.is_active());
-        self.rounds.skip(fenced.map(|broker| broker.id), now);
+        let status = self.rounds.skip(fenced.map(|broker| broker.id), &self.settings, now);
         self.brokers = Brokers::new(&self.balancer.access);
         self.job.retain(|_| false);
-        let status = BalancerStatus::idle(&self.settings);
         link.report(Report { status, offset: image.provenance.offset, at: now }, &requests);
         NextRound::default()
     }
@@ -220,7 +225,7 @@ impl<'a> Term<'a> {
         let planning_time = clock.monotonic_time().duration_since(now);
         status.notices.extend(self.brokers.notices());
 
-        let throttle = requests.throttle.unwrap_or(self.settings.throttle);
+        let throttle = self.throttle(&basis, requests);
         let errors = self.carry_out(&basis, actions, throttle).await;
         let gap = if errors.is_empty() { ROUND_GAP_MIN } else { RETRY_BACKOFF };
         let retry_at = (!errors.is_empty()).then_some(now);
@@ -230,8 +235,25 @@ impl<'a> Term<'a> {
         link.report(Report { status, offset: basis.provenance.offset, at: now }, requests);
         let last_tick = self.traffic_at.filter(|_| self.settings.mode == Mode::Continuous);
         let tick = last_tick.unwrap_or(started_at).saturating_add(self.settings.interval);
-        let deadline = [Some(tick), deadline, retry_at].into_iter().flatten().min();
+        let reconnect_at = (watches_partitions && self.brokers.has_unreachable())
+            .then(|| now.saturating_add(RECONNECT_BACKOFF));
+        let deadline = [Some(tick), deadline, retry_at, reconnect_at].into_iter().flatten().min();
         NextRound { gap: gap.max(planning_time), deadline, watches_partitions }
+    }
+
+    /// Returns the throttle. A request's throttle outlasts the request until its moves have finished
+    /// or the setting changes.
+    fn throttle(&mut self, image: &MetadataImage, requests: &PendingRequests) -> i64 {
+        let configured = self.settings.throttle;
+        self.requested_throttle = if requests.ids.is_empty() {
+            self.requested_throttle.filter(|(_, configured_then)| {
+                *configured_then == configured
+                    && ledger(image).moves.values().any(|own| own.reason == Reason::Requested)
+            })
+        } else {
+            requests.throttle.map(|requested| (requested, configured))
+        };
+        self.requested_throttle.map_or(configured, |(requested, _)| requested)
     }
 
     async fn plan(
@@ -267,6 +289,10 @@ impl<'a> Term<'a> {
         throttle: i64,
     ) -> Vec<(String, String)> {
         log_actions(&actions);
+        for item in &actions.new_logs {
+            // The broker responds that it has no such replica, and remembers the directory (KIP-113).
+            let _ = self.brokers.move_log(basis, item).await;
+        }
         let directory_moves = actions.directory_moves.clone();
         let command = BalancerCommand { basis: Arc::clone(basis), actions, throttle };
         if let Err(code) = self.balancer.quorum.submit(Request::balance(command)).await {

@@ -73,7 +73,12 @@ impl Tracker {
             has_traffic: false,
             now,
         };
-        let outcome = self.rounds.run(cluster, round);
+        let mut outcome = self.rounds.run(cluster, round);
+        // A client's cancellation removes every new replica, so these moves are left to the operator.
+        let loses_copy = |key: &mut TopicPartition| placement.partitions[&*key].cancel_loses_copy();
+        for key in outcome.actions.cancels.extract_if(.., loses_copy) {
+            self.ledger.moves.remove(&key);
+        }
         self.record(&outcome);
         Some(outcome)
     }

@@ -3,7 +3,8 @@
 //!
 //! A combined node connects to the inter-broker listener with its broker's credentials. A
 //! controller-only node has no such credentials, so it can use only a plaintext listener. The
-//! balancer works without the sizes of a broker that it cannot reach, and reports that it does.
+//! balancer works without the sizes of a broker that it cannot ask, and reports that it does. A broker
+//! to which it cannot connect is faulty, unless that is true of all brokers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,6 +66,8 @@ struct Peer {
     directories: Arc<[Directory]>,
     /// Why the last measurement failed.
     error: Option<String>,
+    /// Whether the last attempt to connect failed.
+    is_unreachable: bool,
 }
 
 /// Produced bytes per second, by partition.
@@ -73,6 +76,8 @@ type Traffic = Vec<(TopicPartition, f64)>;
 /// What the brokers reported for one round.
 pub(super) struct Measurements {
     directories: BTreeMap<NodeId, Arc<[Directory]>>,
+    /// The brokers that could not be measured, each with whether it is faulty.
+    failures: BTreeMap<NodeId, bool>,
     /// `None` unless every leader reported its traffic. A silent broker would look idle.
     traffic: Option<Vec<Traffic>>,
 }
@@ -136,10 +141,21 @@ impl<'a> Brokers<'a> {
         self.peers = peers;
         let directories = self.peers.iter().map(|(id, peer)| (*id, Arc::clone(&peer.directories)));
         let traffic: Option<Vec<Traffic>> = traffic.into_iter().collect();
+        let blames_brokers = self.has_unreachable();
+        let failed = self.peers.iter().filter(|(_, peer)| peer.error.is_some());
         Measurements {
             directories: directories.collect(),
+            failures: failed
+                .map(|(id, peer)| (*id, blames_brokers && peer.is_unreachable))
+                .collect(),
             traffic: traffic.filter(|_| has_traffic),
         }
+    }
+
+    /// Returns whether a broker refuses connections while another accepts them.
+    pub fn has_unreachable(&self) -> bool {
+        self.peers.values().any(|peer| peer.is_unreachable)
+            && self.peers.values().any(|peer| peer.connection.is_some())
     }
 
     /// Describes the measurements that failed.
@@ -240,7 +256,10 @@ impl Peer {
             let connection = match known {
                 Some(connection) => connection,
                 None => {
-                    Connection::open(access.network.as_ref(), &address, &access.options).await?
+                    let network = access.network.as_ref();
+                    let opened = Connection::open(network, &address, &access.options).await;
+                    self.is_unreachable = opened.is_err();
+                    opened?
                 }
             };
             let version = connection.newest_version::<R>(&(0..=i16::MAX))?;
@@ -259,6 +278,10 @@ impl Measurements {
         for broker in &mut cluster.brokers {
             if let Some(directories) = self.directories.get(&broker.id) {
                 broker.directories = directories.to_vec();
+            }
+            if let Some(is_faulty) = self.failures.get(&broker.id) {
+                broker.has_stale_sizes = true;
+                broker.is_faulty = *is_faulty;
             }
         }
         let Some(traffic) = self.traffic else { return false };

@@ -118,7 +118,9 @@ impl BalancerLink {
         let is_current = |report: &Option<Report>| {
             report.as_ref().is_some_and(|report| {
                 let is_recent = now.duration_since(report.at) < PROGRESS_AGE_MAX;
-                report.offset >= offset && (is_recent || report.status.state != State::Moving)
+                // In the state `off`, no timer notices that a fenced broker has become dead.
+                let can_age = matches!(report.status.state, State::Moving | State::Off);
+                report.offset >= offset && (is_recent || !can_age)
             })
         };
         let mut reports = self.report.subscribe();

@@ -102,11 +102,10 @@ async fn print_preview(admin: &Admin) -> Result<(), EarlyExit> {
     for notice in &preview.status.notices {
         output::warn(notice);
     }
-    if !preview.status.obstacles.is_empty() {
-        output::warn(format_args!(
-            "the balancer would stall\n{}",
-            report::obstacles(&preview.status)
-        ));
+    // The controller also knows of offline directories and of brokers that copy nothing.
+    let mut statuses = [Some(&preview.status), status.as_ref()].into_iter().flatten();
+    if let Some(blocked) = statuses.find(|status| !status.obstacles.is_empty()) {
+        output::warn(format_args!("the balancer would stall\n{}", report::obstacles(blocked)));
     }
     output::line("Nothing was changed: this is a dry run.")
 }

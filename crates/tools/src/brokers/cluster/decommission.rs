@@ -226,6 +226,9 @@ async fn print_moves(
     let Ok(balancer) = with_timeout("the balancer's status", status::fetch(admin)).await else {
         return printer.progress(format!("{left}."));
     };
+    for notice in &balancer.notices {
+        printer.obstacle(notice.clone());
+    }
     let obstacles = balancer.obstacles.iter();
     let relevant = obstacles.filter(|obstacle| {
         balancer.state == status::State::Stalled || obstacle.broker.is_none_or(|other| other == id)
