@@ -26,7 +26,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
     synonym(
         CONFLUENT_DISK_MAX_LOAD,
         Kind::Double,
-        Rule::Fraction(0.0, 1.0),
+        Rule::Own(check_fraction),
         "A synonym for ottla.balancer.disk.max.load.",
     ),
     synonym(
@@ -64,18 +64,19 @@ pub(super) static KEYS: &[BrokerKey] = &[
     synonym(
         CONFLUENT_THROTTLE,
         Kind::Long,
-        Rule::AtLeast(1),
-        "A synonym for ottla.balancer.throttle.bytes.per.second.",
+        Rule::Own(check_confluent_throttle),
+        "A synonym for ottla.balancer.throttle.bytes.per.second. The values -1 and -2 select its \
+         default.",
     ),
     key(
         DISK_MAX_LOAD,
         Kind::Double,
         Some("0.8"),
-        Rule::Fraction(0.0, 1.0),
+        Rule::Own(check_fraction),
         UpdateMode::ClusterWide,
         Effect::Full,
         "The used fraction of a log directory's volume above which the balancer moves replicas \
-         out of the directory.",
+         out of the directory, from 0 to 1.",
     ),
     key(
         EXCLUDE_TOPICS,
@@ -140,12 +141,32 @@ const fn synonym(name: &'static str, kind: Kind, rule: Rule, doc: &'static str) 
     key(name, kind, None, rule, UpdateMode::ClusterWide, Effect::Full, doc)
 }
 
+/// Unlike [`Rule::Fraction`], which follows Kafka, this rejects NaN.
+fn check_fraction(_name: &str, value: &Value) -> Result<(), String> {
+    match value {
+        Value::Double(number) if !(0.0..=1.0).contains(number) => {
+            Err("Value must be between 0.0 and 1.0".to_owned())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_confluent_throttle(_name: &str, value: &Value) -> Result<(), String> {
+    match value {
+        Value::Number(..=-3 | 0) => Err("Value must be at least 1, or -1 or -2".to_owned()),
+        _ => Ok(()),
+    }
+}
+
 fn check_patterns(_name: &str, value: &Value) -> Result<(), String> {
     let Value::List(patterns) = value else { return Ok(()) };
     patterns.iter().try_for_each(|pattern| {
-        ottla_re2::whole_match(pattern)
-            .map(drop)
-            .map_err(|reason| format!("{pattern} is not a valid regular expression: {reason}"))
+        ottla_re2::whole_match(pattern).map(drop).map_err(|reason| {
+            format!(
+                "{pattern} is not a valid regular expression: {reason} (commas separate the \
+                 expressions, so an expression cannot contain one)"
+            )
+        })
     })
 }
 
@@ -173,8 +194,10 @@ impl BalancerValues<'_> {
     #[must_use]
     pub fn text(&self, name: &str) -> String {
         let value = |values| valid_value(values, name).or_else(|| self.confluent(values, name));
-        let default = || find(name)?.key.default.map(str::to_owned);
-        self.sources().find_map(value).or_else(default).expect("the setting has a default")
+        self.sources()
+            .find_map(value)
+            .or_else(|| default_value(name))
+            .expect("the setting has a default")
     }
 
     /// Returns regular expressions for all excluded topics.
@@ -202,7 +225,10 @@ impl BalancerValues<'_> {
         match name {
             DISK_MAX_LOAD => valid_value(values, CONFLUENT_DISK_MAX_LOAD),
             HEAL_AFTER_MS => valid_value(values, CONFLUENT_HEAL_AFTER_MS),
-            THROTTLE => valid_value(values, CONFLUENT_THROTTLE),
+            THROTTLE => match valid_value(values, CONFLUENT_THROTTLE)? {
+                special if special.starts_with('-') => default_value(THROTTLE),
+                rate => Some(rate),
+            },
             MODE => {
                 let is_enabled = valid_value(values, CONFLUENT_ENABLE)? == "true";
                 let mode = match self.first(CONFLUENT_TRIGGER).as_deref() {
@@ -217,10 +243,31 @@ impl BalancerValues<'_> {
     }
 }
 
+fn default_value(name: &str) -> Option<String> {
+    find(name)?.key.default.map(str::to_owned)
+}
+
 /// Returns a value in canonical form. An invalid value is skipped, because Apache Kafka's
 /// controllers store these settings without validating them.
 fn valid_value(values: &Values, name: &str) -> Option<String> {
     let key = &find(name)?.key;
     let value = values.get(name)?;
     key.validate(value).is_ok().then(|| key.canonical(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nan_is_rejected_and_confluents_special_throttles_select_the_default() {
+        let is_valid = |name, value| find(name).expect("a setting").key.validate(value).is_ok();
+        assert_eq!(
+            ["NaN", "1.1", "1"].map(|load| is_valid(DISK_MAX_LOAD, load)),
+            [false, false, true]
+        );
+        assert_eq!(["0", "-2"].map(|rate| is_valid(CONFLUENT_THROTTLE, rate)), [false, true]);
+        let file = Values::from([(CONFLUENT_THROTTLE.to_owned(), "-2".to_owned())]);
+        assert_eq!(BalancerValues { cluster: None, file: &file }.text(THROTTLE), "52428800");
+    }
 }
