@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use ottla_world::memory::SeededRandom;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::Violation;
@@ -15,6 +16,7 @@ use crate::world::{Host, HostClock, HostId, Interface, Network};
 pub(crate) struct Clients {
     host: Host,
     pub history: History,
+    brokers: watch::Sender<Vec<i32>>,
     workloads: Arc<OnceLock<Arc<Workloads>>>,
     tasks: JoinSet<Result<(), Violation>>,
 }
@@ -26,7 +28,8 @@ impl Clients {
             history.permit_loss();
         }
         let host = Host::new(HostId::Client(0));
-        Self { host, history, workloads: Arc::default(), tasks: JoinSet::new() }
+        let brokers = watch::Sender::default();
+        Self { host, history, brokers, workloads: Arc::default(), tasks: JoinSet::new() }
     }
 
     /// Creates the topics and starts the workloads.
@@ -37,6 +40,7 @@ impl Clients {
             networks: (0..CLIENT_ADDRESSES).map(|index| Arc::new(interface(index)) as _).collect(),
             clock: Arc::new(HostClock::new(&self.host, Arc::default())),
             random: Arc::new(SeededRandom::new(seed)),
+            brokers: self.brokers.subscribe(),
         };
         let history = self.history.clone();
         let slot = Arc::clone(&self.workloads);
@@ -59,6 +63,14 @@ impl Clients {
         let workloads = self.workloads();
         self.spawn(async move {
             workloads.remove_throttle().await;
+            Ok(())
+        });
+    }
+
+    pub fn await_voters(&mut self, controllers: Vec<i32>, count: usize) {
+        let workloads = self.workloads();
+        self.spawn(async move {
+            workloads.await_voters(&controllers, count).await;
             Ok(())
         });
     }
@@ -91,7 +103,9 @@ impl Clients {
         self.tasks.is_empty()
     }
 
-    pub fn tick(&mut self) -> Result<(), Violation> {
+    /// Runs for one tick. `brokers` have joined and are not gone for good.
+    pub fn tick(&mut self, brokers: Vec<i32>) -> Result<(), Violation> {
+        self.brokers.send_replace(brokers);
         self.host.tick();
         while let Some(result) = self.tasks.try_join_next() {
             result.expect("a panic ends the run")?;

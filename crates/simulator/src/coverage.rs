@@ -62,6 +62,41 @@ const OPERATIONS: &[&str] = &[
     "UnregisterBroker",
 ];
 
+/// Required branches of self-managed clusters, each with the start of its message.
+const SELF_MANAGED_LOGGED: &[(&str, &str)] = &[
+    ("balancer heals", "the balancer is moving a partition to replace a lost replica"),
+    ("balancer drains", "the balancer is moving a partition to decommission"),
+    ("balancer repairs racks", "the balancer is moving a partition to spread"),
+    ("balancer evens out replicas", "the balancer is moving a partition to even out replicas"),
+    ("balancer evens out leaders", "the balancer is moving a partition to even out leaders"),
+    ("balancer cancels a move", "the balancer is canceling"),
+    ("voter added automatically", "membership change completed: add voter"),
+    ("voter removed automatically", "membership change completed: remove voter"),
+];
+
+/// Required branches and operations of self-managed clusters that the simulator reports.
+const SELF_MANAGED_OBSERVED: &[&str] = &[
+    "fault during formation",
+    "seed emptied during formation",
+    "node joins late",
+    "node ID reused",
+    "voter dies",
+    "non-voter dies",
+    "voter returns empty",
+    "non-voter returns empty",
+    "decommission of a running node",
+    "decommission of a node that is down",
+    "decommission of a dead node",
+    "decommission of a voter",
+    "decommission of the active controller",
+    "decommission canceled",
+    "decommission canceled too late",
+    "decommissioned node exits",
+    "controller failover during moves",
+    "operator's reassignment continues",
+    "ThrottleBroker",
+];
+
 thread_local! {
     static COUNTS: RefCell<BTreeMap<&'static str, u64>> = RefCell::default();
 }
@@ -78,7 +113,9 @@ pub(crate) fn count(branch: &str) -> u64 {
 
 /// Counts the branch that logs `message`, if there is one.
 pub(crate) fn observe_log(message: &str) {
-    if let Some((branch, _)) = LOGGED.iter().find(|(_, start)| message.starts_with(start)) {
+    if let Some((branch, _)) =
+        LOGGED.iter().chain(SELF_MANAGED_LOGGED).find(|(_, start)| message.starts_with(start))
+    {
         hit(branch);
     }
 }
@@ -86,15 +123,24 @@ pub(crate) fn observe_log(message: &str) {
 /// Counts an operation that has succeeded.
 pub(crate) fn observe_success(operation: &AdminOperation) {
     let description = format!("{operation:?}");
-    if let Some(name) = OPERATIONS.iter().find(|name| description.starts_with(**name)) {
+    if let Some(name) =
+        OPERATIONS.iter().chain(SELF_MANAGED_OBSERVED).find(|name| description.starts_with(**name))
+    {
         hit(name);
     }
+}
+
+/// Returns the required branches that only self-managed clusters reach.
+pub(crate) fn self_managed_branches() -> impl Iterator<Item = &'static str> {
+    let logged = SELF_MANAGED_LOGGED.iter().map(|(branch, _)| branch);
+    logged.chain(SELF_MANAGED_OBSERVED).copied()
 }
 
 /// Returns the counts of the run on this thread, including zeros for required branches.
 pub(crate) fn counts() -> BTreeMap<String, u64> {
     let mut counts = COUNTS.with_borrow(BTreeMap::clone);
-    for branch in LOGGED.iter().map(|(branch, _)| branch).chain(OBSERVED).chain(OPERATIONS) {
+    let general = LOGGED.iter().map(|(branch, _)| branch).chain(OBSERVED).chain(OPERATIONS);
+    for branch in general.copied().chain(self_managed_branches()) {
         counts.entry(branch).or_default();
     }
     counts.into_iter().map(|(branch, count)| (branch.to_owned(), count)).collect()

@@ -5,7 +5,7 @@
 //! - [`scenario`]: what a seed decides: the cluster, the workloads and the steps
 //! - `world`: hosts, clocks, the network and the bucket
 //! - `cluster`: the machines, and the node processes that run on them
-//! - `faults`: applies faults, within the limits of the durability guarantees
+//! - `faults`: applies faults and membership changes, within the limits of the durability guarantees
 //! - [`workloads`], [`history`]: the clients, and checks of what they observe
 //! - `clients`: the host on which the workloads run
 //! - [`invariants`]: checks of the nodes' internal state

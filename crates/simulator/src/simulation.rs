@@ -1,5 +1,7 @@
 //! The phases of a run: start the cluster, apply the steps, heal, and demand a full recovery.
 
+mod self_managed;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,10 +12,12 @@ use ottla_world::Random as _;
 use ottla_world::memory::SeededRandom;
 
 use crate::clients::Clients;
-use crate::cluster::{Cluster, Machine};
+use crate::cluster::{Cluster, Machine, Presence};
 use crate::faults::FaultInjector;
-use crate::invariants::{ExpiryBound, Invariants, Retention, check_compacted_replicas};
-use crate::scenario::{Action, AdminOperation, Scenario};
+use crate::invariants::{
+    ExpiryBound, Invariants, Retention, SelfManagementHistory, check_compacted_replicas,
+};
+use crate::scenario::{Action, AdminOperation, Scenario, Step};
 use crate::world::TICK;
 use crate::{Violation, coverage, trace};
 
@@ -41,6 +45,10 @@ pub(crate) struct Simulation {
     /// Whether the cluster has recovered. Until then, a node that is starting or stopping may have
     /// deleted records unobserved.
     has_recovered: bool,
+    self_management: Option<SelfManagementHistory>,
+    /// Whether a broker has joined after the last operation, so that the balancer has to even out
+    /// the cluster in the mode `membership` too.
+    has_filled_broker: bool,
 }
 
 impl Simulation {
@@ -60,12 +68,21 @@ impl Simulation {
             expiry: ExpiryBound::new(&scenario),
             retention: Retention::new(&scenario),
             has_recovered: false,
+            self_management: scenario
+                .self_management
+                .is_some()
+                .then(|| SelfManagementHistory::new(Arc::clone(&scenario))),
+            has_filled_broker: false,
             seeds,
             scenario,
         }
     }
 
     pub fn run(&mut self) -> Result<(), Violation> {
+        let scenario = Arc::clone(&self.scenario);
+        if let Some(plan) = &scenario.self_management {
+            self.form(plan)?;
+        }
         self.wait_for("cluster starts", Self::recovered)?;
         self.clients.start(
             Arc::clone(&self.scenario),
@@ -73,7 +90,10 @@ impl Simulation {
             self.seeds.next_u64(),
         );
         self.wait_for("workloads start", Self::clients_idle)?;
-        self.apply_steps()?;
+        if scenario.self_management.is_some() {
+            self.await_voters()?;
+        }
+        self.apply_steps(&scenario.steps, scenario.duration)?;
         self.recover()?;
         self.cluster.machines.iter().for_each(Machine::hash_files);
         if self.scenario.restores {
@@ -82,17 +102,21 @@ impl Simulation {
         Ok(())
     }
 
-    fn apply_steps(&mut self) -> Result<(), Violation> {
-        let scenario = Arc::clone(&self.scenario);
+    fn apply_steps(&mut self, steps: &[Step], duration: Duration) -> Result<(), Violation> {
         let start = trace::now();
-        for step in &scenario.steps {
+        for step in steps {
             self.run_until(start + step.at)?;
             self.check_all()?;
             self.expiry.observe(&step.action);
-            let remaining = scenario.duration - step.at;
+            let remaining = duration - step.at;
             match step.action.clone() {
                 Action::Admin(operation) => {
-                    self.clients.execute(operation);
+                    if self.faults.admit(&mut self.cluster, &operation) {
+                        self.clients.execute(operation);
+                    }
+                }
+                Action::Membership(change) => {
+                    self.faults.change_membership(&mut self.cluster, &mut self.clients, change);
                 }
                 Action::Node { target, fault, duration } => {
                     let duration = duration.min(remaining);
@@ -110,17 +134,20 @@ impl Simulation {
                 }
             }
         }
-        self.run_until(start + scenario.duration)?;
+        self.run_until(start + duration)?;
         self.check_all()
     }
 
     fn recover(&mut self) -> Result<(), Violation> {
+        let scenario = Arc::clone(&self.scenario);
         trace::event("the faults end");
         for machine in &self.cluster.machines {
             machine.set_clock_offset(0);
         }
         self.wait_for("nodes restart", Self::nodes_healthy)?;
-        if let Some(node) = self.faults.lost_voter() {
+        if let Some(node) = self.faults.lost_voter()
+            && scenario.self_management.is_none()
+        {
             self.clients.execute(AdminOperation::AddVoter { node });
         }
         self.clients.remove_throttle();
@@ -128,6 +155,9 @@ impl Simulation {
             self.elect_unclean_leaders();
         }
         self.wait_for("operations complete", Self::clients_idle)?;
+        if let Some(plan) = &scenario.self_management {
+            self.settle_members(plan)?;
+        }
         self.wait_for("replicas recover", Self::replicated)?;
         self.clients.stop();
         self.wait_for("clients stop", Self::clients_idle)?;
@@ -143,6 +173,9 @@ impl Simulation {
         self.clients.finish();
         self.wait_for("clients finish", Self::clients_idle)?;
         self.wait_for("cluster recovers", Self::recovered)?;
+        if let Some(plan) = &scenario.self_management {
+            self.come_to_rest(plan)?;
+        }
         self.check_all()
     }
 
@@ -207,9 +240,13 @@ impl Simulation {
             if self.has_recovered {
                 self.clients.history.limit_expiry(&self.retention.highest_starts);
             }
-            self.clients.tick()?;
+            let brokers = self.cluster.present().filter(|node| node.is_broker);
+            self.clients.tick(brokers.map(|node| node.id).collect())?;
             trace::advance(TICK);
             if TICKS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CHECK_TICKS) {
+                if let Some(history) = &mut self.self_management {
+                    history.check(&nodes)?;
+                }
                 self.invariants.check(&nodes)?;
                 if !self.has_recovered {
                     for (partition, offset) in self.invariants.log_starts() {
@@ -229,7 +266,10 @@ impl Simulation {
     }
 
     fn nodes_healthy(&self) -> Result<(), String> {
-        match self.cluster.machines.iter().find(|machine| !machine.is_healthy()) {
+        let mut machines = self.cluster.machines.iter();
+        match machines
+            .find(|machine| machine.presence == Presence::Present && !machine.is_healthy())
+        {
             Some(machine) => Err(format!("{} is still starting or stopping", machine.host())),
             None => Ok(()),
         }

@@ -14,7 +14,7 @@ pub(super) fn server_config(scenario: &Scenario, node: &NodeSpec) -> ServerConfi
         format!("metadata.log.dir={}", node.metadata_directory()),
         format!("unclean.leader.election.enable={}", scenario.permits_loss),
         format!("ottla.durability={}", if cluster.uses_fsync { "fsync" } else { "os" }),
-        quorum(cluster),
+        quorum(scenario),
     ];
     lines.extend(roles(node));
     lines.extend(internal_topics(cluster));
@@ -31,10 +31,13 @@ pub(super) fn server_config(scenario: &Scenario, node: &NodeSpec) -> ServerConfi
     config
 }
 
-fn quorum(cluster: &ClusterSpec) -> String {
+fn quorum(scenario: &Scenario) -> String {
+    let cluster = &scenario.cluster;
     let address = |node: &NodeSpec| format!("{}:{CONTROLLER_PORT}", host_name(node.id));
     if cluster.has_dynamic_quorum {
-        let servers: Vec<_> = cluster.controllers().map(address).collect();
+        let is_listed =
+            |node: &&NodeSpec| node.is_initial_voter || scenario.self_management.is_none();
+        let servers: Vec<_> = cluster.controllers().filter(is_listed).map(address).collect();
         format!("controller.quorum.bootstrap.servers={}", servers.join(","))
     } else {
         let voter = |node: &NodeSpec| format!("{}@{}", node.id, address(node));

@@ -16,7 +16,7 @@ use ottla_world::memory::{Faults, MemoryDisk, SeededRandom};
 use tokio::task::AbortHandle;
 
 use super::config::server_config;
-use super::process::{Process, Program};
+use super::process::{Process, Program, Started};
 use super::storage;
 use crate::coverage::{self, OFFLINE_AT_STARTUP};
 use crate::invariants::RunningNode;
@@ -36,6 +36,25 @@ pub(crate) enum Crash {
     PowerLoss,
 }
 
+/// Whether a machine is part of the cluster. Only a present machine runs its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// The machine has not joined yet.
+    Pending,
+    Present,
+    Dead,
+    /// The node has exited successfully because it was decommissioned, and again after a restart.
+    Left,
+}
+
+/// What a request to decommission a node entails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Decommissioning {
+    Required,
+    /// The operator cancels it, but may be too late, or a delayed request may start it again.
+    Possible,
+}
+
 pub(crate) struct DiskFault {
     pub directory: PathBuf,
     pub faults: Faults,
@@ -46,6 +65,12 @@ pub(crate) struct DiskFault {
 
 pub(crate) struct Machine {
     pub spec: NodeSpec,
+    pub presence: Presence,
+    pub decommission: Option<Decommissioning>,
+    /// Whether the node has completed a startup with its current disks.
+    pub has_joined: bool,
+    /// Whether the node has exited once because it was decommissioned.
+    has_exited: bool,
     config: ServerConfig,
     pub(super) disk: MemoryDisk,
     interface: Interface,
@@ -84,6 +109,10 @@ impl Machine {
         let interface = Interface { network: network.clone(), host, disk: Some(disk.clone()) };
         Self {
             spec: spec.clone(),
+            presence: Presence::Present,
+            decommission: None,
+            has_joined: false,
+            has_exited: false,
             config: server_config(scenario, spec),
             disk,
             store: bucket.client(interface.clone()),
@@ -110,13 +139,43 @@ impl Machine {
 
     /// Returns the node if it has started and is not stopping.
     pub fn running(&self) -> Option<RunningNode<'_>> {
-        let inspector = self.process.as_ref()?.inspector()?;
-        Some(RunningNode { id: self.spec.id, incarnation: self.incarnation, inspector })
+        let Started { inspector, cluster_id } = self.process.as_ref()?.started()?;
+        Some(RunningNode { id: self.spec.id, incarnation: self.incarnation, cluster_id, inspector })
     }
 
     /// Returns true if the node is running, its disk works, and no exit is pending.
     pub fn is_healthy(&self) -> bool {
         self.running().is_some() && self.downtime.is_none() && self.disk_fault.is_none()
+    }
+
+    /// Returns true if the machine is present, and nobody has asked to decommission its node.
+    pub fn is_staying(&self) -> bool {
+        self.presence == Presence::Present && self.decommission.is_none()
+    }
+
+    pub fn join(&mut self) {
+        assert_eq!(self.presence, Presence::Pending, "a machine joins only once");
+        self.presence = Presence::Present;
+    }
+
+    pub fn die(&mut self, crash: Crash) {
+        self.end_process(crash);
+        self.presence = Presence::Dead;
+    }
+
+    pub fn expect_decommission(&mut self, is_canceled: bool) {
+        self.decommission =
+            Some(if is_canceled { Decommissioning::Possible } else { Decommissioning::Required });
+    }
+
+    /// Turns the machine of a decommissioned node into a new machine with the same node ID.
+    pub fn replace(&mut self) {
+        for directory in self.spec.all_directories() {
+            self.erase(&directory);
+        }
+        self.presence = Presence::Pending;
+        self.decommission = None;
+        self.has_exited = false;
     }
 
     pub fn stop(&mut self, downtime: Duration) {
@@ -152,9 +211,13 @@ impl Machine {
         !self.unregistrations.is_empty()
     }
 
-    pub fn erase(&self, directory: &str) {
+    pub fn erase(&mut self, directory: &str) {
         assert!(self.process.is_none(), "a disk is replaced only while the node is down");
-        storage::erase(&self.disk, &self.spec, directory);
+        storage::erase(&self.disk, directory);
+        self.has_joined = false;
+        if directory == self.spec.metadata_directory() && !self.config.flag("ottla.auto.format") {
+            storage::format_replacement(&self.disk, &self.spec);
+        }
     }
 
     /// Does nothing if the machine already has a faulty disk.
@@ -185,6 +248,7 @@ impl Machine {
         }
         self.restart_if_unregistered();
         if self.process.is_none()
+            && self.presence == Presence::Present
             && self.down_until <= now
             && self.unregistrations.iter().all(AbortHandle::is_finished)
         {
@@ -195,6 +259,7 @@ impl Machine {
         };
         let offline_before = coverage::count(OFFLINE_AT_STARTUP);
         let exit = process.tick();
+        self.has_joined |= process.started().is_some();
         if self.may_fail && coverage::count(OFFLINE_AT_STARTUP) > offline_before {
             self.restart_after_repair();
         }
@@ -257,8 +322,21 @@ impl Machine {
 
     fn handle_exit(&mut self, result: Result<(), String>) -> Result<(), Violation> {
         let host = self.host();
+        let was_stopped = self.process.as_ref().is_some_and(Process::is_stop_requested);
         match result {
-            Ok(()) => trace::event(format_args!("{host} has stopped")),
+            Ok(()) if was_stopped => trace::event(format_args!("{host} has stopped")),
+            Ok(()) if self.decommission.is_some() => {
+                trace::event(format_args!("{host} exits because it is decommissioned"));
+                // A supervisor such as Kubernetes restarts the node, which then has to exit again.
+                if std::mem::replace(&mut self.has_exited, true) {
+                    coverage::hit("decommissioned node exits");
+                    self.presence = Presence::Left;
+                }
+            }
+            Ok(()) => {
+                let detail = format!("{host} exits successfully without a request");
+                return Err(Violation::new("no unexplained exit", detail));
+            }
             Err(error) if self.may_fail || self.was_unregistered_during_startup(&error) => {
                 trace::event(format_args!("{host} exits: {error}"))
             }

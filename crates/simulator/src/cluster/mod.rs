@@ -8,7 +8,7 @@ mod storage;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use machine::{Crash, DiskFault, Machine};
+pub(crate) use machine::{Crash, Decommissioning, DiskFault, Machine, Presence};
 use ottla_metadata::MetadataImage;
 use ottla_world::Random;
 
@@ -25,14 +25,19 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Formats the nodes. They start in the first tick.
+    /// Formats the nodes, which start in the first tick. The nodes of a self-managed cluster stay
+    /// empty, and wait for the steps in which they join.
     pub fn new(scenario: &Scenario, seeds: &dyn Random) -> Self {
         let network = Network::new(seeds.next_u64());
         let bucket = Bucket::new(seeds.next_u64());
         let mut machines = Vec::new();
         for node in &scenario.cluster.nodes {
-            let machine = Machine::new(scenario, node, &network, &bucket, seeds.next_u64());
-            storage::format_new(&machine.disk, &scenario.cluster, node);
+            let mut machine = Machine::new(scenario, node, &network, &bucket, seeds.next_u64());
+            if scenario.self_management.is_some() {
+                machine.presence = Presence::Pending;
+            } else {
+                storage::format_new(&machine.disk, &scenario.cluster, node);
+            }
             machines.push(machine);
         }
         Self { machines, network, bucket, delays: WorkerDelays::install(seeds.next_u64()) }
@@ -48,6 +53,12 @@ impl Cluster {
     pub fn machine(&mut self, node: i32) -> &mut Machine {
         let found = self.machines.iter_mut().find(|machine| machine.spec.id == node);
         found.expect("steps refer to existing nodes")
+    }
+
+    /// Returns the nodes that are running or will be restarted.
+    pub fn present(&self) -> impl Iterator<Item = &NodeSpec> {
+        let present = self.machines.iter().filter(|machine| machine.presence == Presence::Present);
+        present.map(|machine| &machine.spec)
     }
 
     pub fn running(&self) -> Vec<RunningNode<'_>> {

@@ -15,8 +15,15 @@ pub(super) struct Process {
     host: Host,
     main: JoinHandle<Result<(), String>>,
     stop: Arc<Notify>,
-    inspector: Option<Inspector>,
-    inspector_updates: mpsc::UnboundedReceiver<Option<Inspector>>,
+    is_stop_requested: bool,
+    started: Option<Started>,
+    updates: mpsc::UnboundedReceiver<Option<Started>>,
+}
+
+/// A node that has completed its startup.
+pub(super) struct Started {
+    pub inspector: Inspector,
+    pub cluster_id: String,
 }
 
 /// The equivalent of `ottla start`, optionally after `ottla storage restore`.
@@ -29,27 +36,32 @@ pub(super) struct Program {
 impl Process {
     pub fn start(host: Host, program: Program) -> Self {
         let stop = Arc::new(Notify::new());
-        let (sender, inspector_updates) = mpsc::unbounded_channel();
+        let (sender, updates) = mpsc::unbounded_channel();
         let main = host.spawn_local(program.run(Arc::clone(&stop), sender));
-        Self { host, main, stop, inspector: None, inspector_updates }
+        Self { host, main, stop, is_stop_requested: false, started: None, updates }
     }
 
     /// Returns `None` while the node is starting or stopping.
-    pub fn inspector(&self) -> Option<&Inspector> {
-        self.inspector.as_ref()
+    pub fn started(&self) -> Option<&Started> {
+        self.started.as_ref()
+    }
+
+    pub fn is_stop_requested(&self) -> bool {
+        self.is_stop_requested
     }
 
     /// Requests a clean shutdown.
     pub fn stop(&mut self) {
-        self.inspector = None;
+        self.started = None;
+        self.is_stop_requested = true;
         self.stop.notify_one();
     }
 
     /// Runs for one tick, and returns the result of the process if it has exited.
     pub fn tick(&mut self) -> Option<Result<(), String>> {
         self.host.tick();
-        while let Ok(inspector) = self.inspector_updates.try_recv() {
-            self.inspector = inspector;
+        while let Ok(started) = self.updates.try_recv() {
+            self.started = started;
         }
         if !self.main.is_finished() {
             return None;
@@ -69,7 +81,7 @@ impl Program {
     async fn run(
         self,
         stop: Arc<Notify>,
-        inspector: mpsc::UnboundedSender<Option<Inspector>>,
+        updates: mpsc::UnboundedSender<Option<Started>>,
     ) -> Result<(), String> {
         if self.restores {
             let restore = Restore::new(&self.config, &self.environment);
@@ -79,13 +91,15 @@ impl Program {
         let Some(mut node) = started.map_err(|error| format!("cannot start: {error}"))? else {
             return Ok(());
         };
-        let _ = inspector.send(Some(node.inspector()));
+        let cluster_id = node.cluster_id.clone();
+        let _ = updates.send(Some(Started { inspector: node.inspector(), cluster_id }));
         let result = tokio::select! {
             biased;
             () = stop.notified() => Ok(()),
+            () = node.decommissioned() => Ok(()),
             error = node.failed() => Err(error.to_string()),
         };
-        let _ = inspector.send(None);
+        let _ = updates.send(None);
         node.stop().await;
         result
     }

@@ -24,24 +24,25 @@ pub(super) fn format_new(disk: &MemoryDisk, cluster: &ClusterSpec, node: &NodeSp
         host: host_name(node.id),
         port: CONTROLLER_PORT,
     };
-    let voters: Vec<_> =
-        cluster.nodes.iter().filter(|node| node.is_initial_voter).map(voter).collect();
+    let voters: Vec<_> = cluster.initial_voters().map(voter).collect();
     for (index, path) in node.all_directories().iter().enumerate() {
         let lists_voters = index == 0 && cluster.has_dynamic_quorum && node.is_initial_voter;
         format(disk, node, index, Path::new(path), if lists_voters { &voters } else { &[] });
     }
 }
 
-/// Replaces a directory with an empty disk. The node itself formats new log directories.
-pub(super) fn erase(disk: &MemoryDisk, node: &NodeSpec, directory: &str) {
+/// Replaces a directory with an empty disk.
+pub(super) fn erase(disk: &MemoryDisk, directory: &str) {
     let path = Path::new(directory);
     disk.remove_dir_all(path)
         .and_then(|()| disk.create_dir_all(path))
         .and_then(|()| disk.sync_dir(Path::new("/")))
         .expect("the disk of a stopped node has no faults");
-    if directory == node.metadata_directory() {
-        format(disk, node, 0, path, &[]);
-    }
+}
+
+/// Formats an empty metadata directory. The node itself formats new log directories.
+pub(super) fn format_replacement(disk: &MemoryDisk, node: &NodeSpec) {
+    format(disk, node, 0, Path::new(&node.metadata_directory()), &[]);
 }
 
 /// Adds all names and contents below `path` to the hash of the run.

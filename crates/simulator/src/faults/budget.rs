@@ -6,14 +6,21 @@
 //! other broker may shut down uncleanly until it has caught up.
 //!
 //! A dynamic quorum of at least three voters survives the loss of one metadata log (KIP-853),
-//! unless a healthy voter is removed as well.
+//! unless a healthy voter is removed as well. A self-managed cluster removes voters that are
+//! decommissioned or have long been silent, and it takes seconds to notice a loss. It therefore
+//! loses a metadata log only while no such removal is imminent.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use ottla_ids::NodeId;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Machine, Presence};
 use crate::scenario::{AdminOperation, NodeSpec, Scenario};
+use crate::trace;
+
+/// The time after which the active controller no longer counts on a voter that has stopped fetching.
+const LOSS_DETECTION: Duration = Duration::from_secs(4);
 
 /// The damage that a fault may do to a node's logs, in order of severity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +40,12 @@ pub(super) struct Budget {
     incomplete: Option<i32>,
     /// The controller that has lost its metadata log.
     pub lost_voter: Option<i32>,
+    /// When the last loss of a controller's metadata log is certain to have been noticed.
+    loss_detected_at: Duration,
+    /// The number of seeds of a self-managed cluster.
+    seeds: Option<usize>,
+    /// Whether a self-managed cluster is still forming, and so has no records to lose.
+    pub is_forming: bool,
 }
 
 impl Budget {
@@ -44,7 +57,7 @@ impl Budget {
             topic.guaranteed_copies() > 1
                 || scenario.always_diskless_topics().any(|diskless| diskless.name == topic.name)
         });
-        let voters = cluster.nodes.iter().filter(|node| node.is_initial_voter).count();
+        let voters = cluster.initial_voters().count();
         Self {
             permits_loss: scenario.permits_loss,
             has_redundant_records: has_redundant_topics && cluster.internal_min_insync_replicas > 1,
@@ -52,17 +65,23 @@ impl Budget {
             unclean: BTreeSet::new(),
             incomplete: None,
             lost_voter: None,
+            loss_detected_at: Duration::ZERO,
+            seeds: scenario.self_management.as_ref().map(|_| voters),
+            is_forming: false,
         }
     }
 
-    /// Forgets the harm to brokers that are in sync again.
+    /// Forgets the harm to brokers that are in sync again, or are gone and have been replaced.
     pub fn refresh(&mut self, cluster: &Cluster) {
         let Some(image) = cluster.image() else { return };
-        for machine in cluster.machines.iter().filter(|machine| machine.is_healthy()) {
+        for machine in &cluster.machines {
             let id = NodeId(machine.spec.id);
+            let is_healthy = machine.is_healthy();
             let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
-            if partitions
-                .all(|partition| !partition.replicas.contains(&id) || partition.isr.contains(&id))
+            if (is_healthy || machine.presence != Presence::Present)
+                && partitions.all(|partition| {
+                    !partition.replicas.contains(&id) || (is_healthy && partition.isr.contains(&id))
+                })
             {
                 // A delayed request can still unregister the broker, which ends its eligibility.
                 if !machine.has_unregistration_request() {
@@ -73,15 +92,36 @@ impl Budget {
         }
     }
 
-    /// Records the loss of the node's metadata log and returns true if the quorum survives it.
-    pub fn spend_metadata_log(&mut self, node: &NodeSpec) -> bool {
+    /// Returns true if the quorum survives the loss of the node's metadata log.
+    pub fn can_lose_metadata_log(&self, cluster: &Cluster, node: &NodeSpec) -> bool {
         !node.is_controller
-            || (self.has_redundant_voter && *self.lost_voter.get_or_insert(node.id) == node.id)
+            || (self.has_redundant_voter
+                && self.lost_voter.is_none_or(|lost| lost == node.id)
+                && self
+                    .seeds
+                    .is_none_or(|seeds| self.is_forming || is_stable(cluster, node, seeds)))
+    }
+
+    /// Records the loss of the node's metadata log and returns true if the quorum survives it.
+    pub fn spend_metadata_log(&mut self, cluster: &Cluster, node: &NodeSpec) -> bool {
+        let can_lose = self.can_lose_metadata_log(cluster, node);
+        if can_lose && node.is_controller {
+            self.lost_voter = Some(node.id);
+            self.loss_detected_at = trace::now() + LOSS_DETECTION;
+        }
+        can_lose
+    }
+
+    /// Returns false if the cluster could remove the node in reliance on a voter that is lost.
+    pub fn permits_decommission(&self, node: &NodeSpec) -> bool {
+        !node.is_controller
+            || self.lost_voter.is_none_or(|lost| lost == node.id)
+            || trace::now() >= self.loss_detected_at
     }
 
     /// Records the harm and returns true if the guarantees cover it.
     pub fn spend(&mut self, node: &NodeSpec, harm: Harm) -> bool {
-        if node.is_broker && !self.permits_loss && harm > Harm::None {
+        if node.is_broker && !self.permits_loss && !self.is_forming && harm > Harm::None {
             if self.incomplete.is_some_and(|other| other != node.id) {
                 return false;
             }
@@ -95,4 +135,23 @@ impl Budget {
         }
         true
     }
+}
+
+/// Returns true if the quorum is complete, and each voter other than `node` stays and has just
+/// fetched from the leader.
+fn is_stable(cluster: &Cluster, node: &NodeSpec, seeds: usize) -> bool {
+    let nodes = cluster.running();
+    let leader = nodes.iter().max_by_key(|node| node.inspector.controller_epoch());
+    let Some(leader) = leader.filter(|node| node.inspector.is_active_controller()) else {
+        return false;
+    };
+    let voters = leader.inspector.voters();
+    let offset = leader.inspector.image().provenance.offset;
+    let is_current = |machine: &Machine| {
+        let running = machine.running().filter(|_| machine.is_staying());
+        running.is_some_and(|running| running.inspector.image().provenance.offset >= offset)
+    };
+    let mut others = cluster.machines.iter().filter(|machine| machine.spec.id != node.id);
+    voters.len() == seeds
+        && others.all(|machine| !voters.contains(&machine.spec.id) || is_current(machine))
 }

@@ -1,7 +1,9 @@
 //! Applies the faults of a scenario to the nodes.
 
 mod budget;
+mod membership;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,20 +11,23 @@ use ottla_sim::SimRng;
 use ottla_world::memory::Faults;
 
 use self::budget::{Budget, Harm};
+pub(crate) use self::membership::decommission;
 use crate::clients::Clients;
-use crate::cluster::{Cluster, Crash, DiskFault, Machine};
+use crate::cluster::{Cluster, Crash, DiskFault, Presence};
 use crate::scenario::{
     AdminOperation, CLIENT_ADDRESSES, NodeFault, NodeSpec, PartitionKind, Scenario, Target,
     log_directory,
 };
-use crate::trace;
 use crate::world::{HostId, Network};
+use crate::{coverage, trace};
 
 pub(crate) struct FaultInjector {
     scenario: Arc<Scenario>,
     rng: SimRng,
     budget: Budget,
     previous: i32,
+    /// The brokers in the operator's reassignments, which could not finish if such a broker died.
+    reassigned_to: BTreeSet<i32>,
     pub has_erased_disk: bool,
 }
 
@@ -33,6 +38,7 @@ impl FaultInjector {
             scenario,
             rng: SimRng::new(seed),
             previous: 1,
+            reassigned_to: BTreeSet::new(),
             has_erased_disk: false,
         }
     }
@@ -40,6 +46,12 @@ impl FaultInjector {
     /// Returns the controller that has to be added to the quorum again.
     pub fn lost_voter(&self) -> Option<i32> {
         self.budget.lost_voter
+    }
+
+    /// Starts or ends the formation. The caller then waits until a lost voter has been replaced.
+    pub fn set_forming(&mut self, is_forming: bool) {
+        self.budget.is_forming = is_forming;
+        self.budget.lost_voter = None;
     }
 
     /// Applies the fault to each targeted node, or a milder fault if data could be lost.
@@ -54,8 +66,18 @@ impl FaultInjector {
         self.budget.refresh(cluster);
         let nodes = self.resolve(cluster, target).unwrap_or_else(|| vec![self.previous]);
         for id in &nodes {
-            let node = cluster.machine(*id).spec.clone();
-            let is_running = cluster.machine(*id).running().is_some();
+            let machine = cluster.machine(*id);
+            // With empty disks, a decommissioned node would rightly join as a new node.
+            let replaces_node =
+                matches!(fault, NodeFault::LoseDisk { .. } | NodeFault::Unregister { .. });
+            if machine.presence != Presence::Present || (replaces_node && !machine.is_staying()) {
+                continue;
+            }
+            let node = machine.spec.clone();
+            let is_running = machine.running().is_some();
+            if self.budget.is_forming && !is_running {
+                coverage::hit("fault during formation");
+            }
             let candidates = [fault, NodeFault::Kill { after_operations: None }, NodeFault::Stop];
             let affordable = candidates
                 .into_iter()
@@ -133,6 +155,7 @@ impl FaultInjector {
         fault: NodeFault,
         duration: Duration,
     ) {
+        let erased = self.erased_directories(cluster, node, fault);
         let machine = cluster.machine(node.id);
         let host = machine.host();
         let path = |directory| log_directory(directory % node.directories);
@@ -150,18 +173,12 @@ impl FaultInjector {
             NodeFault::PowerLoss { after_operations } => {
                 machine.crash(Crash::PowerLoss, after_operations, duration)
             }
-            NodeFault::LoseDisk { directory } => {
-                machine.crash(Crash::Kill, None, duration);
-                self.erase(machine, directory.map(path));
-            }
-            NodeFault::Unregister { loses_disk } => {
+            NodeFault::LoseDisk { .. } => machine.crash(Crash::Kill, None, duration),
+            NodeFault::Unregister { .. } => {
                 machine.crash(Crash::Kill, None, duration);
                 machine.await_unregistration(
                     clients.execute(AdminOperation::UnregisterBroker { node: node.id }),
                 );
-                if loses_disk {
-                    self.erase(machine, None);
-                }
             }
             NodeFault::FillDisk { directory } => {
                 let faults = Faults { capacity_bytes: 1, ..Faults::default() };
@@ -175,6 +192,11 @@ impl FaultInjector {
             NodeFault::StepClock { offset_ms } => machine.set_clock_offset(offset_ms),
             NodeFault::Partition(kind) => self.partition(&cluster.network, host, kind, duration),
             NodeFault::ResetConnections => cluster.network.reset_connections(host),
+        }
+        for directory in erased {
+            trace::event(format_args!("{host} loses {directory}"));
+            cluster.machine(node.id).erase(&directory);
+            self.has_erased_disk = true;
         }
     }
 
@@ -191,16 +213,38 @@ impl FaultInjector {
         ])
     }
 
-    /// Erases one directory or all directories, except a metadata log that the quorum needs.
-    fn erase(&mut self, machine: &Machine, only: Option<String>) {
-        let node = &machine.spec;
-        for directory in only.map_or_else(|| node.all_directories(), |only| vec![only]) {
-            if directory != node.metadata_directory() || self.budget.spend_metadata_log(node) {
-                trace::event(format_args!("{} loses {directory}", machine.host()));
-                machine.erase(&directory);
-                self.has_erased_disk = true;
+    /// Returns the directories that the fault erases, except a metadata log that the quorum needs.
+    fn erased_directories(
+        &mut self,
+        cluster: &Cluster,
+        node: &NodeSpec,
+        fault: NodeFault,
+    ) -> Vec<String> {
+        let mut directories = match fault {
+            NodeFault::LoseDisk { directory: Some(index) } => {
+                vec![log_directory(index % node.directories)]
             }
+            NodeFault::LoseDisk { directory: None }
+            | NodeFault::Unregister { loses_disk: true } => node.all_directories(),
+            _ => Vec::new(),
+        };
+        if directories.first() != Some(&node.metadata_directory()) {
+            return directories;
         }
+        if !self.budget.spend_metadata_log(cluster, node) {
+            directories.remove(0);
+        } else if self.scenario.self_management.is_some() {
+            coverage::hit(if self.budget.is_forming && node.is_initial_voter {
+                "seed emptied during formation"
+            } else if membership::is_voter(cluster, node.id) {
+                "voter returns empty"
+            } else {
+                "non-voter returns empty"
+            });
+            // A node does not format its metadata directory while another directory is in use.
+            return node.all_directories();
+        }
+        directories
     }
 
     fn partition(&self, network: &Network, host: HostId, kind: PartitionKind, duration: Duration) {

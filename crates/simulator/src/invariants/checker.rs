@@ -21,6 +21,7 @@ pub struct RunningNode<'a> {
     pub id: i32,
     /// Increases with each start.
     pub incarnation: u32,
+    pub cluster_id: &'a str,
     pub inspector: &'a Inspector,
 }
 
@@ -76,6 +77,11 @@ impl Invariants {
     /// Allows the loss of committed records, except in the metadata log and in diskless topics.
     pub fn permit_loss(&mut self) {
         self.may_lose_records = true;
+    }
+
+    /// Sets the nodes that a recovered cluster consists of.
+    pub fn expect_nodes(&mut self, nodes: Vec<NodeSpec>) {
+        self.nodes = nodes;
     }
 
     /// Checks the safety properties. An unchanged replica costs one comparison.

@@ -12,7 +12,7 @@ use ottla_wire::TopicIdPartition;
 
 use super::recovery::{self, Statuses};
 use super::{RunningNode, require};
-use crate::scenario::{Action, AdminOperation, NodeFault, Scenario};
+use crate::scenario::{Action, AdminOperation, MembershipChange, NodeFault, Scenario};
 use crate::{Violation, trace};
 
 /// The time after a fault within which it may still cause a failover.
@@ -44,14 +44,16 @@ impl ExpiryBound {
     /// Suspends the check for any fault except a clean shutdown. A leader that fails before its next
     /// snapshot loses the records that were in remote segments (`docs/diskless.md`).
     pub fn observe(&mut self, action: &Action) {
-        match *action {
-            Action::Admin(_) | Action::Node { fault: NodeFault::Stop, .. } => {}
-            Action::Node { duration, .. } | Action::Bucket { duration, .. } => {
-                let until = trace::now() + duration + FAILOVER_DELAY_MAX;
-                self.suspended_until = self.suspended_until.max(until);
-                self.limits.clear();
-            }
-        }
+        let duration = match *action {
+            Action::Membership(MembershipChange::Die { .. }) => Duration::ZERO,
+            Action::Admin(_)
+            | Action::Membership(_)
+            | Action::Node { fault: NodeFault::Stop, .. } => return,
+            Action::Node { duration, .. } | Action::Bucket { duration, .. } => duration,
+        };
+        let until = trace::now() + duration + FAILOVER_DELAY_MAX;
+        self.suspended_until = self.suspended_until.max(until);
+        self.limits.clear();
     }
 
     /// `image` is the newest metadata on any of the nodes.

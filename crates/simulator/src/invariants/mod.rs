@@ -15,6 +15,8 @@
 //! - `retention`: a bound on the records that retention deletes
 //! - `expiry`: a bound on the records that disabling tiering deletes
 //! - `recovery`: the state that the cluster must reach after the faults stop
+//! - `self_management`: properties of forming, and of the balancer's respect for an operator
+//! - `placement`: the placement that the balancer must reach
 //! - `changes`: trace events and coverage counters for metadata changes
 
 mod changes;
@@ -23,9 +25,11 @@ mod compaction;
 mod expiry;
 mod ledger;
 mod partition;
+mod placement;
 mod quorum;
 mod recovery;
 mod retention;
+mod self_management;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -34,7 +38,9 @@ mod watermark;
 pub use checker::{Invariants, RunningNode};
 pub use compaction::check_compacted_replicas;
 pub use expiry::ExpiryBound;
+pub use placement::Racks;
 pub use retention::Retention;
+pub use self_management::SelfManagementHistory;
 
 /// Returns a violation of the property, with a formatted detail, unless the condition holds.
 macro_rules! require {

@@ -25,6 +25,7 @@ use self::outcome::{Failure, Outcome};
 use self::report::{Summary, failure_report, seed_line};
 use self::shrink::shrink;
 use crate::Violation;
+use crate::scenario::SELF_MANAGED_SEED_STRIDE;
 
 struct Runner<'a> {
     options: &'a Options,
@@ -63,7 +64,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(|| runner.run_seeds())).collect();
         threads.into_iter().try_for_each(|thread| thread.join().expect("the runner does not panic"))
     })?;
-    Ok(if runner.summary.into_inner().finish() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let has_passed = runner.summary.into_inner().finish(options.self_managed);
+    Ok(if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 impl Runner<'_> {
@@ -87,7 +89,9 @@ impl Runner<'_> {
         let is_done = index >= self.options.seed_count()
             || (index > 0 && self.options.minutes.is_some_and(|limit| minutes >= limit))
             || (self.options.fail_fast && self.summary.lock().failed > 0);
-        (!is_done).then(|| self.first_seed.wrapping_add(index))
+        let stride = if self.options.self_managed { SELF_MANAGED_SEED_STRIDE } else { 1 };
+        let first = self.first_seed.checked_next_multiple_of(stride).unwrap_or(0);
+        (!is_done).then(|| (first / stride).wrapping_add(index).checked_mul(stride))?
     }
 
     fn run_case(&self, case: &Case) -> Result<Outcome> {

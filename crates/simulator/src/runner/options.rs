@@ -17,6 +17,9 @@ pub struct Options {
     /// Start no more seeds after this time
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub minutes: Option<f64>,
+    /// Run only the seeds in which the cluster forms, balances and heals itself
+    #[arg(long, conflicts_with_all = ["steps", "in_process"])]
+    pub self_managed: bool,
     /// Number of seeds to run in parallel [default: the number of CPUs]
     #[arg(long, value_name = "COUNT")]
     pub jobs: Option<NonZeroUsize>,

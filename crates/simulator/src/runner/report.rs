@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::case::Case;
 use super::outcome::{Failure, Outcome};
+use crate::coverage::self_managed_branches;
 
 /// A run of this many seeds must reach every required branch.
 const LONG_RUN_SEEDS: u64 = 2000;
@@ -65,7 +66,12 @@ impl Summary {
 
     /// Prints the summary, and returns true if nothing failed. In a long run, each branch that was
     /// never reached counts as a failure.
-    pub fn finish(mut self) -> bool {
+    pub fn finish(mut self, is_only_self_managed: bool) -> bool {
+        if is_only_self_managed {
+            self.branches.retain(|branch, count| {
+                *count > 0 || self_managed_branches().any(|required| required == branch)
+            });
+        }
         let seeds = self.passed + self.failed;
         if seeds > 1 {
             println!("Successful operations and rare branches:");

@@ -27,6 +27,10 @@ impl Display for Scenario {
                 join(&topic.configs)
             )?;
         }
+        if let Some(plan) = &self.self_management {
+            writeln!(formatter, "reuses_node_id={}", plan.reuses_node_id)?;
+            plan.formation.iter().try_for_each(|step| writeln!(formatter, "formation {step}"))?;
+        }
         self.workloads.iter().try_for_each(|workload| writeln!(formatter, "{workload:?}"))
     }
 }
@@ -66,6 +70,7 @@ impl Display for Step {
         write!(formatter, "after {:?}: ", self.at)?;
         match &self.action {
             Action::Admin(operation) => write!(formatter, "{operation:?}"),
+            Action::Membership(change) => write!(formatter, "{change:?}"),
             Action::Node { target, fault, duration } => {
                 write!(formatter, "{fault:?} on {target:?} for {duration:?}")
             }

@@ -5,11 +5,15 @@
 
 mod display;
 mod generate;
+mod self_management;
 mod step;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use self_management::{
+    BalancerMode, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
+};
 pub use step::{Action, AdminOperation, BucketFault, NodeFault, PartitionKind, Step, Target};
 
 /// The port of every broker's `PLAINTEXT` listener.
@@ -38,6 +42,8 @@ pub struct Scenario {
     pub permits_loss: bool,
     /// The bytes per second at which replicas catch up and move until the faults are healed.
     pub throttle_rate: Option<i64>,
+    /// `None` if the nodes are formatted in advance and the balancer is off.
+    pub self_management: Option<SelfManagement>,
 }
 
 impl Scenario {
@@ -94,6 +100,10 @@ impl ClusterSpec {
 
     pub fn controllers(&self) -> impl Iterator<Item = &NodeSpec> {
         self.nodes.iter().filter(|node| node.is_controller)
+    }
+
+    pub fn initial_voters(&self) -> impl Iterator<Item = &NodeSpec> {
+        self.nodes.iter().filter(|node| node.is_initial_voter)
     }
 
     /// Returns the value of `bootstrap.servers`.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::MembershipChange;
+
 #[derive(Clone, Debug)]
 pub struct Step {
     /// The time since the start of the workloads.
@@ -22,6 +24,7 @@ pub enum Action {
         fault: BucketFault,
         duration: Duration,
     },
+    Membership(MembershipChange),
 }
 
 /// The nodes that a fault affects. Roles are resolved when the step runs.
@@ -173,5 +176,14 @@ pub enum AdminOperation {
     },
     UnregisterBroker {
         node: i32,
+    },
+    /// Sets the replication rates of one broker to [`OPERATOR_RATE`](super::OPERATOR_RATE).
+    ThrottleBroker {
+        node: i32,
+    },
+    /// Repeats the request until the cluster accepts it.
+    Decommission {
+        node: i32,
+        cancel_after: Option<Duration>,
     },
 }

@@ -80,6 +80,11 @@ impl Actor {
         &self.scenario().topics[index].name
     }
 
+    /// Returns the brokers that have joined and are not gone for good.
+    pub fn brokers(&self) -> Vec<i32> {
+        self.context.environment.brokers.borrow().clone()
+    }
+
     /// Returns a number that is higher than all that any actor has received before.
     pub fn next_id(&self) -> u64 {
         self.context.next_id.fetch_add(1, Ordering::Relaxed)
@@ -138,7 +143,7 @@ impl Actor {
 
     /// Starts a session at a random client address.
     pub fn connect(&self, config: &ClientConfig) -> (Session, Cluster) {
-        let ClientEnvironment { networks, clock, random } = self.context.environment.clone();
+        let ClientEnvironment { networks, clock, random, .. } = self.context.environment.clone();
         let network = Arc::clone(&networks[self.rng.below(networks.len() as u64) as usize]);
         let cluster = Cluster::in_world(config.clone(), clock, random, network)
             .expect("every scenario has a broker");

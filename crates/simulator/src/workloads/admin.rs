@@ -9,10 +9,11 @@ use ottla_client::{Admin, ClientConfig, ErrorCode, TopicPartition};
 use ottla_metadata::config::broker::QUOTAS;
 
 use super::actor::Actor;
+use super::membership;
 use super::retry::{single, until_ok};
 use super::topics::{Topics, describe, describe_partition, tolerate};
 use crate::history::{Event, Session};
-use crate::scenario::{AdminOperation, CONTROLLER_PORT, host_name, log_directory};
+use crate::scenario::{AdminOperation, CONTROLLER_PORT, OPERATOR_RATE, host_name, log_directory};
 
 pub(super) async fn execute(
     actor: &Actor,
@@ -64,6 +65,16 @@ pub(super) async fn execute(
         AdminOperation::UnregisterBroker { node } => {
             let (_, admin) = admin_without_retries(actor).await?;
             Ok(admin.unregister_broker(node).await?)
+        }
+        AdminOperation::ThrottleBroker { node } => {
+            let rates =
+                ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+            set_configs(actor, Broker, &node.to_string(), &rates.map(|key| (key, OPERATOR_RATE)))
+                .await
+        }
+        AdminOperation::Decommission { node, cancel_after } => {
+            membership::decommission(actor, node, cancel_after).await;
+            Ok(())
         }
     }
 }

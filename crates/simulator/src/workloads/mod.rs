@@ -9,6 +9,7 @@ mod actor;
 mod admin;
 mod consumer;
 mod copier;
+mod membership;
 mod payload;
 mod producer;
 mod reader;
@@ -22,9 +23,11 @@ mod transactions;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::admin::ConfigResourceKind;
 use ottla_client::connection::Network;
+use ottla_metadata::config::broker::balancer::THROTTLE;
 use ottla_world::{Clock, Random};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -44,6 +47,8 @@ pub struct ClientEnvironment {
     pub networks: Vec<Arc<dyn Network>>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
+    /// The brokers that have joined and are not gone for good.
+    pub brokers: watch::Receiver<Vec<i32>>,
 }
 
 /// The running clients of a scenario.
@@ -110,6 +115,17 @@ impl Workloads {
         if self.context.scenario.throttle_rate.is_some() {
             admin::set_throttle(&Actor::new(&self.context, "throttle"), i64::MAX).await;
         }
+        if self.context.scenario.self_management.is_some() {
+            let actor = Actor::new(&self.context, "balancer throttle");
+            let configs = [(THROTTLE, "50000000")];
+            let raise = || admin::set_configs(&actor, ConfigResourceKind::Broker, "", &configs);
+            retry::until_ok("raise the balancer's throttle", raise).await;
+        }
+    }
+
+    /// Waits until the voters are `count` of the `controllers`. The caller must limit the time.
+    pub async fn await_voters(&self, controllers: &[i32], count: usize) {
+        membership::await_voters(&Actor::new(&self.context, "voters"), controllers, count).await;
     }
 
     /// Stops the applications.

@@ -60,9 +60,8 @@ pub(super) async fn agreed_layout(
     actor: &Actor,
     topic: &str,
 ) -> Result<(Uuid, Vec<TopicPartition>)> {
-    let brokers = actor.scenario().cluster.brokers();
-    let layouts =
-        join_all(brokers.map(|node| layout_on(actor, node.id, topic)).collect::<Vec<_>>());
+    let brokers = actor.brokers().into_iter();
+    let layouts = join_all(brokers.map(|id| layout_on(actor, id, topic)).collect::<Vec<_>>());
     let mut layouts = layouts.await.into_iter().collect::<Result<Vec<_>>>()?;
     layouts.dedup();
     ensure!(layouts.len() == 1, "the brokers disagree: {layouts:?}");
@@ -85,14 +84,17 @@ async fn create(actor: &Actor, spec: &TopicSpec, former_id: Option<Uuid>) -> Uui
     })
     .await;
     let mut waits = Vec::new();
-    for node in actor.scenario().cluster.brokers() {
+    for broker in actor.brokers() {
         waits.push(until_ok(&goal, move || async move {
-            let (id, _) = layout_on(actor, node.id, &spec.name).await?;
-            ensure!(Some(id) != former_id, "broker {} still has the deleted topic", node.id);
-            Ok(id)
+            if !actor.brokers().contains(&broker) {
+                return Ok(None);
+            }
+            let (id, _) = layout_on(actor, broker, &spec.name).await?;
+            ensure!(Some(id) != former_id, "broker {broker} still has the deleted topic");
+            Ok(Some(id))
         }));
     }
-    join_all(waits).await[0]
+    join_all(waits).await.into_iter().flatten().next().expect("not all brokers leave")
 }
 
 /// Queries one broker, by making it the only bootstrap server of a new client.

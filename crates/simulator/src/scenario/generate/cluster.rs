@@ -29,7 +29,14 @@ const BUCKET_SETTINGS: Choices = &[
 
 pub(super) fn generate(rng: &SimRng) -> ClusterSpec {
     let has_dynamic_quorum = !rng.one_in(3);
-    let nodes = nodes(rng, has_dynamic_quorum);
+    with_nodes(rng, nodes(rng, has_dynamic_quorum), has_dynamic_quorum)
+}
+
+pub(super) fn with_nodes(
+    rng: &SimRng,
+    nodes: Vec<NodeSpec>,
+    has_dynamic_quorum: bool,
+) -> ClusterSpec {
     let brokers = nodes.iter().filter(|node| node.is_broker).count() as i16;
     let internal_replication_factor = rng.pick(&[2, 3, 3]).min(brokers);
     let has_bucket = rng.one_in(2);

@@ -5,19 +5,23 @@
 
 mod cluster;
 mod schedule;
+mod self_managed;
 mod topics;
 
 use std::time::Duration;
 
 use ottla_sim::SimRng;
 
-use super::Scenario;
+use super::{SELF_MANAGED_SEED_STRIDE, Scenario};
 
 /// Settings, each with the values that a seed chooses from.
 type Choices = &'static [(&'static str, &'static [&'static str])];
 
 impl Scenario {
     pub fn generate(seed: u64) -> Self {
+        if seed.is_multiple_of(SELF_MANAGED_SEED_STRIDE) {
+            return self_managed::generate(seed);
+        }
         let rng = SimRng::new(seed);
         let mut cluster = cluster::generate(&rng);
         let throttle_rate = rng.one_in(4).then(|| rng.pick(&[500, 4000]));
@@ -39,6 +43,7 @@ impl Scenario {
             permits_loss,
             throttle_rate,
             cluster,
+            self_management: None,
         };
         scenario.steps = schedule::generate(&rng, &scenario);
         scenario

@@ -7,7 +7,8 @@ use ottla_sim::SimRng;
 
 use super::{Choices, index_below, sample};
 use crate::scenario::{
-    Action, AdminOperation, BucketFault, NodeFault, PartitionKind, Scenario, Step, Target,
+    Action, AdminOperation, BucketFault, MembershipChange, NodeFault, PartitionKind, Scenario,
+    Step, Target,
 };
 
 const TOPIC_CHANGES: Choices = &[
@@ -48,6 +49,14 @@ enum Kind {
     Tiering,
     Diskless,
     Voters,
+    /// Like `Kill`, but often for longer than `ottla.balancer.heal.after.ms`.
+    LongOutage,
+    Die,
+    Decommission,
+    /// Like `Reassign`, but keeps the replication factor.
+    MoveReplicas,
+    CancelReassignment,
+    ThrottleBroker,
 }
 
 struct Generator<'a> {
@@ -65,19 +74,7 @@ struct Generator<'a> {
 
 pub(super) fn generate(rng: &SimRng, scenario: &Scenario) -> Vec<Step> {
     let kinds = enabled_kinds(rng, scenario);
-    let enabled = |key| scenario.topics.iter().map(|topic| topic.enables(key)).collect();
-    let mut generator = Generator {
-        rng,
-        scenario,
-        topic: 0,
-        partition: 0,
-        node: 1,
-        tiered: enabled("remote.storage.enable"),
-        diskless: enabled("ottla.diskless.enable"),
-        now: Duration::ZERO,
-        steps: Vec::new(),
-    };
-    generator.refocus();
+    let mut generator = Generator::new(rng, scenario);
     while generator.now < scenario.duration {
         generator.now += generator.duration_up_to(&[1000, 3000]);
         for kind in sample(rng, kinds.repeat(2), rng.between(1, 9) as usize) {
@@ -92,20 +89,64 @@ pub(super) fn generate(rng: &SimRng, scenario: &Scenario) -> Vec<Step> {
     generator.steps
 }
 
+/// Returns the steps in which all nodes start and form a cluster, and their duration.
+pub(super) fn formation(rng: &SimRng, scenario: &Scenario) -> (Vec<Step>, Duration) {
+    use Kind::*;
+    let mut generator = Generator::new(rng, scenario);
+    let faults =
+        [Stop, Kill, Kill, PowerLoss, PowerLoss, LoseDisk, LoseDisk, BadDisk, Freeze, Network];
+    let nodes = &scenario.cluster.nodes;
+    let mut seeds_left = scenario.cluster.initial_voters().count();
+    for node in sample(rng, nodes.iter().collect(), nodes.len()) {
+        generator.push(Action::Membership(MembershipChange::Join { node: node.id }));
+        seeds_left -= usize::from(node.is_initial_voter);
+        // The cluster forms within moments after the last seed has started.
+        let is_last_seed = node.is_initial_voter && seeds_left == 0;
+        let count = if is_last_seed { rng.pick(&[0, 2, 4, 8]) } else { rng.pick(&[0, 0, 1]) };
+        for _ in 0..count {
+            generator.now += generator.duration_up_to(&[30, 150, 500]);
+            generator.add(rng.pick(&faults));
+        }
+        generator.now += generator.duration_up_to(&[1, 100, 500]);
+    }
+    let duration = generator.now + generator.duration_up_to(&[500, 2000]);
+    (generator.steps, duration)
+}
+
+/// Lets most of the nodes after the first `first_count` join during the steps. The others join after
+/// the faults have ended.
+pub(super) fn add_joins(rng: &SimRng, scenario: &mut Scenario, first_count: usize) {
+    for node in &scenario.cluster.nodes[first_count..] {
+        if !rng.one_in(4) {
+            let at = scenario.duration * rng.below(70) as u32 / 100;
+            let action = Action::Membership(MembershipChange::Join { node: node.id });
+            scenario.steps.push(Step { at, action });
+        }
+    }
+    scenario.steps.sort_by_key(|step| step.at);
+}
+
 fn enabled_kinds(rng: &SimRng, scenario: &Scenario) -> Vec<Kind> {
     use Kind::*;
     let cluster = &scenario.cluster;
     let mut faults =
         vec![Stop, Stop, Kill, Kill, PowerLoss, PowerLoss, BadDisk, Freeze, StepClock, Network];
     let mut operations = vec![RecreateTopic, AddPartition, DeleteRecords, DeleteRecords, Configure];
+    let is_self_managed = scenario.self_management.is_some();
     if cluster.brokers().count() > 1 {
         faults.extend([RollingRestart, LoseDisk, Unregister, Network, Network]);
-        operations.extend([Reassign, Reassign, Elect]);
+        if is_self_managed {
+            // Canceling a reassignment that has replaced another can raise the replication factor.
+            let kind = rng.pick(&[MoveReplicas, MoveReplicas, CancelReassignment]);
+            operations.extend([kind, kind, ThrottleBroker, Elect]);
+        } else {
+            operations.extend([Reassign, Reassign, Elect]);
+        }
     }
     if cluster.brokers().any(|node| node.directories > 1) {
         operations.push(MoveToDirectory);
     }
-    if cluster.has_dynamic_quorum && cluster.controllers().count() > 1 {
+    if cluster.has_dynamic_quorum && !is_self_managed && cluster.controllers().count() > 1 {
         operations.push(Voters);
     }
     if cluster.has_bucket {
@@ -117,10 +158,31 @@ fn enabled_kinds(rng: &SimRng, scenario: &Scenario) -> Vec<Kind> {
     if scenario.permits_loss {
         kinds.extend([LoseDisk, rng.pick(&[LoseDisk, PowerLoss])]);
     }
+    if is_self_managed {
+        let changes = vec![Die, Die, Decommission, Decommission, LoseDisk, LongOutage];
+        kinds.extend(sample(rng, changes, rng.pick(&[1, 2, 3])));
+    }
     kinds
 }
 
-impl Generator<'_> {
+impl<'a> Generator<'a> {
+    fn new(rng: &'a SimRng, scenario: &'a Scenario) -> Self {
+        let enabled = |key| scenario.topics.iter().map(|topic| topic.enables(key)).collect();
+        let mut generator = Self {
+            rng,
+            scenario,
+            topic: 0,
+            partition: 0,
+            node: 1,
+            tiered: enabled("remote.storage.enable"),
+            diskless: enabled("ottla.diskless.enable"),
+            now: Duration::ZERO,
+            steps: Vec::new(),
+        };
+        generator.refocus();
+        generator
+    }
+
     fn refocus(&mut self) {
         self.topic = index_below(self.rng, self.scenario.topics.len());
         self.partition = self.rng.below(self.scenario.topics[self.topic].partitions as u64) as i32;
@@ -172,6 +234,24 @@ impl Generator<'_> {
                 self.admin(AdminOperation::SetDiskless { topic, is_enabled: self.diskless[topic] });
             }
             Kind::Voters => self.change_voters(),
+            Kind::LongOutage => self.push(Action::Node {
+                target: Target::Node(self.node),
+                fault: NodeFault::Kill { after_operations },
+                duration: self.duration_up_to(&[15_000]),
+            }),
+            Kind::Die => {
+                let change =
+                    MembershipChange::Die { target: self.target(), loses_power: rng.one_in(2) };
+                self.push(Action::Membership(change));
+            }
+            Kind::Decommission => self.decommission(),
+            Kind::MoveReplicas => {
+                self.reassign_to(self.scenario.topics[topic].replication_factor as usize)
+            }
+            Kind::CancelReassignment => {
+                self.admin(AdminOperation::CancelReassignment { topic, partition })
+            }
+            Kind::ThrottleBroker => self.admin(AdminOperation::ThrottleBroker { node: self.node }),
         }
     }
 
@@ -216,9 +296,20 @@ impl Generator<'_> {
             return self.admin(AdminOperation::CancelReassignment { topic, partition });
         }
         let count = rng.between(scenario.topics[topic].guaranteed_copies().into(), 4);
+        self.reassign_to(count as usize);
+    }
+
+    fn reassign_to(&mut self, count: usize) {
+        let Self { rng, scenario, topic, partition, .. } = *self;
         let brokers = scenario.cluster.brokers().map(|node| node.id).collect();
-        let replicas = sample(rng, brokers, count as usize);
+        let replicas = sample(rng, brokers, count);
         self.admin(AdminOperation::Reassign { topic, partition, replicas });
+    }
+
+    fn decommission(&mut self) {
+        let target = if self.rng.one_in(5) { Target::ActiveController } else { self.target() };
+        let cancel_after = self.rng.one_in(3).then(|| self.duration_up_to(&[300, 3000]));
+        self.push(Action::Membership(MembershipChange::Decommission { target, cancel_after }));
     }
 
     fn configure(&mut self) {
@@ -242,9 +333,9 @@ impl Generator<'_> {
         }
     }
 
-    fn fault(&mut self, fault: NodeFault) {
+    fn target(&self) -> Target {
         let Self { topic, partition, .. } = *self;
-        let target = match self.rng.below(12) {
+        match self.rng.below(12) {
             _ if self.scenario.permits_loss && self.rng.one_in(3) => Target::All,
             0..3 => Target::Leader { topic, partition },
             3 => Target::Followers { topic, partition },
@@ -253,7 +344,11 @@ impl Generator<'_> {
             7..9 => Target::Node(self.node),
             9 => Target::All,
             _ => Target::Node(self.any_node()),
-        };
+        }
+    }
+
+    fn fault(&mut self, fault: NodeFault) {
+        let target = self.target();
         let limits_ms = match fault {
             NodeFault::Stop | NodeFault::Kill { .. } | NodeFault::PowerLoss { .. } => {
                 [200, 1500, 4000]

@@ -1,0 +1,187 @@
+//! Properties of a cluster that manages itself: there is only one cluster, and the balancer leaves
+//! the operator's reassignments and throttles alone and cleans up its own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_ids::NodeId;
+use ottla_metadata::{ConfigResource, MetadataImage, PartitionImage};
+
+use super::{RunningNode, require};
+use crate::scenario::{Action, AdminOperation, OPERATOR_RATE, Scenario};
+use crate::{Violation, coverage, trace};
+
+const RATES: [&str; 2] =
+    ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+const LISTS: [&str; 2] =
+    ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+
+/// The start of the keys under which the balancer records its moves.
+const MOVE_PREFIX: &str = "ottla.balancer.move.";
+
+/// Everything that has been observed about a self-managed cluster.
+pub struct SelfManagementHistory {
+    scenario: Arc<Scenario>,
+    cluster_id: Option<String>,
+    active_controller: Option<i32>,
+    newest: Arc<MetadataImage>,
+    /// When the replicas or the leader of a partition last changed, and how.
+    pub last_move: (Duration, String),
+}
+
+impl SelfManagementHistory {
+    pub fn new(scenario: Arc<Scenario>) -> Self {
+        Self {
+            scenario,
+            cluster_id: None,
+            active_controller: None,
+            newest: Arc::new(MetadataImage::empty()),
+            last_move: Default::default(),
+        }
+    }
+
+    pub fn check(&mut self, nodes: &[RunningNode]) -> Result<(), Violation> {
+        for node in nodes {
+            let first = self.cluster_id.get_or_insert_with(|| node.cluster_id.to_owned());
+            require!(
+                first == node.cluster_id,
+                "one cluster",
+                "node {} is in cluster {}, but the first cluster was {first}",
+                node.id,
+                node.cluster_id
+            );
+            let image = node.inspector.image();
+            if image.provenance.offset > self.newest.provenance.offset {
+                let before = std::mem::replace(&mut self.newest, Arc::clone(&image));
+                self.check_partitions(&before, &image)?;
+                check_rates(&before, &image)?;
+            }
+        }
+        let active = nodes.iter().max_by_key(|node| node.inspector.controller_epoch());
+        if let Some(active) = active.filter(|node| node.inspector.is_active_controller())
+            && self.active_controller.replace(active.id).is_some_and(|last| last != active.id)
+            && balancer_moves(&self.newest).next().is_some()
+        {
+            coverage::hit("controller failover during moves");
+        }
+        Ok(())
+    }
+
+    /// Requires that only the operator's settings are left, and that every partition still has its
+    /// replication factor. The error says what is wrong.
+    pub fn check_leftovers(&self, image: &MetadataImage) -> Result<(), String> {
+        if let Some((key, _)) = balancer_moves(image).next() {
+            return Err(format!("the balancer has not cleaned up after moving {key}"));
+        }
+        for (id, values) in image.configs.nodes().filter(|(id, _)| *id != NodeId::NONE) {
+            for (key, value) in values.iter() {
+                let is_expected = match image.broker(id) {
+                    Some(_) => RATES.contains(&key.as_str()) && value == OPERATOR_RATE,
+                    None => key == "ottla.retired.directories",
+                };
+                if !is_expected {
+                    return Err(format!("node {id} still has {key}={value}"));
+                }
+            }
+        }
+        for topic in image.topics.iter() {
+            let spec = self.scenario.topics.iter().find(|spec| spec.name == *topic.name);
+            for key in LISTS {
+                let found = image.configs.topic(&topic.name).and_then(|values| values.get(key));
+                let expected = spec.and_then(|spec| spec.setting(key));
+                if found.map(String::as_str) != expected {
+                    return Err(format!("{} has {key}={found:?}, not {expected:?}", topic.name));
+                }
+            }
+            let internal = self.scenario.cluster.internal_replication_factor;
+            let factor = spec.map_or(internal, |spec| spec.replication_factor) as usize;
+            if let Some(other) = topic.partitions.values().find(|it| it.replicas.len() != factor) {
+                return Err(format!("{} should have {factor} replicas: {other:?}", topic.name));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_partitions(
+        &mut self,
+        before: &MetadataImage,
+        after: &MetadataImage,
+    ) -> Result<(), Violation> {
+        let own_moves: BTreeMap<_, _> = balancer_moves(before).collect();
+        for topic in after.topics.iter() {
+            for (index, new) in &topic.partitions {
+                let old = before.partition(topic.id, *index);
+                if old.is_some_and(|old| old.replicas == new.replicas && old.leader == new.leader) {
+                    continue;
+                }
+                let name = format!("{}-{index}", topic.name);
+                let change = format!("{name} is on {:?} with leader {}", new.replicas, new.leader);
+                self.last_move = (trace::now(), change);
+                let Some(old) = old.filter(|old| old.is_reassigning()) else { continue };
+                let requested = self.operator_targets(&topic.name, *index);
+                let wanted = target(old);
+                let listed: Vec<_> = wanted.iter().map(i32::to_string).collect();
+                let listed = format!(";{};", listed.join(","));
+                let is_balancers = own_moves.get(&*name).is_some_and(|own| own.contains(&listed));
+                // In more steps, the reassignment and a later move could both have finished.
+                let steps = new.partition_epoch.0 - old.partition_epoch.0;
+                if requested.contains(&&wanted) && !is_balancers && steps <= 2 {
+                    coverage::hit("operator's reassignment continues");
+                    require!(
+                        requested.contains(&&target(new))
+                            || wanted.iter().all(|id| new.replicas.contains(&NodeId(*id))),
+                        "operator's reassignment",
+                        "{name} was moving to {wanted:?}, but is now {new:?}"
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the replica lists that the operator may request for a partition.
+    fn operator_targets(&self, name: &str, index: i32) -> Vec<&Vec<i32>> {
+        let targets = self.scenario.steps.iter().filter_map(|step| match &step.action {
+            Action::Admin(AdminOperation::Reassign { topic, partition, replicas }) => {
+                (self.scenario.topics[*topic].name == name && *partition == index)
+                    .then_some(replicas)
+            }
+            _ => None,
+        });
+        targets.collect()
+    }
+}
+
+/// Checks that the operator's rates stay until their broker is unregistered.
+fn check_rates(before: &MetadataImage, after: &MetadataImage) -> Result<(), Violation> {
+    for id in after.brokers.keys() {
+        for key in RATES {
+            let rate = |image: &MetadataImage| {
+                image.configs.get(&ConfigResource::broker(*id))?.get(key).cloned()
+            };
+            if rate(before).is_some_and(|rate| rate == OPERATOR_RATE) {
+                require!(
+                    rate(after) == rate(before),
+                    "operator's throttle",
+                    "broker {id} has {key}={:?} instead of {OPERATOR_RATE}",
+                    rate(after)
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the partitions that the balancer is moving, each with the record of its move.
+fn balancer_moves(image: &MetadataImage) -> impl Iterator<Item = (&str, &String)> {
+    let values = image.configs.get(&ConfigResource::broker(NodeId::NONE)).into_iter();
+    let entries = values.flat_map(|values| values.iter());
+    entries.filter_map(|(key, value)| Some((key.strip_prefix(MOVE_PREFIX)?, value)))
+}
+
+/// Returns the replicas that a partition has once its reassignment is complete.
+fn target(partition: &PartitionImage) -> Vec<i32> {
+    let staying = partition.replicas.iter().filter(|id| !partition.removing.contains(id));
+    staying.map(|id| id.0).collect()
+}
