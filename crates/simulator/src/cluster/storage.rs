@@ -34,7 +34,9 @@ pub(super) fn format_new(disk: &MemoryDisk, cluster: &ClusterSpec, node: &NodeSp
 /// Replaces a directory with an empty disk.
 pub(super) fn erase(disk: &MemoryDisk, directory: &str) {
     let path = Path::new(directory);
-    disk.remove_dir_all(path)
+    // A node that has never been formatted may lack the directory.
+    disk.create_dir_all(path)
+        .and_then(|()| disk.remove_dir_all(path))
         .and_then(|()| disk.create_dir_all(path))
         .and_then(|()| disk.sync_dir(Path::new("/")))
         .expect("the disk of a stopped node has no faults");
