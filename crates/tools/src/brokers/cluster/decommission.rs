@@ -2,10 +2,9 @@
 //! active controller does the work, so the command can be interrupted and repeated. The Apache tool
 //! has no such command.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ottla_client::admin::Admin;
+use ottla_client::admin::{Admin, DescribeClusterOptions};
 use ottla_client::cluster::Topics;
 use ottla_client::{ApiError, Error, ErrorCode, Target};
 use ottla_cluster_view::format::{bytes, pluralize};
@@ -24,11 +23,9 @@ use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest
 use tokio::time::{Instant, sleep};
 
 use super::drain::{client_error, error_with_hint};
+use super::printer::Printer;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How often progress is printed at most, and how often even if it has not changed.
-const PROGRESS_INTERVAL_MIN: Duration = Duration::from_secs(2);
-const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// How long the cluster may be unavailable, for example while nodes restart.
 const OUTAGE_MAX: Duration = Duration::from_secs(120);
 /// The number of the balancer's obstacles that are printed.
@@ -147,9 +144,30 @@ async fn request(admin: &Admin, id: i32, is_requested: bool) -> Result<(), Error
     };
     let request =
         IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let mut outcome = send(admin, &Target::Any, &request).await;
+    // Apache Kafka's brokers do not forward changes to another node's settings.
+    let is_refused = |outcome: &Result<(), Error>| {
+        outcome.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest))
+    };
+    if is_refused(&outcome) {
+        for broker in admin.describe_cluster(DescribeClusterOptions::default()).await?.nodes {
+            outcome = send(admin, &Target::Node(broker.node.id), &request).await;
+            if !is_refused(&outcome) {
+                break;
+            }
+        }
+    }
+    outcome
+}
+
+async fn send(
+    admin: &Admin,
+    target: &Target,
+    request: &IncrementalAlterConfigsRequest,
+) -> Result<(), Error> {
     let mut retry = admin.cluster().retry("IncrementalAlterConfigs");
     loop {
-        let response = admin.cluster().send(&Target::Any, &request).await?;
+        let response = admin.cluster().send(target, request).await?;
         let mut results = response.responses.into_iter();
         match results
             .try_for_each(|result| ApiError::check(result.error_code, result.error_message))
@@ -270,32 +288,4 @@ async fn describe(admin: &Admin, id: i32) -> Result<Option<NodeState>, Error> {
         progress: report.nodes.into_iter().find(|node| node.node_id == id),
         is_static_voter: voter.is_some_and(|voter| voter.replica_directory_id.is_zero()),
     }))
-}
-
-/// Limits repeated output.
-#[derive(Default)]
-struct Printer {
-    last: Option<(String, Instant)>,
-    obstacles: BTreeSet<String>,
-}
-
-impl Printer {
-    fn progress(&mut self, line: String) -> Result<(), EarlyExit> {
-        let is_due = self.last.as_ref().is_none_or(|(last, at)| {
-            at.elapsed()
-                >= if *last == line { PROGRESS_INTERVAL_MAX } else { PROGRESS_INTERVAL_MIN }
-        });
-        if is_due {
-            output::line(&line)?;
-            self.last = Some((line, Instant::now()));
-        }
-        Ok(())
-    }
-
-    fn obstacle(&mut self, text: String) {
-        if !self.obstacles.contains(&text) {
-            output::warn(&text);
-            self.obstacles.insert(text);
-        }
-    }
 }
