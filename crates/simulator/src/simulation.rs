@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use ottla_ids::NodeId;
 use ottla_metadata::directory;
 use ottla_wire::TopicIdPartition;
 use ottla_world::Random as _;
@@ -151,7 +152,7 @@ impl Simulation {
             self.clients.execute(AdminOperation::AddVoter { node });
         }
         self.clients.remove_throttle();
-        if self.scenario.permits_loss || self.faults.has_erased_disk {
+        if self.scenario.permits_loss || self.faults.has_lost_disk {
             self.elect_unclean_leaders();
         }
         self.wait_for("operations complete", Self::clients_idle)?;
@@ -179,7 +180,7 @@ impl Simulation {
         self.check_all()
     }
 
-    /// An operator has to act if the last in-sync replica lost its disk (`docs/cluster.md`). This
+    /// An operator has to act if the last in-sync replica lost its disk or died (`docs/cluster.md`). This
     /// can happen to internal topics that disable automatic unclean elections, and to an empty
     /// partition that was created while its other replicas were down.
     fn elect_unclean_leaders(&mut self) {
@@ -189,7 +190,10 @@ impl Simulation {
             for (&partition, state) in &topic.partitions {
                 let is_empty =
                     self.invariants.has_no_commits(TopicIdPartition::new(topic.id, partition));
-                let is_lost = !state.has_leader() && state.directories.contains(&directory::LOST);
+                let is_dead = |id: &NodeId| !self.cluster.present().any(|node| node.id == id.0);
+                let is_lost = !state.has_leader()
+                    && (state.directories.contains(&directory::LOST)
+                        || state.replicas.iter().any(is_dead));
                 if is_lost && (may_lose_records || is_empty) {
                     let topic = topic.name.to_string();
                     self.clients.execute(AdminOperation::ElectUncleanLeader { topic, partition });

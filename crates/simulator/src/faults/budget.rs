@@ -16,7 +16,7 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 
 use crate::cluster::{Cluster, Machine, Presence};
-use crate::scenario::{AdminOperation, NodeSpec, Scenario};
+use crate::scenario::{Action, AdminOperation, NodeSpec, Scenario};
 use crate::trace;
 
 /// The time after which the active controller no longer counts on a voter that has stopped fetching.
@@ -38,6 +38,11 @@ pub(super) struct Budget {
     unclean: BTreeSet<i32>,
     /// The unclean broker that may have lost records.
     incomplete: Option<i32>,
+    /// The topics that may stop being diskless, after which the bucket no longer protects them.
+    converted_topics: BTreeSet<String>,
+    /// The brokers that are the only electable replica of a partition of those topics, which is the
+    /// case after a failover from the bucket.
+    sole_replicas: BTreeSet<i32>,
     /// The controller that has lost its metadata log.
     pub lost_voter: Option<i32>,
     /// When the last loss of a controller's metadata log is certain to have been noticed.
@@ -58,12 +63,20 @@ impl Budget {
                 || scenario.always_diskless_topics().any(|diskless| diskless.name == topic.name)
         });
         let voters = cluster.initial_voters().count();
+        let converted_topics = scenario.steps.iter().filter_map(|step| match step.action {
+            Action::Admin(AdminOperation::SetDiskless { topic, .. }) => {
+                Some(scenario.topics[topic].name.clone())
+            }
+            _ => None,
+        });
         Self {
             permits_loss: scenario.permits_loss,
             has_redundant_records: has_redundant_topics && cluster.internal_min_insync_replicas > 1,
             has_redundant_voter: cluster.has_dynamic_quorum && voters >= 3 && !removes_voter,
             unclean: BTreeSet::new(),
             incomplete: None,
+            converted_topics: converted_topics.collect(),
+            sole_replicas: BTreeSet::new(),
             lost_voter: None,
             loss_detected_at: Duration::ZERO,
             seeds: scenario.self_management.as_ref().map(|_| voters),
@@ -74,6 +87,12 @@ impl Budget {
     /// Forgets the harm to brokers that are in sync again, or are gone and have been replaced.
     pub fn refresh(&mut self, cluster: &Cluster) {
         let Some(image) = cluster.image() else { return };
+        let converted = self.converted_topics.iter().filter_map(|name| image.topics.by_name(name));
+        self.sole_replicas = converted
+            .flat_map(|topic| topic.partitions.values())
+            .filter(|partition| partition.isr.len() + partition.elr.len() == 1)
+            .flat_map(|partition| partition.isr.iter().chain(&partition.elr).map(|id| id.0))
+            .collect();
         for machine in &cluster.machines {
             let id = NodeId(machine.spec.id);
             let is_healthy = machine.is_healthy();
@@ -126,7 +145,10 @@ impl Budget {
                 return false;
             }
             if harm >= Harm::LostRecords {
-                if !self.has_redundant_records || self.unclean.iter().any(|id| *id != node.id) {
+                if !self.has_redundant_records
+                    || self.sole_replicas.contains(&node.id)
+                    || self.unclean.iter().any(|id| *id != node.id)
+                {
                     return false;
                 }
                 self.incomplete = Some(node.id);

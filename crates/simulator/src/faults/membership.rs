@@ -66,6 +66,7 @@ impl FaultInjector {
             trace::event(format_args!("node{} dies for good: {crash:?}", node.id));
             coverage::hit(if is_voter(cluster, node.id) { "voter dies" } else { "non-voter dies" });
             cluster.machine(node.id).die(crash);
+            self.has_lost_disk = true;
             self.previous = node.id;
         }
     }

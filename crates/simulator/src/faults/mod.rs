@@ -28,7 +28,7 @@ pub(crate) struct FaultInjector {
     previous: i32,
     /// The brokers in the operator's reassignments, which could not finish if such a broker died.
     reassigned_to: BTreeSet<i32>,
-    pub has_erased_disk: bool,
+    pub has_lost_disk: bool,
 }
 
 impl FaultInjector {
@@ -39,7 +39,7 @@ impl FaultInjector {
             rng: SimRng::new(seed),
             previous: 1,
             reassigned_to: BTreeSet::new(),
-            has_erased_disk: false,
+            has_lost_disk: false,
         }
     }
 
@@ -196,7 +196,7 @@ impl FaultInjector {
         for directory in erased {
             trace::event(format_args!("{host} loses {directory}"));
             cluster.machine(node.id).erase(&directory);
-            self.has_erased_disk = true;
+            self.has_lost_disk = true;
         }
     }
 
