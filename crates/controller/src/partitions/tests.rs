@@ -6,6 +6,7 @@ use ottla_wire::messages::alter_partition_reassignments_request::{
 };
 use ottla_wire::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use ottla_wire::messages::assign_replicas_to_dirs_request as assignments;
+use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_wire::messages::elect_leaders_request::TopicPartitions;
 use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 use ottla_wire::messages::*;
@@ -477,4 +478,19 @@ fn request_elects_a_leader_only_once() {
     assert_eq!((results[0].error_code, results[1].error_code), (0, 0));
     assert_eq!(records.len(), 1);
     assert_eq!(fixture.partition("t", 0).leader, NodeId(2));
+}
+
+#[test]
+fn partition_added_during_a_reassignment_has_the_target_replication_factor() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2]]);
+    assert_eq!(reassign(&mut fixture, Some(&[1, 3])), (0, None));
+    let topic = CreatePartitionsTopic {
+        name: "t".to_owned(),
+        count: 2,
+        assignments: None,
+        ..Default::default()
+    };
+    fixture.call(CreatePartitionsRequest { topics: vec![topic], ..Default::default() }, 3);
+    assert_eq!(fixture.partition("t", 1).replicas.len(), 2);
 }

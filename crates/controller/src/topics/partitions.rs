@@ -70,7 +70,8 @@ impl Controller {
                 format!("Invalid state: topic {} appears to have no partitions.", topic.name);
             ApiError::new(ErrorCode::UnknownServerError, message)
         })?;
-        let factor = first.replicas.len();
+        // During a reassignment, the list includes both the old and the new replicas.
+        let factor = first.replicas.len() - first.removing.len();
         let begin = image.partitions.len() as i32;
         let partitions = match &topic.assignments {
             Some(assignments) => assignments
