@@ -141,6 +141,7 @@ mod tests {
 
     use super::*;
     use crate::fixture::TestController;
+    use crate::topics::validate_manual;
 
     /// Changes one setting of a node, and returns the error message.
     fn alter(fixture: &mut TestController, id: i32, name: &str, value: Option<&str>) -> String {
@@ -190,6 +191,18 @@ mod tests {
         let mut fixture = TestController::with_brokers(&[1, 2]);
         assert!(alter(&mut fixture, 1, REQUESTED, Some("true")).contains("last controller"));
         assert!(alter(&mut fixture, 9, REQUESTED, Some("true")).contains("No node with id 9"));
+    }
+
+    #[test]
+    fn retired_node_receives_no_replicas() {
+        let mut fixture = TestController::with_brokers(&[1, 2]);
+        let assign = |fixture: &TestController| {
+            validate_manual(&fixture.controller.image, &[NodeId(2)], None).is_ok()
+        };
+        assert_eq!(alter(&mut fixture, 2, REQUESTED, Some("true")), "");
+        assert!(assign(&fixture), "the balancer can still move the replica away");
+        assert_eq!(alter(&mut fixture, 2, RETIRED, Some("")), "");
+        assert!(!assign(&fixture));
     }
 
     #[test]

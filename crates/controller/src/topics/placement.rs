@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use ottla_ids::NodeId;
+use ottla_metadata::decommission::{Decommission, Stage};
 use ottla_metadata::{BrokerImage, MetadataImage};
 use ottla_wire::ErrorCode;
 
@@ -78,7 +79,7 @@ impl Placement {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let mut brokers = 0;
         let mut unfenced = 0;
-        for broker in image.brokers.values().filter(|broker| accepts_replicas(broker)) {
+        for broker in image.brokers.values().filter(|broker| accepts_replicas(image, broker)) {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             brokers += 1;
             if broker.fenced {
@@ -172,12 +173,19 @@ impl Placement {
 
 /// Returns true if the broker accepts new replicas. After a completed controlled shutdown, it is
 /// treated like any other fenced broker, although its registration keeps the flag.
-fn accepts_replicas(broker: &BrokerImage) -> bool {
+fn accepts_replicas(image: &MetadataImage, broker: &BrokerImage) -> bool {
     let is_shutting_down = broker.in_controlled_shutdown && !broker.fenced;
-    !is_shutting_down && !broker.is_cordoned()
+    // A dead broker never reports the cordon that its decommission has set.
+    !is_shutting_down && !broker.is_cordoned() && !is_leaving(image, broker.id)
 }
 
-/// Rejects manual assignments with unknown or duplicate brokers.
+/// Returns true if the broker has been told to exit. It could never copy a new replica, which would
+/// then block its decommission.
+fn is_leaving(image: &MetadataImage, id: NodeId) -> bool {
+    Decommission::find(image, id).is_some_and(|found| found.stage == Stage::Leaving)
+}
+
+/// Rejects manual assignments with unknown, decommissioned or duplicate brokers.
 pub(crate) fn validate_manual(
     image: &MetadataImage,
     replicas: &[NodeId],
@@ -196,6 +204,11 @@ pub(crate) fn validate_manual(
         if image.broker(broker).is_none() {
             return reject(format!(
                 "The manual partition assignment includes broker {broker}, but no such broker is registered."
+            ));
+        }
+        if is_leaving(image, broker) {
+            return reject(format!(
+                "The manual partition assignment includes broker {broker}, which has been decommissioned."
             ));
         }
         if previous == Some(broker) {
