@@ -72,7 +72,9 @@ impl Simulation {
         if *moved_at >= balanced_at {
             return Err(Violation::new("balanced cluster moves nothing", change.clone()));
         }
-        self.balanced().map_err(|reason| Violation::new("cluster stays balanced", reason))
+        self.placed().map_err(|reason| Violation::new("cluster stays balanced", reason))?;
+        // A job that failed during the faults may be reported only now, after its grace period.
+        self.wait_for("cluster recovers", Self::recovered)
     }
 
     fn decommission_dead_nodes(&mut self) -> Result<(), Violation> {
@@ -163,6 +165,17 @@ impl Simulation {
         let plan = self.scenario.self_management.as_ref().expect("the cluster is self-managed");
         // This also requires that every replica is on a running node, and that none is moving.
         self.recovered()?;
+        self.placed()?;
+        let (moved_at, change) = &self.history().last_move;
+        if trace::now() < *moved_at + REST_MIN.max(plan.interval * REST_INTERVALS) {
+            return Err(format!("partitions are still moving: {change}"));
+        }
+        Ok(())
+    }
+
+    /// Requires the final members, settings and placement.
+    fn placed(&self) -> Result<(), String> {
+        let plan = self.scenario.self_management.as_ref().expect("the cluster is self-managed");
         self.decommissions_complete()?;
         let image = self.cluster.image().ok_or("no node is running")?;
         self.history().check_leftovers(&image)?;
@@ -174,10 +187,6 @@ impl Simulation {
             if plan.mode == BalancerMode::Continuous || was_evened_out {
                 racks.check_even(topic)?;
             }
-        }
-        let (moved_at, change) = &self.history().last_move;
-        if trace::now() < *moved_at + REST_MIN.max(plan.interval * REST_INTERVALS) {
-            return Err(format!("partitions are still moving: {change}"));
         }
         Ok(())
     }
