@@ -166,11 +166,26 @@ impl Simulation {
         // This also requires that every replica is on a running node, and that none is moving.
         self.recovered()?;
         self.placed()?;
+        self.preferred_leaders_elected()?;
         let (moved_at, change) = &self.history().last_move;
         if trace::now() < *moved_at + REST_MIN.max(plan.interval * REST_INTERVALS) {
             return Err(format!("partitions are still moving: {change}"));
         }
         Ok(())
+    }
+
+    /// Requires that `auto.leader.rebalance.enable` has finished, if it runs within a simulation.
+    fn preferred_leaders_elected(&self) -> Result<(), String> {
+        let frequent = ("leader.imbalance.check.interval.seconds", "2".to_owned());
+        if !self.scenario.cluster.settings.contains(&frequent) {
+            return Ok(());
+        }
+        let image = self.cluster.image().ok_or("no node is running")?;
+        let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
+        match partitions.find(|partition| partition.leader != partition.replicas[0]) {
+            Some(partition) => Err(format!("the preferred leader is not elected: {partition:?}")),
+            None => Ok(()),
+        }
     }
 
     /// Requires the final members, settings and placement.
