@@ -21,7 +21,7 @@ fn fixed_seeds_pass() {
 
 #[test]
 fn a_seed_has_the_same_hash_with_and_without_logging() {
-    assert_passes("--seed 11 --seeds 3 --check-determinism --log debug", "3 passed, 0 failed");
+    assert_passes("--seed 13 --seeds 3 --check-determinism --log debug", "3 passed, 0 failed");
 }
 
 #[test]
