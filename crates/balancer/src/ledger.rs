@@ -24,7 +24,7 @@ const RATE_PREFIX: &str = "ottla.balancer.rate.";
 const COPYING_BROKERS: &str = "ottla.balancer.copying.brokers";
 const FILLED_BROKERS: &str = "ottla.balancer.filled.brokers";
 
-/// What the balancer owns.
+/// The moves and throttles that the balancer owns.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
     pub moves: BTreeMap<TopicPartition, OwnMove>,

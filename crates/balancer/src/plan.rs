@@ -58,7 +58,7 @@ pub struct Goals {
     pub evening: Evening,
 }
 
-/// What a plan evens out.
+/// The extent to which a plan evens out the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evening {
     /// Only the new replicas that the earlier goals place.

@@ -80,7 +80,7 @@ pub struct Outcome {
     pub deadline: Option<MonotonicTime>,
 }
 
-/// What to do now.
+/// The changes to make now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Actions {
     /// The balancer's own moves to cancel. See [`crate::OwnMove::replicas_after_cancel`].

@@ -19,7 +19,7 @@ const OBSTACLE_BYTES_MIN: usize = 11;
 /// Maximum number of obstacles that a status lists.
 pub const OBSTACLES_MAX: usize = 1000;
 
-/// What the balancer is doing.
+/// The balancer's state.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BalancerStatus {
     pub state: State,

@@ -19,7 +19,7 @@ pub(super) struct Query {
     pub region: BrokerSet,
 }
 
-/// What earlier searches across topics have learned. It affects only the order in which paths are
+/// Experience from earlier searches across topics. It affects only the order in which paths are
 /// found.
 pub(super) struct Hints {
     /// The topic at which to start on each broker, which skips the topics that were of no use.

@@ -288,21 +288,21 @@ impl<'a> Term<'a> {
         actions: Actions,
         throttle: i64,
     ) -> Vec<(String, String)> {
-        log_actions(&actions);
         for item in &actions.new_logs {
             // The broker responds that it has no such replica, and remembers the directory (KIP-113).
             let _ = self.brokers.move_log(basis, item).await;
         }
-        let directory_moves = actions.directory_moves.clone();
-        let command = BalancerCommand { basis: Arc::clone(basis), actions, throttle };
+        let command =
+            BalancerCommand { basis: Arc::clone(basis), actions: actions.clone(), throttle };
         if let Err(code) = self.balancer.quorum.submit(Request::balance(command)).await {
             return vec![(String::new(), format!("the controller returned {}", code.name()))];
         }
         // The controller has set a broker's throttle only if the plan was still current.
         let image = self.balancer.image();
+        log_actions(&actions, &image);
         let throttled = ledger(&image).copying_brokers;
         let mut errors = Vec::new();
-        for item in directory_moves.iter().filter(|item| throttled.contains(&item.broker)) {
+        for item in actions.directory_moves.iter().filter(|item| throttled.contains(&item.broker)) {
             let topic = &item.partition.topic;
             if image.topics.id_of(topic) == basis.topics.id_of(topic)
                 && let Err(error) = self.brokers.move_log(&image, item).await
@@ -314,11 +314,17 @@ impl<'a> Term<'a> {
     }
 }
 
-fn log_actions(actions: &Actions) {
+/// Logs the actions, except for the moves that the controller has skipped according to `image`.
+fn log_actions(actions: &Actions, image: &MetadataImage) {
     for partition in &actions.cancels {
         tracing::info!(%partition, "the balancer is canceling one of its moves");
     }
     for (item, _) in &actions.starts {
+        let topic = image.topics.by_name(&item.partition.topic);
+        let partition = topic.and_then(|topic| topic.partition(item.partition.partition));
+        if partition.is_none_or(|partition| partition.replicas == item.from) && item.copies_data() {
+            continue;
+        }
         tracing::info!(
             partition = %item.partition,
             from = ?item.from,

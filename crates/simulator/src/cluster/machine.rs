@@ -47,7 +47,7 @@ pub(crate) enum Presence {
     Left,
 }
 
-/// What a request to decommission a node entails.
+/// The consequences of a request to decommission a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decommissioning {
     Required,

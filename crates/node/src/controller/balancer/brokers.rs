@@ -73,7 +73,7 @@ struct Peer {
 /// Produced bytes per second, by partition.
 type Traffic = Vec<(TopicPartition, f64)>;
 
-/// What the brokers reported for one round.
+/// The brokers' reports for one round.
 pub(super) struct Measurements {
     directories: BTreeMap<NodeId, Arc<[Directory]>>,
     /// The brokers that could not be measured, each with whether it is faulty.
