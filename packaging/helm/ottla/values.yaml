@@ -35,8 +35,8 @@ external:
   type: none
   # If it is set, a node advertises POD.DOMAIN instead of its host's or load balancer's address.
   domain: ""
-  # With NodePort, node N uses this port plus N.
-  firstNodePort: 31090
+  # With NodePort, node N uses this port plus N. Kubernetes assigns 30000 to 30085 to other services last.
+  firstNodePort: 30010
   # Annotations for the services.
   annotations: {}
 

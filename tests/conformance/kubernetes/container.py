@@ -77,7 +77,10 @@ class Sandbox:
             if "fieldRef" in source:
                 value = fields[source["fieldRef"]["fieldPath"]]
             elif "secretKeyRef" in source:
-                value = self.secret(source["secretKeyRef"]["name"])[source["secretKeyRef"]["key"]]
+                data = self.secret(source["secretKeyRef"]["name"], source["secretKeyRef"])
+                if not data:
+                    continue
+                value = data[source["secretKeyRef"]["key"]]
             elif "configMapKeyRef" in source:
                 data = self.config_map(source["configMapKeyRef"])
                 if not data:
@@ -105,7 +108,7 @@ class Sandbox:
 
     def files(self, volume: Object) -> dict[str, str]:
         if "secret" in volume:
-            return self.secret(volume["secret"]["secretName"])
+            return self.secret(volume["secret"]["secretName"], volume["secret"])
         if "configMap" in volume:
             return self.config_map(volume["configMap"])
         if "projected" in volume:
@@ -116,13 +119,15 @@ class Sandbox:
         return {}
 
     def config_map(self, reference: Object) -> dict[str, str]:
+        return self.data(f"configmaps/{reference['name']}", reference)
+
+    def secret(self, name: str, reference: Object) -> dict[str, str]:
+        return {key: base64.b64decode(value).decode() for key, value in self.data(f"secrets/{name}", reference).items()}
+
+    def data(self, path: str, reference: Object) -> dict[str, str]:
         try:
-            return dict(self.api.request("GET", f"{self.prefix}/configmaps/{reference['name']}")["data"])
+            return dict(self.api.request("GET", f"{self.prefix}/{path}")["data"])
         except ApiError:
             if reference.get("optional"):
                 return {}
             raise
-
-    def secret(self, name: str) -> dict[str, str]:
-        data = self.api.request("GET", f"{self.prefix}/secrets/{name}")["data"]
-        return {key: base64.b64decode(value).decode() for key, value in data.items()}

@@ -1,5 +1,6 @@
 """Installs, scales and upgrades the chart, with real nodes and a producer that must lose no record."""
 
+import json
 from collections.abc import Sequence
 
 import pytest
@@ -7,7 +8,7 @@ from confluent_kafka import KafkaException, Producer
 from control_plane import ApiError
 from network import HOST_IP
 from processes import CommandError, run, until
-from release import CONFIG, Release
+from release import CHART, CONFIG, Release
 from traffic import traffic
 
 
@@ -102,7 +103,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
     status = next(line for line in notes.splitlines() if "ottla status" in line)
     release.execute(*status.split(" -- ")[1].split())
     settings = {
-        "bootstrap.servers": f"{HOST_IP}:31090",
+        "bootstrap.servers": f"{HOST_IP}:30010",
         "security.protocol": "SASL_SSL",
         "ssl.ca.location": str(release.kubelet.api.authority.certificate),
         "sasl.mechanism": "SCRAM-SHA-512",
@@ -110,7 +111,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
         "sasl.password": password,
     }
     brokers = Producer(settings).list_topics(timeout=30).brokers
-    assert {node: (broker.host, broker.port) for node, broker in brokers.items()} == {node: (HOST_IP, 31090 + node) for node in range(4)}
+    assert {node: (broker.host, broker.port) for node, broker in brokers.items()} == {node: (HOST_IP, 30010 + node) for node in range(4)}
     with traffic(settings, "orders"):
         release.apply(replicas=3)
         assert_three_nodes_remain(release)
@@ -178,6 +179,56 @@ def test_rollback_repairs_a_cluster_that_does_not_start(release: Release) -> Non
 
 
 @pytest.mark.long
+def test_rollback_cancels_an_unfinished_scale_down(release: Release) -> None:
+    release.apply(replicas=4, config=CONFIG | {"ottla.balancer.throttle.bytes.per.second": 10_000})
+    release.wait()
+    release.tool("topics", "--create --topic orders --replica-assignment 3:0:1")
+    producer = Producer({"bootstrap.servers": release.bootstrap})
+    for _ in range(20):
+        producer.produce("orders", bytes(900_000))
+    assert producer.flush(60) == 0
+
+    def is_draining() -> bool:
+        return "ottla.decommission=true" in release.tool("configs", "--describe --broker 3")
+
+    with pytest.raises(CommandError, match="pre-upgrade"):
+        release.helm("upgrade", "ottla", CHART, "--reuse-values", "--set=replicas=3", "--timeout=2s")
+    until("the node is being drained", is_draining)
+    release.helm("rollback", "ottla", "--timeout=2m")
+    until("the decommission is canceled", lambda: not is_draining())
+    assert release.brokers() == [0, 1, 2, 3]
+
+
+@pytest.mark.long
+def test_stuck_rollout_is_rolled_back_with_one_node_down(release: Release) -> None:
+    def set_partition(partition: int) -> None:
+        patch = {"spec": {"updateStrategy": {"rollingUpdate": {"partition": partition}}}}
+        release.kubectl("patch", "statefulset", "ottla", "--patch", json.dumps(patch))
+
+    def ready() -> set[int]:
+        nodes = {node for node, pod in release.nodes().items() if pod.is_ready}
+        assert len(nodes) >= 2
+        return nodes
+
+    release.apply()
+    release.wait()
+    release.kubelet.unschedulable.add("ottla-1")
+    release.apply(config=CONFIG | {"num.partitions": 7})
+    until("the rollout is stuck", lambda: "Pending" in release.kubectl("get", "pod", "ottla-1", "--ignore-not-found"))
+
+    set_partition(2)
+    release.kubectl("delete", "pod", "ottla-1")
+    release.kubelet.unschedulable.clear()
+    until("the pod is ready", lambda: ready() == {0, 1, 2})
+    assert "num.partitions=7" not in release.nodes()[1].spec["containers"][0]["args"]
+    updated = release.nodes()[2]
+    release.helm("rollback", "ottla", "--timeout=2m")
+    set_partition(0)
+    until("the updated pod is replaced", lambda: ready() == {0, 1, 2} and updated.has_finished)
+    release.wait()
+
+
+@pytest.mark.long
 def test_node_that_is_decommissioned_by_hand_stays_out_until_its_pod_is_deleted(release: Release) -> None:
     release.apply(replicas=4)
     release.wait()
@@ -234,7 +285,7 @@ def test_volumes_outlast_a_change_of_security_and_a_new_installation(release: Re
 
     release.tool("configs", "--alter --user admin --add-config SCRAM-SHA-512=[password=secret]")
     release.kubectl("create", "secret", "generic", "admin", "--from-literal=username=admin", "--from-literal=password=secret")
-    release.kubectl("delete", "statefulset", "ottla", "--cascade=foreground")
+    release.kubectl("delete", "statefulset,configmap", "ottla", "--cascade=foreground")
     release.apply(auth={"secretName": "admin"})
     release.wait()
     assert topic_id in release.tool("topics", "--describe --topic orders")

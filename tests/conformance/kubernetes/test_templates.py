@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 import yaml
+from container import expand
 from control_plane import Object
 from processes import CommandError, run
 from release import CHART
@@ -57,6 +58,50 @@ def test_config_overrides_defaults_but_keeps_the_administrator() -> None:
     assert found["super.users"] == "User:$(ADMIN_USERNAME);User:bob"
 
 
+def test_largest_long_is_not_rounded() -> None:
+    assert settings(config={"a.ms": 2**63 - 1, "b.ms": 2**53 - 1}).items() >= {("a.ms", str(2**63 - 1)), ("b.ms", str(2**53 - 1))}
+
+
+def test_dollar_signs_survive_the_expansion_of_variables() -> None:
+    assert expand(settings(config={"a": "pa$$word$$$-$(NODE_ID)"})["a"], {"NODE_ID": "1"}) == "pa$$word$$$-1"
+
+
+def test_list_of_super_users_is_separated_by_semicolons() -> None:
+    found = settings(config={"super.users": ["User:CN=a,O=b", "User:c"]}, **EVERYTHING)
+    assert found["super.users"] == "User:$(ADMIN_USERNAME);User:CN=a,O=b;User:c"
+
+
+def test_only_the_hook_starts_without_the_secrets() -> None:
+    resources = render(**EVERYTHING)
+    for name, expected in [("Job/ottla-scale-down", True), ("StatefulSet/ottla", False)]:
+        pod = resources[name]["spec"]["template"]["spec"]
+        sources = pod["volumes"] + [variable.get("valueFrom", {}) for variable in pod["containers"][0]["env"]]
+        references = [source[kind] for source in sources for kind in ["secret", "secretKeyRef"] if kind in source]
+        assert [reference.get("optional", False) for reference in references] == [expected] * 3
+
+
+def test_hook_has_the_pod_annotations() -> None:
+    assert render(podAnnotations={"a": "b"})["Job/ottla-scale-down"]["spec"]["template"]["metadata"]["annotations"] == {"a": "b"}
+
+
+def test_default_node_ports_are_in_the_static_band() -> None:
+    resources = render(replicas=12, external={"type": "NodePort"})
+    assert all(30000 <= int(port) <= 30085 for port in resources["ConfigMap/ottla-node-ports"]["data"].values())
+
+
+@pytest.mark.parametrize("name", ["3scale", "my.kafka"])
+def test_release_name_must_be_valid_for_a_service(name: str) -> None:
+    with pytest.raises(CommandError, match="must start with a letter and contain no dots"):
+        run("helm", "template", name, CHART)
+
+
+def test_long_release_names_stay_distinct() -> None:
+    texts = [run("helm", "template", "a" * 52 + last, CHART, "--show-only=templates/statefulset.yaml") for last in "bc"]
+    first, second = (yaml.safe_load(text)["metadata"]["name"] for text in texts)
+    assert first != second
+    assert len(first) <= 48
+
+
 def test_unquoted_off_turns_the_balancer_off() -> None:
     assert "ottla.balancer.mode=off" in run("helm", "template", CHART, "--values=-", stdin="config: {ottla.balancer.mode: off}")
 
@@ -76,6 +121,9 @@ def test_domain_replaces_the_lookup_of_the_load_balancer() -> None:
         ({"external": {"type": "Ingress"}}, "external/type"),
         ({"storage": {"size": "20GB"}}, "storage/size"),
         ({"config": {"node": {"id": 1}}}, "must not set node.id"),
+        ({"config": {"num.partitions": 6, "num": {"partitions": 12}}}, "sets num.partitions twice"),
+        ({"config": {"a.ms": 2**53 + 1}}, "put the number in quotes"),
+        ({"config": {"a.ms": -(2**53) - 1}}, "put the number in quotes"),
     ],
 )
 def test_invalid_values_are_rejected(values: Object, message: str) -> None:

@@ -1,11 +1,26 @@
-{{/* Rejects values that would leave the pods unable to start or to reach each other. */}}
+{{/* Rejects values that would leave the pods unable to start or to reach each other, or leave data out. */}}
 {{- define "ottla.check" -}}
 {{- $name := include "ottla.name" . -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) -}}
+{{- fail (printf "the release name %s must start with a letter and contain no dots, because it names services" .Release.Name) -}}
+{{- end -}}
+
 {{- $protocol := include "ottla.protocol" . -}}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- $current := dig "metadata" "annotations" "ottla/protocol" $protocol $statefulSet -}}
 {{- if ne $current $protocol -}}
-{{- fail (printf "a rolling upgrade cannot change the security protocol from %s to %s; to restart all nodes at once and keep their volumes, run `kubectl delete statefulset %s --cascade=foreground` first" $current $protocol $name) -}}
+{{- fail (printf "a rolling upgrade cannot change the security protocol from %s to %s; to restart all nodes at once and keep their volumes, run `kubectl delete statefulset,configmap %s --cascade=foreground` first" $current $protocol $name) -}}
+{{- end -}}
+
+{{- /* Without a StatefulSet, no hook can decommission nodes. The size outlasts `helm uninstall`. */ -}}
+{{- if not $statefulSet -}}
+{{- $previous := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-size" $name) | dig "data" "replicas" "0" | int -}}
+{{- range $id := untilStep (int .Values.replicas) $previous 1 -}}
+{{- $claim := printf "data-%s-%d" $name $id -}}
+{{- if eq (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim | dig "status" "phase" "") "Bound" -}}
+{{- fail (printf "the cluster on the existing volumes has %d nodes, and the data in %s would be left out; set replicas to %d and lower it in a later upgrade, or delete all the volumes to start a new cluster" $previous $claim $previous) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{- /* A secret that does not exist yet may be created later, for example by cert-manager. */ -}}

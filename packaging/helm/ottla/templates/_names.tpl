@@ -1,7 +1,10 @@
 {{/* The name of the StatefulSet. Kubernetes needs room for a suffix in its 63-character labels. */}}
 {{- define "ottla.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-ottla" .Release.Name) (contains "ottla" .Release.Name) -}}
-{{- $name | trunc 48 | trimSuffix "-" -}}
+{{- if gt (len $name) 48 -}}
+{{- $name = printf "%s-%s" ($name | trunc 39 | trimSuffix "-") (sha256sum $name | trunc 8) -}}
+{{- end -}}
+{{- $name -}}
 {{- end -}}
 
 {{/* The DNS domain of the pods. */}}

@@ -25,14 +25,18 @@ securityContext:
     drop: [ALL]
 {{- end -}}
 
+{{/* Expects a map with the `root` context, and whether the secret is `optional`. */}}
 {{- define "ottla.credentials" -}}
-{{- if .Values.auth.secretName }}
+{{- if .root.Values.auth.secretName }}
 {{- range $key := list "username" "password" }}
 - name: ADMIN_{{ upper $key }}
   valueFrom:
     secretKeyRef:
-      name: {{ $.Values.auth.secretName | quote }}
+      name: {{ $.root.Values.auth.secretName | quote }}
       key: {{ $key }}
+      {{- if $.optional }}
+      optional: true
+      {{- end }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -50,17 +54,21 @@ securityContext:
 {{- end }}
 {{- end -}}
 
+{{/* Expects the same map as ottla.credentials. */}}
 {{- define "ottla.securityVolumes" -}}
-{{- if .Values.tls.secretName }}
+{{- if .root.Values.tls.secretName }}
 - name: tls
   secret:
-    secretName: {{ .Values.tls.secretName | quote }}
+    secretName: {{ .root.Values.tls.secretName | quote }}
     defaultMode: 0440
+    {{- if .optional }}
+    optional: true
+    {{- end }}
 {{- end }}
-{{- if ne (include "ottla.protocol" .) "PLAINTEXT" }}
+{{- if ne (include "ottla.protocol" .root) "PLAINTEXT" }}
 - name: client
   configMap:
-    name: {{ include "ottla.name" . }}-client
+    name: {{ include "ottla.name" .root }}-client
     # Tools such as Argo CD also run the hook before the first installation.
     optional: true
 {{- end }}

@@ -17,35 +17,53 @@ different seed lists do not form a cluster, and a new list would restart every p
 {{ if and (eq .Values.external.type "LoadBalancer") (not .Values.external.domain) }}true{{ end }}
 {{- end -}}
 
-{{/* Formats a value. Helm reads numbers as floats, and would print large ones with an exponent. */}}
+{{/*
+Formats a value. Helm reads numbers as floats, so it would print large ones with an exponent, and it
+rounds those from 2^53 on. Long.MAX_VALUE, which is common in Kafka's settings, becomes 2^63.
+*/}}
 {{- define "ottla.text" -}}
 {{- if kindIs "slice" . -}}
 {{ range $index, $item := . }}{{ if $index }},{{ end }}{{ include "ottla.text" $item }}{{ end }}
 {{- else if and (kindIs "float64" .) (eq (floor .) .) -}}
+{{- if eq . 9223372036854775808.0 -}}
+9223372036854775807
+{{- else if ge (maxf . (mulf . -1)) 9007199254740992.0 -}}
+{{- fail (printf "Helm rounds a number in the values to %.0f; put the number in quotes" .) -}}
+{{- else -}}
 {{ int64 . }}
+{{- end -}}
 {{- else -}}
 {{ . }}
 {{- end -}}
 {{- end -}}
 
 {{/*
-Flattens nested maps to YAML, so that `--set config.num.partitions=6` needs no escaped dots.
-Expects a list of a prefix and a map.
+Flattens nested maps, so that `--set config.num.partitions=6` needs no escaped dots. Expects a list
+of the map that receives the settings, a prefix and the nested map.
 */}}
 {{- define "ottla.flatten" -}}
-{{- $prefix := index . 0 -}}
-{{- range $key, $value := index . 1 }}
-{{- if kindIs "map" $value }}
-{{ include "ottla.flatten" (list (printf "%s%s." $prefix $key) $value) }}
-{{- else if not (kindIs "invalid" $value) }}
-{{ printf "%s%s" $prefix $key | toJson }}: {{ include "ottla.text" $value | toJson }}
-{{- end }}
-{{- end }}
+{{- $settings := index . 0 -}}
+{{- $prefix := index . 1 -}}
+{{- range $suffix, $value := index . 2 -}}
+{{- $key := printf "%s%s" $prefix $suffix -}}
+{{- if kindIs "map" $value -}}
+{{- include "ottla.flatten" (list $settings (printf "%s." $key) $value) -}}
+{{- else if not (kindIs "invalid" $value) -}}
+{{- $text := ternary (join ";" $value) (include "ottla.text" $value) (eq $key "super.users") -}}
+{{- /* Helm does not reveal which of the two forms was given last. */ -}}
+{{- if and (hasKey $settings $key) (ne (get $settings $key) $text) -}}
+{{- fail (printf "config sets %s twice, to %s and to %s; to override a key that contains dots, use --set 'config.%s=VALUE'" $key (get $settings $key) $text (replace "." "\\." $key)) -}}
+{{- end -}}
+{{- $_ := set $settings $key $text -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The settings in the `config` value, as YAML. */}}
 {{- define "ottla.userSettings" -}}
-{{ include "ottla.flatten" (list "" (.Values.config | default dict)) }}
+{{- $settings := dict -}}
+{{- include "ottla.flatten" (list $settings "" (.Values.config | default dict)) -}}
+{{ toYaml $settings }}
 {{- end -}}
 
 {{/* The address that a node advertises to clients outside Kubernetes. */}}
@@ -87,7 +105,7 @@ ottla.http.listener: 0.0.0.0:9464
 # Kafka's default, which a node without a configuration file would replace with 0.
 group.initial.rebalance.delay.ms: "3000"
 default.replication.factor: "{{ $factor }}"
-{{- if ge $seeds 3 }}
+{{- if ge (min $seeds $factor) 3 }}
 min.insync.replicas: "2"
 {{- end }}
 {{- if lt $factor 3 }}

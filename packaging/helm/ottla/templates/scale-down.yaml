@@ -2,6 +2,8 @@
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- /* `helm template` cannot see the current size, so its hook always runs. */ -}}
 {{- $mayShrink := or (empty $statefulSet) (gt (dig "spec" "replicas" 0 $statefulSet | int) (int .Values.replicas)) -}}
+{{- /* Tools such as Argo CD also run the hook before they create the secrets. */ -}}
+{{- $secrets := dict "root" . "optional" true -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -20,10 +22,16 @@ spec:
         {{- $labels := include "ottla.releaseLabels" . | fromYaml }}
         {{- $_ := set $labels "app.kubernetes.io/component" "scale-down" }}
         {{- merge $labels (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "ottla.podOptions" . | nindent 6 }}
       automountServiceAccountToken: false
       restartPolicy: Never
+      # The script ignores SIGTERM as process 1, and must not continue once its job is replaced.
+      terminationGracePeriodSeconds: 1
       containers:
         - name: decommission
           {{- include "ottla.containerOptions" . | nindent 10 }}
@@ -43,9 +51,19 @@ spec:
           env:
             - name: REPLICAS
               value: {{ .Values.replicas | quote }}
-            - name: NEXT_POD
-              value: {{ $name }}-{{ .Values.replicas }}.{{ include "ottla.podDomain" . }}
-            {{- with include "ottla.credentials" . }}
+            - name: PROTOCOL
+              value: {{ include "ottla.protocol" . }}
+            - name: NAME
+              value: {{ $name }}
+            {{- range $key := list "replicas" "protocol" }}
+            - name: DEPLOYED_{{ upper $key }}
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ $name }}
+                  key: {{ $key }}
+                  optional: true
+            {{- end }}
+            {{- with include "ottla.credentials" $secrets }}
             {{- trim . | nindent 12 }}
             {{- end }}
           resources:
@@ -55,7 +73,7 @@ spec:
           volumeMounts:
             {{- trim . | nindent 12 }}
           {{- end }}
-      {{- with include "ottla.securityVolumes" . }}
+      {{- with include "ottla.securityVolumes" $secrets }}
       volumes:
         {{- trim . | nindent 8 }}
       {{- end }}

@@ -75,9 +75,10 @@ spec:
           # This runs `ottla start`. The settings are part of the pod, so changing one restarts it.
           command: [ottla, container, pod]
           args:
+            {{- /* Kubernetes would reduce $$ to $. */}}
             {{- range $key, $value := include "ottla.settings" . | fromYaml }}
             - --override
-            - {{ printf "%s=%s" $key $value | quote }}
+            - {{ printf "%s=%s" $key $value | replace "$$" "$$$$" | quote }}
             {{- end }}
           env:
             - name: POD_NAME
@@ -103,7 +104,7 @@ spec:
                 fieldRef:
                   fieldPath: status.hostIP
             {{- end }}
-            {{- with include "ottla.credentials" . }}
+            {{- with include "ottla.credentials" (dict "root" .) }}
             {{- trim . | nindent 12 }}
             {{- end }}
             {{- with .Values.extraEnv }}
@@ -151,7 +152,7 @@ spec:
       volumes:
         - name: run
           emptyDir: {}
-        {{- with include "ottla.securityVolumes" . }}
+        {{- with include "ottla.securityVolumes" (dict "root" .) }}
         {{- trim . | nindent 8 }}
         {{- end }}
         {{- if $isNodePort }}
