@@ -11,6 +11,8 @@ use ottla_http_client::{HttpClient, Request, authority, escaped, header};
 use ottla_tls::ClientTls;
 use serde_json::Value;
 
+use crate::start::signals::Signals;
+
 /// The directory in which Kubernetes provides a pod's credentials.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
@@ -31,7 +33,12 @@ pub(super) fn write_address(service: &str, file: &Path) -> Result<()> {
     })?;
     let client = HttpClient::new(Some(tls));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let address = runtime.block_on(wait_for_address(&client, &url, service))?;
+    let address = runtime.block_on(async {
+        // The kernel does not apply a signal's default action to a container's first process.
+        let mut signals = Signals::listen()?;
+        let outcome = signals.unless_stopped(wait_for_address(&client, &url, service)).await;
+        outcome.context("stopped before the load balancer had an address")?
+    })?;
     println!("service {service} has the address {address}");
     fs::write(file, address).with_context(|| format!("cannot write {}", file.display()))
 }
