@@ -218,6 +218,9 @@ async fn poll_seed(
         None => error.to_string(),
     })?;
     let code = ErrorCode::from_code(response.error_code);
+    if code == ErrorCode::ClusterAuthorizationFailed {
+        return Err("this node's principal needs the Alter permission on the cluster".to_owned());
+    }
     if code != ErrorCode::None {
         let message = response.error_message.as_deref().unwrap_or(code.message());
         return Err(format!("{}: {message}", code.name()));

@@ -6,7 +6,7 @@
 //! only if the caught-up voters are a majority of the rest.
 //!
 //! The number of seeds is a minimum. Healthy voters that an operator or
-//! `controller.quorum.auto.join.enable` has added are never removed.
+//! `controller.quorum.auto.join.enable` has added beyond that number are never removed.
 
 #[cfg(test)]
 mod tests;
@@ -66,6 +66,8 @@ pub(super) struct Planner {
     started_ms: Option<i64>,
     /// The directory with which each node was last a voter.
     known_voters: BTreeMap<NodeId, Uuid>,
+    /// The voters that this planner has removed, as opposed to an operator.
+    removed: BTreeSet<ReplicaKey>,
     /// Consecutive failures to add each node.
     failures: BTreeMap<NodeId, u32>,
 }
@@ -96,7 +98,13 @@ impl Planner {
         }
         policy.seeds.sort();
         policy.seeds.dedup();
-        Self { policy, started_ms: None, known_voters: BTreeMap::new(), failures: BTreeMap::new() }
+        Self {
+            policy,
+            started_ms: None,
+            known_voters: BTreeMap::new(),
+            removed: BTreeSet::new(),
+            failures: BTreeMap::new(),
+        }
     }
 
     /// Plans a round from the leader's description of the quorum. A voter that has been silent for
@@ -144,20 +152,37 @@ impl Planner {
         if image.kraft_version > 0 {
             let change = self.replace_leaving_voter(&round, spare);
             let repair = || self.repair(&round, &candidates, spare, heal_after_ms);
-            plan.steps.extend(change.or_else(repair));
+            let spread = || self.spread_across_racks(&round, spare?);
+            plan.steps.extend(change.or_else(repair).or_else(spread));
         }
         plan
     }
 
     /// Records whether a step succeeded.
     pub(super) fn record(&mut self, step: &Step, is_success: bool) {
-        let Step::AddVoter(key) = step else { return };
-        if is_success {
-            self.failures.remove(&key.id);
-        } else {
-            let count = self.failures.entry(key.id).or_default();
-            *count = count.saturating_add(1);
+        match step {
+            Step::AddVoter(key) if is_success => {
+                self.failures.remove(&key.id);
+                self.removed.remove(key);
+            }
+            Step::AddVoter(key) => {
+                let count = self.failures.entry(key.id).or_default();
+                *count = count.saturating_add(1);
+            }
+            Step::RemoveVoter(key) if is_success => {
+                self.removed.insert(*key);
+            }
+            _ => {}
         }
+    }
+
+    /// Returns true if an operator has removed the voter, perhaps to take the node away.
+    fn was_removed(&self, key: ReplicaKey) -> bool {
+        self.known_voters.get(&key.id) == Some(&key.directory_id) && !self.removed.contains(&key)
+    }
+
+    fn is_seed(&self, image: &MetadataImage, id: NodeId) -> bool {
+        self.address(image, id).is_some_and(|address| self.policy.seeds.contains(&address))
     }
 
     fn is_failing(&self, id: NodeId) -> bool {
@@ -166,9 +191,8 @@ impl Planner {
 
     /// Returns the controllers that can be added now, best first.
     fn candidates(&self, round: &Round<'_>) -> Vec<ReplicaKey> {
-        let rack_of = |id| round.image.broker(id).and_then(|broker| broker.rack.as_deref());
         let serving = round.staying().filter(|voter| voter.is_caught_up);
-        let racks: BTreeSet<&str> = serving.filter_map(|voter| rack_of(voter.key.id)).collect();
+        let racks: BTreeSet<&str> = serving.filter_map(|voter| round.rack(voter.key.id)).collect();
         let mut candidates: Vec<ReplicaKey> = round
             .observers
             .iter()
@@ -181,12 +205,10 @@ impl Planner {
         candidates.sort_by_key(|key| {
             let known = self.known_voters.get(&key.id);
             let has_new_disk = known.is_some_and(|known| *known != key.directory_id);
-            // An operator may have removed the voter or cordoned the broker to take the node away.
-            let was_removed = known == Some(&key.directory_id);
-            let is_cordoned = round.image.broker(key.id).is_some_and(BrokerImage::is_cordoned);
-            let address = self.address(round.image, key.id);
-            let is_seed = address.is_some_and(|address| self.policy.seeds.contains(&address));
-            let shares_rack = rack_of(key.id).is_some_and(|rack| racks.contains(rack));
+            let was_removed = self.was_removed(*key);
+            let is_cordoned = round.is_cordoned(key.id);
+            let is_seed = self.is_seed(round.image, key.id);
+            let shares_rack = round.rack(key.id).is_some_and(|rack| racks.contains(rack));
             let is_failing = self.is_failing(key.id);
             (is_failing, !has_new_disk, was_removed, is_cordoned, !is_seed, shares_rack, key.id)
         });
@@ -258,11 +280,40 @@ impl Planner {
         let dead = silent_for(heal_after_ms?).next()?;
         (spare.is_some() || round.voters.len() > target).then_some(Step::RemoveVoter(dead.key))
     }
+
+    /// Makes room for a controller in an unused rack, such as a rack that has returned after its
+    /// voter was replaced. Seeds keep their votes. The next round adds `spare`, because the removed
+    /// voter ranks below it.
+    fn spread_across_racks(&self, round: &Round<'_>, spare: ReplicaKey) -> Option<Step> {
+        let voters_in = |rack: &str| {
+            round.voters.iter().filter(|voter| round.rack(voter.key.id) == Some(rack)).count()
+        };
+        let is_stable = self.policy.keeps_voters
+            && round.voters.len() == self.policy.seeds.len()
+            && round.staying().filter(|voter| voter.is_caught_up).count() == round.voters.len();
+        let is_wanted = !self.was_removed(spare) && !round.is_cordoned(spare.id);
+        if !is_stable || !is_wanted || voters_in(round.rack(spare.id)?) > 0 {
+            return None;
+        }
+        let crowded = round.voters.iter().find(|voter| {
+            !self.is_seed(round.image, voter.key.id)
+                && round.rack(voter.key.id).is_some_and(|rack| voters_in(rack) > 1)
+        });
+        crowded.map(|voter| Step::RemoveVoter(voter.key))
+    }
 }
 
 impl Round<'_> {
     fn voter(&self, id: NodeId) -> Option<&Replica> {
         self.voters.iter().find(|voter| voter.key.id == id)
+    }
+
+    fn rack(&self, id: NodeId) -> Option<&str> {
+        self.image.broker(id)?.rack.as_deref()
+    }
+
+    fn is_cordoned(&self, id: NodeId) -> bool {
+        self.image.broker(id).is_some_and(BrokerImage::is_cordoned)
     }
 
     fn replicas_of(&self, id: NodeId) -> impl Iterator<Item = &Replica> {

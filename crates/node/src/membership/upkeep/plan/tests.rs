@@ -5,8 +5,8 @@ use ottla_metadata::version::METADATA_VERSION;
 use ottla_metadata::{MetadataVersion, ResourceType};
 use ottla_wire::messages::register_controller_record::ControllerEndpoint;
 use ottla_wire::messages::{
-    ConfigRecord, FeatureLevelRecord, MetadataRecord, RegisterControllerRecord,
-    UnregisterControllerRecord,
+    ConfigRecord, FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord,
+    RegisterControllerRecord, UnregisterControllerRecord,
 };
 
 use super::*;
@@ -101,6 +101,7 @@ impl Cluster {
             self.obstacles = plan.obstacles;
             for step in plan.steps {
                 self.apply(&step);
+                self.planner.record(&step, true);
                 steps.push(step);
             }
             let running = self.voters.intersection(&self.running).count();
@@ -222,4 +223,18 @@ fn controller_that_died_before_the_last_election_is_retired_with_any_directory()
     cluster.set(NodeId(4), REQUESTED, Some("true"));
     let retire = Step::Retire(NodeId(4), [decommission::UNKNOWN_DIRECTORY].into());
     assert_eq!(cluster.run(1), [retire]);
+}
+
+#[test]
+fn rack_that_returns_gets_its_voter_back() {
+    let mut cluster = Cluster::new(5, true);
+    for (broker_id, rack) in (1..).zip(["a", "b", "c", "a", "b"]) {
+        let rack = Some(rack.to_owned());
+        let record = RegisterBrokerRecord { broker_id, rack, fenced: false, ..Default::default() };
+        cluster.image.apply(&MetadataRecord::RegisterBroker(record)).expect("valid");
+    }
+    cluster.running.remove(&key(3, 1));
+    assert_eq!(cluster.run(100), [Step::RemoveVoter(key(3, 1)), Step::AddVoter(key(4, 1))]);
+    cluster.running.insert(key(3, 1));
+    assert_eq!(cluster.run(100), [Step::RemoveVoter(key(4, 1)), Step::AddVoter(key(3, 1))]);
 }
