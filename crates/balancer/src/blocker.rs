@@ -31,6 +31,8 @@ pub enum Cause {
     TooManyFenced { fenced: usize, registered: usize },
     /// A directory is above its limit, and no replica can leave it.
     DirectoryFull { path: String, percent: u32 },
+    /// The broker is fenced, and one of its directories has no space left.
+    FencedForSpace { path: String },
     /// The only brokers that could take the replica, such as `destination`, are faulty.
     FaultyDestination { destination: NodeId },
     /// Evening out is paused because the broker is faulty.
@@ -67,7 +69,13 @@ impl Blocker {
                 "add a node or a disk, delete data, or raise ottla.balancer.disk.max.load"
             }
             Cause::FaultyDestination { .. } | Cause::Faulty => {
-                "check that broker's log, advertised.listeners and inter-broker credentials"
+                "check that broker's log, advertised.listeners and inter-broker credentials, the \
+                 controller's inter.broker.listener.name, and \
+                 ottla.balancer.throttle.bytes.per.second"
+            }
+            Cause::FencedForSpace { .. } => {
+                "delete data or enlarge the disk; logs that have moved away are deleted after \
+                 file.delete.delay.ms"
             }
             Cause::Fenced => "start the broker, or remove it with `ottla cluster decommission`",
             Cause::CatchingUp => "wait for the replica to catch up, or check the broker's log",
@@ -99,6 +107,10 @@ impl fmt::Display for Blocker {
                 formatter,
                 "the disk of directory {path} on broker {broker} is {percent}% full, and no \
                  replica can move to another directory or broker"
+            ),
+            Cause::FencedForSpace { path } => write!(
+                formatter,
+                "broker {broker} is fenced, and the disk of its directory {path} is full"
             ),
             Cause::FaultyDestination { destination } => write!(
                 formatter,

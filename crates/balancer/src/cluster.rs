@@ -14,6 +14,10 @@ const VOLUME_BYTES_MAX: i64 = 1 << 55;
 /// The limit on a reported log size, which keeps sums of sizes from overflowing.
 const LOG_BYTES_MAX: i64 = 1 << 44;
 
+/// A volume is full if less than a tenth of it, and less than this, is free. A write that fails for
+/// lack of space can leave some behind.
+const FULL_BYTES_MAX: i64 = 128 << 20;
+
 /// A snapshot of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Cluster {
@@ -269,6 +273,13 @@ impl Broker {
         self.is_serving() && !self.is_cordoned
     }
 
+    /// Returns a full directory of a broker that is fenced but still reports its directories. A
+    /// broker asks to be fenced while it cannot write to one.
+    pub(crate) fn fencing_directory(&self) -> Option<&Directory> {
+        let is_fenced = self.state == BrokerState::Fenced;
+        self.directories.iter().find(|directory| is_fenced && directory.is_full())
+    }
+
     pub(crate) fn log_size(&self, key: &TopicPartition) -> Option<i64> {
         self.directories.iter().find_map(|directory| directory.logs.get(key).copied())
     }
@@ -295,6 +306,11 @@ impl Directory {
     pub fn add_log(&mut self, key: TopicPartition, bytes: i64, is_future: bool) {
         let logs = if is_future { &mut self.future_logs } else { &mut self.logs };
         logs.insert(key, bytes.clamp(0, LOG_BYTES_MAX));
+    }
+
+    fn is_full(&self) -> bool {
+        let sizes = self.total_bytes.zip(self.usable_bytes);
+        sizes.is_some_and(|(total, usable)| usable < (total / 10).min(FULL_BYTES_MAX))
     }
 
     /// Returns the used fraction of the volume, if known.

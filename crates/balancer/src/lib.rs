@@ -12,6 +12,7 @@
 //! - [`ledger`]: the stored record of the balancer's own moves and throttles
 //! - [`settings`]: the values of the `ottla.balancer.*` settings
 //! - [`status`]: the status that the active controller reports
+//! - `volumes`: the free disk space once the running moves have finished
 pub mod blocker;
 pub mod cluster;
 pub mod ledger;
@@ -19,6 +20,7 @@ pub mod plan;
 pub mod rounds;
 pub mod settings;
 pub mod status;
+mod volumes;
 
 #[cfg(test)]
 mod tests;

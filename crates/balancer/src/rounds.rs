@@ -164,6 +164,9 @@ impl Rounds {
         let mut status = running.status(&cluster, &plan, &actions, round);
         let mut blockers = running.blockers(&plan);
         let is_idle = plan.is_empty() && running.is_idle();
+        if is_idle && round.is_active() {
+            blockers.extend(fenced_for_space(&cluster));
+        }
         let reassignment = pause::find_reassignment(&cluster).filter(|_| wants_evening);
         let is_even = is_idle && evens_out && reassignment.is_none();
         actions.filled_brokers = filling.finish(is_even, &plan.full_brokers);
@@ -220,6 +223,14 @@ impl Rounds {
         status.notices.push(Obstacle::from(&pause).to_string());
         Some(grace_end)
     }
+}
+
+/// Returns an obstacle for each broker that a full disk keeps fenced.
+fn fenced_for_space(cluster: &Cluster) -> impl Iterator<Item = Blocker> {
+    cluster.brokers.iter().filter_map(|broker| {
+        let path = broker.fencing_directory()?.path.clone();
+        Some(Blocker { partition: None, broker: broker.id, cause: Cause::FencedForSpace { path } })
+    })
 }
 
 fn disk_notices(plan: &Plan, wants_evening: bool) -> Vec<String> {

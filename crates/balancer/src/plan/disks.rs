@@ -25,8 +25,10 @@ impl Planner<'_> {
     pub(super) fn relieve_disks(&mut self) {
         let cluster = self.cluster;
         for (broker, known) in cluster.brokers.iter().enumerate() {
+            let is_fenced_for_space =
+                known.departure.is_none() && known.fencing_directory().is_some();
             for (index, directory) in known.directories.iter().enumerate() {
-                if known.is_serving() && directory.load().is_some() {
+                if (known.is_serving() || is_fenced_for_space) && directory.load().is_some() {
                     self.relieve_directory(broker, index, directory);
                 }
             }

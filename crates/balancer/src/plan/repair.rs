@@ -108,8 +108,14 @@ impl Planner<'_> {
             let faulty = self.cluster.brokers.iter().enumerate().find(|(broker, known)| {
                 known.is_open() && known.is_faulty && !slots.original.contains(broker)
             });
+            let has_full_broker = self.cluster.brokers.iter().enumerate().any(|(broker, known)| {
+                known.fencing_directory().is_some()
+                    && !known.is_cordoned
+                    && !slots.original.contains(&broker)
+            });
             return Err(match faulty {
                 Some((_, known)) => Cause::FaultyDestination { destination: known.id },
+                None if has_full_broker => Cause::NoSpace,
                 None => Cause::TooFewBrokers { replication_factor: slots.original.len() },
             });
         }

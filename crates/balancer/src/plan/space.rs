@@ -8,15 +8,13 @@ use std::collections::BTreeMap;
 use super::Goals;
 use super::broker_set::BrokerSet;
 use crate::cluster::{Broker, Cluster, Directory};
+use crate::volumes::{UNLIMITED, Volumes};
 
 /// The ceiling as a fraction of the limit.
 const CEILING_RATIO: f64 = 0.975;
 
 /// How much fuller than the emptiest broker a broker may get when all are above the ceiling.
 const CROWDED_MARGIN: f64 = 0.01;
-
-/// The space of a directory whose volume is unknown. Sums of it do not overflow.
-const UNLIMITED: i64 = 1 << 55;
 
 #[derive(Debug)]
 pub(super) struct Space {
@@ -27,12 +25,13 @@ pub(super) struct Space {
     ceiling: f64,
     /// Whether the ceiling was raised because every broker is above the usual one.
     pub is_crowded: bool,
-    /// The free bytes in each directory of each broker, once the running moves have finished.
-    usable: Vec<Vec<i64>>,
-    /// Each broker's free bytes in the directories that accept replicas.
-    free: Vec<i64>,
-    /// Each broker's free bytes in the best of those directories.
-    free_in_one: Vec<i64>,
+    /// Each broker's volumes once the running moves have finished.
+    volumes: Vec<Volumes>,
+    /// The same once the replicas that the plan adds have been copied too.
+    planned: Vec<Volumes>,
+    /// The directory in `planned` of each of those replicas, by broker and partition. Brokers with
+    /// one volume have no entries.
+    places: BTreeMap<(usize, usize), usize>,
     /// Each broker's free bytes below the ceiling, in its best directory.
     room: Vec<i64>,
     /// The bytes that the plan moves to each broker.
@@ -55,14 +54,15 @@ impl Space {
         let protects_limit =
             goals.relieves_disks && emptiest.is_none_or(|load| load < goals.disk_max_load);
         let highest = if protects_limit { goals.disk_max_load } else { CEILING_RATIO };
+        let volumes = Volumes::of_cluster(cluster);
         let mut space = Self {
             largest: sizes.iter().copied().max().unwrap_or(0),
             sizes,
             ceiling: emptiest.map_or(usual_ceiling, |load| (load + CROWDED_MARGIN).min(highest)),
             is_crowded: emptiest.is_some(),
-            usable: usable_bytes(cluster),
-            free: vec![0; broker_count],
-            free_in_one: vec![0; broker_count],
+            planned: volumes.clone(),
+            volumes,
+            places: BTreeMap::new(),
             room: vec![0; broker_count],
             reserved: vec![0; broker_count],
             tight: BrokerSet::empty(broker_count),
@@ -75,8 +75,7 @@ impl Space {
 
     /// Returns whether a partition fits on a broker at all.
     pub fn fits(&self, broker: usize, partition: usize) -> bool {
-        let size = self.sizes[partition];
-        size <= self.free_in_one[broker] && self.reserved[broker] + size <= self.free[broker]
+        self.sizes[partition] <= self.planned[broker].largest_fit()
     }
 
     /// Returns whether a partition fits below a broker's ceiling.
@@ -96,17 +95,28 @@ impl Space {
 
     pub fn reserve(&mut self, broker: usize, partition: usize) {
         self.reserved[broker] += self.sizes[partition];
+        let planned = &mut self.planned[broker];
+        if let Some(index) = planned.emptiest() {
+            planned.fill(index, self.sizes[partition]);
+            if planned.open().len() > 1 {
+                self.places.insert((broker, partition), index);
+            }
+        }
         self.update_tight(broker);
     }
 
     pub fn release(&mut self, broker: usize, partition: usize) {
         self.reserved[broker] -= self.sizes[partition];
+        let planned = &mut self.planned[broker];
+        if let Some(index) = self.places.remove(&(broker, partition)).or(planned.emptiest()) {
+            planned.fill(index, -self.sizes[partition]);
+        }
     }
 
     /// Returns the bytes by which a directory exceeds a load. The result is negative if it is below.
     pub fn excess(&self, broker: usize, index: usize, directory: &Directory, load: f64) -> i64 {
         let total = directory.total_bytes.unwrap_or(0);
-        ((1.0 - load) * total as f64) as i64 - self.usable[broker][index]
+        ((1.0 - load) * total as f64) as i64 - self.volumes[broker].usable(index)
     }
 
     /// Returns the bytes by which a directory exceeds the ceiling.
@@ -116,23 +126,17 @@ impl Space {
 
     /// Accounts for bytes that move to one of a broker's directories from another.
     pub fn fill_directory(&mut self, broker: usize, known: &Broker, index: usize, bytes: i64) {
-        self.usable[broker][index] -= bytes;
+        self.volumes[broker].fill(index, bytes);
+        self.planned[broker].fill(index, bytes);
         self.update(broker, known);
     }
 
     fn update(&mut self, broker: usize, known: &Broker) {
-        let open = || known.directories.iter().enumerate().filter(|(_, item)| !item.is_cordoned);
-        let rooms = open().map(|(index, item)| -self.excess_over_ceiling(broker, index, item));
-        let room = rooms.max();
-        // Directories that report the same sizes are assumed to share a volume.
-        let mut volumes = BTreeMap::new();
-        for (index, item) in open() {
-            let free = volumes.entry((item.total_bytes, item.usable_bytes)).or_insert(UNLIMITED);
-            *free = self.usable[broker][index].min(*free);
-        }
-        self.room[broker] = room.unwrap_or(UNLIMITED);
-        self.free_in_one[broker] = volumes.values().copied().max().unwrap_or(UNLIMITED);
-        self.free[broker] = volumes.into_values().reduce(i64::saturating_add).unwrap_or(UNLIMITED);
+        let volumes = &self.volumes[broker];
+        let room =
+            |index: usize| -self.excess_over_ceiling(broker, index, &known.directories[index]);
+        let room = volumes.open().map(room).max().unwrap_or(UNLIMITED);
+        self.room[broker] = room.min(volumes.largest_fit());
         self.update_tight(broker);
     }
 
@@ -141,32 +145,4 @@ impl Space {
             self.tight.insert(broker);
         }
     }
-}
-
-/// Returns the free bytes in each directory of each broker, minus what running moves will copy.
-fn usable_bytes(cluster: &Cluster) -> Vec<Vec<i64>> {
-    let after_copies = |broker: &Broker, directory: &Directory| {
-        let copies = broker.directory_moves();
-        let incoming = copies.filter(|(key, _)| directory.future_logs.contains_key(key));
-        directory.usable_bytes.unwrap_or(UNLIMITED) - incoming.map(|(_, left)| left).sum::<i64>()
-    };
-    let mut usable: Vec<Vec<i64>> = cluster
-        .brokers
-        .iter()
-        .map(|broker| broker.directories.iter().map(|item| after_copies(broker, item)).collect())
-        .collect();
-    for partition in cluster.partitions() {
-        for id in partition.target_replicas().filter(|id| partition.adding.contains(id)) {
-            let broker = cluster.broker_index(id);
-            let directories = cluster.brokers[broker].directories.iter().enumerate();
-            // Until the broker has created the log, assume that it picks its emptiest directory.
-            let destination = directories.max_by_key(|(index, item)| {
-                (item.logs.contains_key(&partition.key), !item.is_cordoned, usable[broker][*index])
-            });
-            if let Some((index, _)) = destination {
-                usable[broker][index] -= cluster.bytes_to_copy(partition, id);
-            }
-        }
-    }
-    usable
 }

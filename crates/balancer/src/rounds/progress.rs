@@ -1,4 +1,7 @@
 //! Detects destinations that copy nothing, or that copy more slowly than producers write.
+//!
+//! The traffic of in-sync followers counts toward a leader's throttle, but is never delayed. If it
+//! uses up the throttle, a healthy destination receives nothing, so it is not considered faulty.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,7 +11,7 @@ use ottla_time::MonotonicTime;
 use ottla_wire::TopicPartition;
 
 use super::Round;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Partition};
 
 /// How long a destination may make no progress.
 const PROGRESS_TIMEOUT: Duration = Duration::from_mins(3);
@@ -24,6 +27,10 @@ pub(super) struct Progress {
     destinations: BTreeMap<NodeId, Destination>,
     /// When each broker that copied nothing is tried again.
     retries: BTreeMap<NodeId, MonotonicTime>,
+    /// The size of each moving partition in the last round.
+    sizes: BTreeMap<TopicPartition, i64>,
+    /// The throttle in the last round.
+    throttle: i64,
 }
 
 #[derive(Debug)]
@@ -31,6 +38,8 @@ struct Destination {
     copies: Copies,
     /// When a copy last grew or ended.
     copied_at: MonotonicTime,
+    /// The bytes that a source has sent to in-sync followers since `copied_at`.
+    competing: i64,
     /// The fewest bytes that were left to copy since the set of copies last changed, and when.
     least_left: i64,
     gained_at: MonotonicTime,
@@ -43,17 +52,38 @@ impl Progress {
         let mut notices = Vec::new();
         self.retries.retain(|_, retry_at| now < *retry_at);
         let mut previous = std::mem::take(&mut self.destinations);
+        let throttle = round.settings.throttle;
+        if std::mem::replace(&mut self.throttle, throttle) != throttle {
+            previous.clear();
+        }
+        let sent = self.sent_to_followers(cluster, round);
         for (id, (copies, left)) in measure(cluster, round) {
-            let mut current =
-                Destination { copies, copied_at: now, least_left: left, gained_at: now };
+            let sources = copies.keys().filter_map(|key| cluster.partition(key).leader);
+            let competing = sources.filter_map(|id| sent.get(&id).copied()).max().unwrap_or(0);
+            let mut current = Destination {
+                copies,
+                copied_at: now,
+                competing: 0,
+                least_left: left,
+                gained_at: now,
+            };
             if let Some(before) = previous.remove(&id) {
                 if before.copies.iter().all(|(key, size)| current.copies.get(key) == Some(size)) {
                     current.copied_at = before.copied_at;
+                    current.competing = before.competing.saturating_add(competing);
                 }
                 if before.copies.keys().eq(current.copies.keys()) && left >= before.least_left {
                     current.least_left = before.least_left;
                     current.gained_at = before.gained_at;
                 }
+            }
+            let waited = now.duration_since(current.copied_at);
+            // Sizes understate the traffic when retention deletes segments, so half is enough.
+            let is_starved = !cluster.broker(id).is_faulty
+                && current.competing as f64 >= throttle as f64 * waited.as_secs_f64() / 2.0;
+            if waited >= PROGRESS_TIMEOUT && is_starved {
+                current.copied_at = now;
+                current.competing = 0;
             }
             if now.duration_since(current.copied_at) >= PROGRESS_TIMEOUT {
                 self.retries.insert(id, now.saturating_add(RETRY_BACKOFF));
@@ -76,6 +106,22 @@ impl Progress {
         notices
     }
 
+    /// Returns the bytes of moving partitions that each leader has sent to in-sync followers since
+    /// the last round.
+    fn sent_to_followers(&mut self, cluster: &Cluster, round: Round<'_>) -> BTreeMap<NodeId, i64> {
+        let previous = std::mem::take(&mut self.sizes);
+        let mut sent: BTreeMap<NodeId, i64> = BTreeMap::new();
+        for partition in own_moves(cluster, round) {
+            let size = cluster.size(partition);
+            self.sizes.insert(partition.key.clone(), size);
+            if let (Some(leader), Some(before)) = (partition.leader, previous.get(&partition.key)) {
+                let followers = partition.in_sync.len().saturating_sub(1) as i64;
+                *sent.entry(leader).or_default() += (size - before).max(0) * followers;
+            }
+        }
+        sent
+    }
+
     /// Returns the brokers that have recently copied nothing.
     pub fn stuck_brokers(&self) -> BTreeSet<NodeId> {
         self.retries.keys().copied().collect()
@@ -87,12 +133,17 @@ impl Progress {
     }
 }
 
+/// Iterates over the partitions that the balancer is moving and that have a leader.
+fn own_moves<'c>(cluster: &'c Cluster, round: Round<'c>) -> impl Iterator<Item = &'c Partition> {
+    let moving = cluster.partitions().filter(|item| item.is_moving() && item.leader.is_some());
+    moving.filter(move |item| round.ledger.is_running(item))
+}
+
 /// Returns the copies and the bytes left for each destination of the balancer's moves. Skips brokers
 /// that may be working although their sizes are unknown.
 fn measure(cluster: &Cluster, round: Round<'_>) -> BTreeMap<NodeId, (Copies, i64)> {
     let mut measured: BTreeMap<NodeId, (Copies, i64)> = BTreeMap::new();
-    let moving = cluster.partitions().filter(|item| item.is_moving() && item.leader.is_some());
-    for partition in moving.filter(|item| round.ledger.is_running(item)) {
+    for partition in own_moves(cluster, round) {
         for &id in partition.adding.iter().filter(|id| !partition.in_sync.contains(id)) {
             let broker = cluster.broker(id);
             if broker.is_faulty || (!broker.has_stale_sizes && !broker.directories.is_empty()) {

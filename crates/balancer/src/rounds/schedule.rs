@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_ids::NodeId;
 use ottla_wire::TopicPartition;
 
+use super::directories::NewLogs;
 use super::running::Running;
-use super::{Actions, Round, directories};
+use super::{Actions, Round};
 use crate::blocker::Cause;
 use crate::cluster::{BrokerState, Cluster, Partition};
 use crate::ledger::Reason;
@@ -80,8 +81,12 @@ pub(super) fn actions(
     }
 
     let is_copying = !running.moves.is_empty() || plan.moves.iter().any(|item| item.copies_data());
+    let mut new_logs = NewLogs::new(cluster, plan, round.settings.disk_max_load);
     let mut contended = BTreeSet::new();
     for item in plan.moves.iter().filter(|item| item.copies_data() == is_copying) {
+        if running.moves.len() + actions.starts.len() >= MOVES_MAX {
+            break;
+        }
         if is_copying {
             let partition = cluster.partition(&item.partition);
             let involved = usage.involved(partition, item.added().chain(item.removed()));
@@ -91,15 +96,14 @@ pub(super) fn actions(
                 }
                 continue;
             }
+            if !new_logs.reserve(item) {
+                continue;
+            }
             usage.add(&involved);
-        }
-        if running.moves.len() + actions.starts.len() >= MOVES_MAX {
-            break;
         }
         actions.starts.push((item.clone(), reason(item.goal, round)));
     }
-    let starting = actions.starts.iter().map(|(item, _)| item);
-    actions.new_logs = directories::choose(cluster, starting, round.settings.disk_max_load);
+    actions.new_logs = new_logs.into_requests();
     for item in &plan.directory_moves {
         if !usage.is_busy(item.broker) {
             usage.add(&[item.broker]);

@@ -269,6 +269,95 @@ fn new_replica_must_fit_in_one_directory_and_avoids_a_full_one() {
     assert_eq!(model.round().actions.new_logs[0].directory, "/2");
 }
 
+/// Decommissions broker 1, which has logs of `sizes`, onto a broker with directories of `used` bytes.
+fn decommission_onto(sizes: &[i64], used: &[i64]) -> Model {
+    let mut model = Model::new(Mode::Off, 2, &vec![&[1][..]; sizes.len()]);
+    broker(&mut model.cluster, 1).departure = Some(Departure::Decommissioned);
+    let logs: Vec<(i32, i64)> = (0..).zip(sizes.iter().copied()).collect();
+    add_directory(&mut model.cluster, 1, 0, &logs);
+    for used in used {
+        add_directory(&mut model.cluster, 2, *used, &[]);
+    }
+    model
+}
+
+fn requested_directories(outcome: &Outcome) -> Vec<&str> {
+    outcome.actions.new_logs.iter().map(|item| &*item.directory).collect()
+}
+
+#[test]
+fn new_replica_avoids_the_volume_that_a_running_move_will_fill() {
+    let mut model = decommission_onto(&[600, 600], &[0, 20]);
+    model.settings.moves_per_broker = 1;
+    model.round();
+    model.settings.moves_per_broker = 2;
+    assert!(model.round().actions.starts.is_empty(), "the first log's directory is unknown");
+    broker(&mut model.cluster, 2).directories[0].logs.insert(key(0), 0);
+    assert_eq!(requested_directories(&model.round()), ["/1"]);
+}
+
+#[test]
+fn each_new_replica_needs_space_on_one_volume() {
+    let outcome = decommission_onto(&[600, 600, 600], &[0, 20]).round();
+    assert_eq!(requested_directories(&outcome), ["/0", "/1"]);
+    assert_eq!((outcome.actions.starts.len(), outcome.status.obstacle_count), (2, 1));
+}
+
+#[test]
+fn running_moves_to_directories_on_one_volume_add_up() {
+    let mut model = decommission_onto(&[400, 400, 400], &[0, 0]);
+    assert_eq!(model.round().actions.starts.len(), 2);
+    for (index, directory) in (0..).zip(&mut broker(&mut model.cluster, 2).directories) {
+        directory.logs.insert(key(index), 0);
+    }
+    let outcome = model.round();
+    assert_eq!((outcome.actions.starts.len(), outcome.status.obstacle_count), (0, 1));
+}
+
+#[test]
+fn move_leaves_a_margin_but_may_exceed_the_limit() {
+    assert_eq!(decommission_onto(&[100], &[900]).round().status.state, State::Stalled);
+    assert_eq!(decommission_onto(&[90], &[900]).round().actions.starts.len(), 1);
+}
+
+#[test]
+fn destination_that_is_fenced_for_its_disk_lacks_space() {
+    let mut model = decommission_onto(&[100], &[1000]);
+    fence(&mut model.cluster, 2);
+    assert!(model.round().status.obstacles[0].cause.contains("enough disk space"));
+}
+
+#[test]
+fn broker_that_is_fenced_for_its_disk_is_relieved_or_reported() {
+    let mut model = Model::new(Mode::Membership, 2, &[&[1, 2], &[2, 1]]);
+    add_directory(&mut model.cluster, 2, 1000, &[(0, 500), (1, 400)]);
+    add_directory(&mut model.cluster, 2, 0, &[]);
+    fence(&mut model.cluster, 2);
+    let status = model.round().status;
+    assert_eq!(status.state, State::Stalled);
+    assert!(status.obstacles[0].cause.contains("directory /0"));
+    model.settings.mode = Mode::Continuous;
+    assert_eq!(model.round().actions.directory_moves[0].directory, "/1");
+}
+
+#[test]
+fn destination_is_not_blamed_while_in_sync_followers_use_up_the_throttle() {
+    let mut model = Model::new(Mode::Off, 3, &[&[1, 2]]);
+    model.settings.throttle = 1;
+    add_directory(&mut model.cluster, 1, 100, &[(0, 100)]);
+    add_directory(&mut model.cluster, 3, 0, &[]);
+    broker(&mut model.cluster, 2).departure = Some(Departure::Decommissioned);
+    model.round();
+    model.round();
+    model.wait(Duration::from_mins(3));
+    broker(&mut model.cluster, 1).directories[0].logs.insert(key(0), 400);
+    let outcome = model.round();
+    assert!(outcome.actions.cancels.is_empty());
+    assert!(outcome.status.notices[0].contains("raise ottla.balancer.throttle"));
+    model.wait(Duration::from_mins(3));
+    assert_eq!(model.round().actions.cancels, [key(0)], "the producers have stopped");
+}
+
 #[test]
 fn membership_fills_new_brokers_across_a_failover_and_leaves_other_skew_alone() {
     let mut model = Model::new(Mode::Membership, 2, &[&[1], &[1], &[1], &[1], &[1], &[2]]);

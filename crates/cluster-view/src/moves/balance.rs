@@ -81,8 +81,9 @@ impl ClientBalancer {
     /// Uses the balancer's default settings. `throttle` is in bytes per second.
     #[must_use]
     pub fn new(throttle: Option<i64>) -> Self {
-        let settings = Settings::default();
-        let throttles = OwnThrottles::new(throttle.unwrap_or(settings.throttle));
+        let mut settings = Settings::default();
+        settings.throttle = throttle.unwrap_or(settings.throttle);
+        let throttles = OwnThrottles::new(settings.throttle);
         Self { tracker: Tracker::new(settings), throttles }
     }
 

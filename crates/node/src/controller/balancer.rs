@@ -213,19 +213,19 @@ impl<'a> Term<'a> {
         if has_traffic {
             self.traffic_at = Some(started_at);
         }
-        let measurements = self.brokers.measure(image, has_traffic).await;
+        let measurements = self.brokers.measure(image, has_traffic, started_at).await;
 
         // The metadata may have changed while the brokers were responding.
         let basis = self.balancer.image();
         settings::update(&mut self.settings, file, &basis);
         let now = clock.monotonic_time();
         let is_requested = !requests.ids.is_empty();
+        let throttle = self.throttle(&basis, requests);
         let Outcome { actions, mut status, deadline, .. } =
-            self.plan(&basis, measurements, is_requested, now).await;
+            self.plan(&basis, measurements, is_requested, throttle, now).await;
         let planning_time = clock.monotonic_time().duration_since(now);
         status.notices.extend(self.brokers.notices());
 
-        let throttle = self.throttle(&basis, requests);
         let errors = self.carry_out(&basis, actions, throttle).await;
         let gap = if errors.is_empty() { ROUND_GAP_MIN } else { RETRY_BACKOFF };
         let retry_at = (!errors.is_empty()).then_some(now);
@@ -261,10 +261,11 @@ impl<'a> Term<'a> {
         basis: &Arc<MetadataImage>,
         measurements: Measurements,
         is_requested: bool,
+        throttle: i64,
         now: MonotonicTime,
     ) -> Outcome {
         let mut rounds = std::mem::take(&mut self.rounds);
-        let settings = self.settings.clone();
+        let settings = Settings { throttle, ..self.settings.clone() };
         let image = Arc::clone(basis);
         let planning = worker::spawn_blocking(move || {
             let mut cluster = snapshot(&image);

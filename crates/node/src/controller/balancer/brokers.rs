@@ -2,21 +2,24 @@
 //! directories.
 //!
 //! A combined node connects to the inter-broker listener with its broker's credentials. A
-//! controller-only node has no such credentials, so it can use only a plaintext listener. The
+//! controller-only node has no such credentials, so it can use only plaintext listeners. The
 //! balancer works without the sizes of a broker that it cannot ask, and reports that it does. A broker
-//! to which it cannot connect is faulty, unless that is true of all brokers.
+//! to whose inter-broker listener it cannot connect is faulty, unless that is true of all brokers.
+//!
+//! Fenced brokers are asked too, because a broker with a full disk is fenced but still responds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use ottla_balancer::{Cluster, Directory, DirectoryMove};
 use ottla_connection::{Connection, ConnectionOptions, Network};
 use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, Endpoint, MetadataImage};
 use ottla_raft::Address;
 use ottla_replicas::BrokerListener;
+use ottla_time::MonotonicTime;
 use ottla_wire::additions::{Addition as _, Rates};
 use ottla_wire::api::Request;
 use ottla_wire::messages::alter_replica_log_dirs_request::{
@@ -28,12 +31,19 @@ use ottla_wire::messages::{
     AlterReplicaLogDirsRequest, DescribeLogDirsRequest, ListOffsetsRequest,
 };
 use ottla_wire::{ErrorCode, TopicPartition};
+use tokio::time::timeout;
 
 use crate::node::NodeContext;
 use crate::quorum::host_and_port;
 
 /// Timeout for connecting, and for each request.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Timeout for measuring a fenced broker. Most are down, and the round waits for them.
+const FENCED_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a fenced broker that did not respond is not asked again.
+const FENCED_BACKOFF: Duration = Duration::from_secs(20);
 
 /// The protocol's code for a listener without TLS or SASL.
 const PLAINTEXT: i16 = 0;
@@ -57,6 +67,14 @@ pub(super) struct BrokerAccess {
 pub(super) struct Brokers<'a> {
     access: &'a BrokerAccess,
     peers: BTreeMap<NodeId, Peer>,
+    fenced: BTreeMap<NodeId, FencedPeer>,
+}
+
+/// A fenced broker, whose failure to respond is expected and not reported.
+#[derive(Default)]
+struct FencedPeer {
+    peer: Peer,
+    retry_at: MonotonicTime,
 }
 
 #[derive(Default)]
@@ -66,7 +84,7 @@ struct Peer {
     directories: Arc<[Directory]>,
     /// Why the last measurement failed.
     error: Option<String>,
-    /// Whether the last attempt to connect failed.
+    /// Whether the last attempt to connect to the inter-broker listener failed.
     is_unreachable: bool,
 }
 
@@ -100,25 +118,51 @@ impl BrokerAccess {
         }
     }
 
-    fn endpoint<'b>(&self, broker: &'b BrokerImage) -> Result<&'b Endpoint, String> {
+    /// Returns the addresses to try, and whether they certainly include the inter-broker listener.
+    fn addresses(&self, broker: &BrokerImage) -> Result<(Vec<String>, bool), String> {
+        let is_plaintext = |endpoint: &&Endpoint| endpoint.security_protocol == PLAINTEXT;
+        let address = |Endpoint { host, port, .. }: &Endpoint| {
+            host_and_port(&Address { host: host.clone(), port: *port })
+        };
         let named = broker.endpoint(&self.listener);
-        if self.has_credentials {
-            return named.ok_or_else(|| format!("the broker has no listener {}", self.listener));
+        if let Some(named) = named.filter(|named| self.has_credentials || is_plaintext(named)) {
+            return Ok((vec![address(named)], true));
         }
-        let mut endpoints = named.into_iter().chain(&broker.endpoints);
-        endpoints.find(|endpoint| endpoint.security_protocol == PLAINTEXT).ok_or_else(|| {
-            "a controller-only node has no credentials for the broker's listeners".to_owned()
-        })
+        if self.has_credentials {
+            return Err(format!("the broker has no listener {}", self.listener));
+        }
+        let addresses: Vec<_> = broker.endpoints.iter().filter(is_plaintext).map(address).collect();
+        let has_all = addresses.len() == broker.endpoints.len();
+        Ok((addresses, has_all))
+    }
+
+    /// Connects to the first of `addresses` that accepts.
+    async fn connect(&self, addresses: &[String]) -> Result<Connection, String> {
+        let mut failure =
+            "a controller-only node has no credentials for the broker's listeners".to_owned();
+        for address in addresses {
+            match Connection::open(self.network.as_ref(), address, &self.options).await {
+                Ok(connection) => return Ok(connection),
+                Err(error) => failure = error.to_string(),
+            }
+        }
+        Err(failure)
     }
 }
 
 impl<'a> Brokers<'a> {
     pub fn new(access: &'a BrokerAccess) -> Self {
-        Self { access, peers: BTreeMap::new() }
+        Self { access, peers: BTreeMap::new(), fenced: BTreeMap::new() }
     }
 
-    /// Asks all live brokers for their directories and, if `has_traffic` is set, for their traffic.
-    pub async fn measure(&mut self, image: &MetadataImage, has_traffic: bool) -> Measurements {
+    /// Asks all brokers for their directories and, if `has_traffic` is set, the live ones for their
+    /// traffic.
+    pub async fn measure(
+        &mut self,
+        image: &MetadataImage,
+        has_traffic: bool,
+        now: MonotonicTime,
+    ) -> Measurements {
         let live = image.brokers.values().filter(|broker| broker.is_active());
         let mut previous = std::mem::take(&mut self.peers);
         let mut queries = if has_traffic { traffic_queries(image) } else { BTreeMap::new() };
@@ -137,9 +181,21 @@ impl<'a> Brokers<'a> {
                 ((broker.id, peer), traffic)
             });
         }
-        let (peers, traffic): (_, Vec<_>) = join_all(measuring).await.into_iter().unzip();
+        let mut previous = std::mem::take(&mut self.fenced);
+        let mut probing = Vec::new();
+        for broker in image.brokers.values().filter(|broker| !broker.is_active()) {
+            let mut fenced = previous.remove(&broker.id).unwrap_or_default();
+            probing.push(async move {
+                fenced.measure_directories(access, broker, now).await;
+                (broker.id, fenced)
+            });
+        }
+        let (live, fenced) = join(join_all(measuring), join_all(probing)).await;
+        let (peers, traffic): (_, Vec<_>) = live.into_iter().unzip();
         self.peers = peers;
-        let directories = self.peers.iter().map(|(id, peer)| (*id, Arc::clone(&peer.directories)));
+        self.fenced = fenced.into_iter().collect();
+        let all = self.peers.iter().chain(self.fenced.iter().map(|(id, item)| (id, &item.peer)));
+        let directories = all.map(|(id, peer)| (*id, Arc::clone(&peer.directories)));
         let traffic: Option<Vec<Traffic>> = traffic.into_iter().collect();
         let blames_brokers = self.has_unreachable();
         let failed = self.peers.iter().filter(|(_, peer)| peer.error.is_some());
@@ -175,9 +231,9 @@ impl<'a> Brokers<'a> {
         image: &MetadataImage,
         item: &DirectoryMove,
     ) -> Result<(), String> {
-        let (Some(broker), Some(peer)) =
-            (image.broker(item.broker), self.peers.get_mut(&item.broker))
-        else {
+        let fenced = self.fenced.get_mut(&item.broker).map(|fenced| &mut fenced.peer);
+        let peer = self.peers.get_mut(&item.broker).or(fenced);
+        let (Some(broker), Some(peer)) = (image.broker(item.broker), peer) else {
             return Ok(());
         };
         let topic = AlterReplicaLogDirTopic {
@@ -197,14 +253,42 @@ impl<'a> Brokers<'a> {
     }
 }
 
+impl FencedPeer {
+    async fn measure_directories(
+        &mut self,
+        access: &BrokerAccess,
+        broker: &BrokerImage,
+        now: MonotonicTime,
+    ) {
+        if now < self.retry_at {
+            return;
+        }
+        match timeout(FENCED_TIMEOUT, self.peer.read_directories(access, broker)).await {
+            Ok(Ok(directories)) => self.peer.directories = directories,
+            _ => {
+                *self = Self { peer: Peer::default(), retry_at: now.saturating_add(FENCED_BACKOFF) }
+            }
+        }
+    }
+}
+
 impl Peer {
-    async fn measure_directories(&mut self, access: &BrokerAccess, broker: &BrokerImage) {
+    async fn read_directories(
+        &mut self,
+        access: &BrokerAccess,
+        broker: &BrokerImage,
+    ) -> Result<Arc<[Directory]>, String> {
         let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
-        let response = self.call(access, broker, &request).await;
-        match response.and_then(|response| check(response.error_code).map(|()| response.results)) {
-            Ok(results) => {
-                let online = results.into_iter().filter(|result| check(result.error_code).is_ok());
-                self.directories = online.map(directory).collect();
+        let response = self.call(access, broker, &request).await?;
+        check(response.error_code)?;
+        let online = response.results.into_iter().filter(|result| check(result.error_code).is_ok());
+        Ok(online.map(directory).collect())
+    }
+
+    async fn measure_directories(&mut self, access: &BrokerAccess, broker: &BrokerImage) {
+        match self.read_directories(access, broker).await {
+            Ok(directories) => {
+                self.directories = directories;
                 self.error = None;
             }
             Err(error) => {
@@ -248,25 +332,24 @@ impl Peer {
         broker: &BrokerImage,
         request: &R,
     ) -> Result<R::Response, String> {
-        let Endpoint { host, port, .. } = access.endpoint(broker)?;
-        let address = host_and_port(&Address { host: host.clone(), port: *port });
-        let known = self.connection.take();
-        let known = known.filter(|known| !known.is_closed() && known.address() == address);
+        let (addresses, is_certain) = access.addresses(broker)?;
+        let known = self.connection.take().filter(|known| {
+            !known.is_closed() && addresses.iter().any(|address| known.address() == *address)
+        });
+        let connection = match known {
+            Some(connection) => connection,
+            None => {
+                let opened = access.connect(&addresses).await;
+                self.is_unreachable = is_certain && opened.is_err();
+                opened?
+            }
+        };
         let exchange = async {
-            let connection = match known {
-                Some(connection) => connection,
-                None => {
-                    let network = access.network.as_ref();
-                    let opened = Connection::open(network, &address, &access.options).await;
-                    self.is_unreachable = opened.is_err();
-                    opened?
-                }
-            };
             let version = connection.newest_version::<R>(&(0..=i16::MAX))?;
             let response = connection.call(request, version, TIMEOUT).await?;
-            Ok::<_, ottla_connection::Error>((connection, response))
+            Ok::<_, ottla_connection::Error>(response)
         };
-        let (connection, response) = exchange.await.map_err(|error| error.to_string())?;
+        let response = exchange.await.map_err(|error| error.to_string())?;
         self.connection = Some(connection);
         Ok(response)
     }

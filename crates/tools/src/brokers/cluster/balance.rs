@@ -97,6 +97,10 @@ pub(super) async fn run(admin: &Admin, arguments: &Arguments) -> Result<(), Earl
 async fn print_preview(admin: &Admin) -> Result<(), EarlyExit> {
     let status = status::fetch_if_supported(admin).await.map_err(client_error)?;
     let placement = Placement::read(admin).await.map_err(client_error)?;
+    // Without a balancer on the controller, a real run sees the same topics as the preview.
+    if status.is_some() {
+        check_nothing_is_hidden(admin, &placement).await?;
+    }
     let preview = Preview::new(&placement, status.as_ref());
     output::line(report::preview(&preview))?;
     for notice in &preview.status.notices {
@@ -108,6 +112,19 @@ async fn print_preview(admin: &Admin) -> Result<(), EarlyExit> {
         output::warn(format_args!("the balancer would stall\n{}", report::obstacles(blocked)));
     }
     output::line("Nothing was changed: this is a dry run.")
+}
+
+/// Fails if the controller would balance topics that the user may not describe.
+async fn check_nothing_is_hidden(admin: &Admin, placement: &Placement) -> Result<(), EarlyExit> {
+    // No broker has this ID, so the logs of all brokers are checked.
+    let hidden = placement.hidden_topics(admin, -1).await.map_err(client_error)?;
+    if hidden.is_empty() {
+        return Ok(());
+    }
+    Err(error_with_hint(
+        "cannot preview the moves, because the balancer also moves topics that you may not describe",
+        "run the dry run as a user who has Describe on all topics",
+    ))
 }
 
 /// Returns the final status, or `None` if the active controller has no balancer.
