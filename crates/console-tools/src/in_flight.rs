@@ -15,7 +15,8 @@ type BatchRecords<T> = Arc<Mutex<Option<Vec<(T, Delivery)>>>>;
 pub(crate) struct InFlight<T, R> {
     report: Arc<R>,
     batches: HashMap<usize, BatchRecords<T>>,
-    waiting: JoinSet<()>,
+    /// Each task returns the ID of its batch.
+    waiting: JoinSet<usize>,
 }
 
 impl<T, R> InFlight<T, R>
@@ -41,8 +42,7 @@ where
             batch_records.push((record, delivery));
             return;
         }
-        while self.waiting.try_join_next().is_some() {}
-        self.batches.retain(|_, batch_records| batch_records.lock().is_some());
+        self.forget_completed();
         let batch_records = BatchRecords::new(Mutex::new(Some(Vec::new())));
         self.batches.insert(batch, Arc::clone(&batch_records));
         let report = Arc::clone(&self.report);
@@ -52,7 +52,18 @@ where
             for (record, delivery) in batch_records.into_iter().flatten() {
                 report(record, delivery.await);
             }
+            batch
         });
+    }
+
+    /// Takes time only for the batches that have completed, because a backlog can be large.
+    fn forget_completed(&mut self) {
+        while let Some(Ok(batch)) = self.waiting.try_join_next() {
+            // A newer batch may have the same ID.
+            if self.batches.get(&batch).is_some_and(|records| records.lock().is_none()) {
+                self.batches.remove(&batch);
+            }
+        }
     }
 
     /// Waits for the results of all records.
