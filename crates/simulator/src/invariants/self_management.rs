@@ -42,8 +42,14 @@ impl SelfManagementHistory {
     }
 
     pub fn check(&mut self, nodes: &[RunningNode]) -> Result<(), Violation> {
+        // A cluster exists once it has committed a record. Until then, its ID can vanish with the
+        // only disk that was formatted for it, but two IDs never exist at the same time.
+        if self.cluster_id.is_none() {
+            let member = nodes.iter().find(|node| node.inspector.image().provenance.offset >= 0);
+            self.cluster_id = member.map(|node| node.cluster_id.to_owned());
+        }
         for node in nodes {
-            let first = self.cluster_id.get_or_insert_with(|| node.cluster_id.to_owned());
+            let first = self.cluster_id.as_deref().unwrap_or(nodes[0].cluster_id);
             require!(
                 first == node.cluster_id,
                 "one cluster",
