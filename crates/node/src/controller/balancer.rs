@@ -49,6 +49,10 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How soon an unreachable broker is tried again while there is work.
 const RECONNECT_BACKOFF: Duration = Duration::from_secs(2);
 
+/// Brokers sample their traffic this often. More frequent measurements would repeat one sample, and
+/// make a short burst look like a lasting imbalance.
+const TRAFFIC_INTERVAL_MIN: Duration = Duration::from_secs(30);
+
 /// The longest sleep, which keeps a huge interval from overflowing a timer.
 const SLEEP_MAX: Duration = Duration::from_hours(24);
 
@@ -207,9 +211,9 @@ impl<'a> Term<'a> {
         started_at: MonotonicTime,
     ) -> NextRound {
         let Balancer { link, clock, file, .. } = self.balancer;
-        let interval = self.settings.interval;
+        let traffic_interval = self.settings.interval.max(TRAFFIC_INTERVAL_MIN);
         let has_traffic = self.settings.mode == Mode::Continuous
-            && self.traffic_at.is_none_or(|at| started_at.duration_since(at) >= interval);
+            && self.traffic_at.is_none_or(|at| started_at.duration_since(at) >= traffic_interval);
         if has_traffic {
             self.traffic_at = Some(started_at);
         }
@@ -233,11 +237,13 @@ impl<'a> Term<'a> {
 
         let watches_partitions = status.state != State::Balanced;
         link.report(Report { status, offset: basis.provenance.offset, at: now }, requests);
-        let last_tick = self.traffic_at.filter(|_| self.settings.mode == Mode::Continuous);
-        let tick = last_tick.unwrap_or(started_at).saturating_add(self.settings.interval);
+        let tick = started_at.saturating_add(self.settings.interval);
+        let traffic_at = self.traffic_at.filter(|_| self.settings.mode == Mode::Continuous);
+        let traffic_due = traffic_at.map(|at| at.saturating_add(traffic_interval));
         let reconnect_at = (watches_partitions && self.brokers.has_unreachable())
             .then(|| now.saturating_add(RECONNECT_BACKOFF));
-        let deadline = [Some(tick), deadline, retry_at, reconnect_at].into_iter().flatten().min();
+        let deadline =
+            [Some(tick), traffic_due, deadline, retry_at, reconnect_at].into_iter().flatten().min();
         NextRound { gap: gap.max(planning_time), deadline, watches_partitions }
     }
 
