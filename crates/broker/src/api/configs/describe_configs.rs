@@ -270,9 +270,7 @@ fn broker_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfig
     let settings = broker.settings();
     let known_configs = broker_keys::all()
         .filter(|entry| !broker_keys::is_plugin_setting(entry.key.name))
-        .filter(|entry| {
-            !is_listed_only_when_set(entry) || settings.values.is_dynamic(entry.key.name)
-        })
+        .filter(|entry| is_listed(entry.key.name, &settings.values))
         .map(|entry| {
             let synonyms = broker_keys::synonyms(entry.key.name);
             let layers = resolve::broker(&entry.key, synonyms, settings.values.layers());
@@ -322,10 +320,13 @@ fn own_value(key: &Key, layers: &[Layer]) -> Option<String> {
     resolve::effective_value(key, &layers[overrides..]).filter(|_| !key.is_secret())
 }
 
-/// Returns true for Kafka's broker quota settings, which are dynamic-only and are listed only when
-/// set.
-fn is_listed_only_when_set(entry: &broker_keys::BrokerKey) -> bool {
-    broker_keys::QUOTAS.contains(&entry.key.name)
+/// Returns false for the settings that are listed only when they are set: Kafka's broker quotas,
+/// which are dynamic-only, and Confluent's synonyms, which Apache Kafka does not have.
+fn is_listed(name: &str, values: &BrokerValues) -> bool {
+    if broker_keys::QUOTAS.contains(&name) {
+        return values.is_dynamic(name);
+    }
+    !name.starts_with("confluent.") || values.is_configured(name) || values.is_dynamic(name)
 }
 
 /// Describes the cluster-wide dynamic broker settings that have been set explicitly.
