@@ -97,7 +97,13 @@ impl Budget {
             let id = NodeId(machine.spec.id);
             let is_healthy = machine.is_healthy();
             let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
-            if (is_healthy || machine.presence != Presence::Present)
+            // Until a dead broker is fenced, new partitions can still count it as in sync.
+            let is_gone = match machine.presence {
+                Presence::Present => false,
+                Presence::Dead => image.broker(id).is_some_and(|broker| broker.fenced),
+                Presence::Pending | Presence::Left => true,
+            };
+            if (is_healthy || is_gone)
                 && partitions.all(|partition| {
                     !partition.replicas.contains(&id) || (is_healthy && partition.isr.contains(&id))
                 })

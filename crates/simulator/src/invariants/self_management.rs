@@ -74,6 +74,11 @@ impl SelfManagementHistory {
         Ok(())
     }
 
+    /// Returns true if [`Self::last_move`] accounts for all changes in `image`.
+    pub fn has_seen(&self, image: &MetadataImage) -> bool {
+        self.newest.provenance.offset >= image.provenance.offset
+    }
+
     /// Requires that only the operator's settings are left, and that every partition still has its
     /// replication factor. The error says what is wrong.
     pub fn check_leftovers(&self, image: &MetadataImage) -> Result<(), String> {

@@ -167,6 +167,9 @@ impl Simulation {
         self.recovered()?;
         self.placed()?;
         self.preferred_leaders_elected()?;
+        if !self.cluster.image().is_some_and(|image| self.history().has_seen(&image)) {
+            return Err("the newest metadata has not been checked yet".to_owned());
+        }
         let (moved_at, change) = &self.history().last_move;
         if trace::now() < *moved_at + REST_MIN.max(plan.interval * REST_INTERVALS) {
             return Err(format!("partitions are still moving: {change}"));
