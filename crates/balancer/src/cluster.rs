@@ -31,7 +31,7 @@ pub struct Cluster {
 #[derive(Clone, Debug)]
 pub struct Broker {
     pub id: NodeId,
-    /// A broker without a rack is treated as a rack of its own.
+    /// A broker without a rack is treated as a separate rack.
     pub rack: Option<String>,
     pub state: BrokerState,
     /// Whether the broker accepts no new replicas. It keeps those that it has.

@@ -103,7 +103,7 @@ impl Clients {
         self.tasks.is_empty()
     }
 
-    /// Runs for one tick. `brokers` have joined and are not gone for good.
+    /// Runs for one tick. `brokers` have joined and have not left permanently.
     pub fn tick(&mut self, brokers: Vec<i32>) -> Result<(), Violation> {
         self.brokers.send_replace(brokers);
         self.host.tick();

@@ -40,7 +40,7 @@ pub(crate) async fn handle(context: &mut RequestContext) -> Response {
         }
     }
     if context.cluster_name().is_none() {
-        // Some pages send no request of their own to the brokers. The others report any failure.
+        // Some pages send no separate request to the brokers. The others report any failure.
         let metadata = with_timeout("Metadata", context.admin().cluster().refresh(Topics::None));
         let _ = context.with_deadline(metadata).await;
     }

@@ -105,7 +105,7 @@ fn header_and_title_name_the_cluster() {
     let node = setup.start();
     let metadata = Client::connect(node.address).call(&MetadataRequest::default(), 12);
     let id = metadata.expect("the server responds").cluster_id.expect("a cluster ID");
-    // This page sends no request of its own to the brokers.
+    // This page sends no separate request to the brokers.
     let page = Browser::new(address(&setup)).get("/schemas");
     page.assert_contains(&format!("Schemas · {id} · Ottla"))
         .assert_contains(&format!("ottla Cluster {id}"));

@@ -6,7 +6,7 @@
 //! # Layout
 //! - [`active`]: runs the state machine while this node is the active controller
 //! - `apis`: the APIs on the controller listeners
-//! - `balancer`: runs the balancer's rounds, on a task of its own
+//! - `balancer`: runs the balancer's rounds, in a separate task
 //! - `kraft_version`: the only feature that the quorum upgrades itself
 //! - `mutation_quotas`: quotas on creating and deleting partitions
 //! - `settings`: controller settings

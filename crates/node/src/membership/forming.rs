@@ -107,8 +107,9 @@ pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), Start
         && let Some(seed) = seeds.iter().find(is_shared)
     {
         let detail = format!("{} has several addresses, so it cannot be the only seed", seed.host);
-        return Err(StartError::config(SEEDS, detail)
-            .hint("list each seed by a name or an address of its own"));
+        return Err(
+            StartError::config(SEEDS, detail).hint("list each seed by a separate name or address")
+        );
     }
     storage.format(config, &cluster_id, &voters, users, environment.clock.now_ms())?;
     let is_first_voter = !voters.is_empty();

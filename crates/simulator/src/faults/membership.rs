@@ -33,7 +33,7 @@ impl FaultInjector {
             }
             MembershipChange::Die { target, loses_power } => {
                 let crash = if loses_power { Crash::PowerLoss } else { Crash::Kill };
-                self.kill_for_good(cluster, target, crash);
+                self.kill_permanently(cluster, target, crash);
             }
             MembershipChange::Decommission { target, cancel_after } => {
                 let Some(node) = self.choose_leaver(cluster, target) else { return };
@@ -55,7 +55,7 @@ impl FaultInjector {
         true
     }
 
-    fn kill_for_good(&mut self, cluster: &mut Cluster, target: Target, crash: Crash) {
+    fn kill_permanently(&mut self, cluster: &mut Cluster, target: Target, crash: Crash) {
         let Some(node) = self.choose_leaver(cluster, target) else { return };
         if cluster.machine(node.id).presence == Presence::Present
             && !self.reassigned_to.contains(&node.id)
@@ -63,7 +63,7 @@ impl FaultInjector {
             && self.budget.spend(&node, Harm::LostRecords)
         {
             self.budget.spend_metadata_log(cluster, &node);
-            trace::event(format_args!("node{} dies for good: {crash:?}", node.id));
+            trace::event(format_args!("node{} dies permanently: {crash:?}", node.id));
             coverage::hit(if is_voter(cluster, node.id) { "voter dies" } else { "non-voter dies" });
             cluster.machine(node.id).die(crash);
             self.has_lost_disk = true;

@@ -80,7 +80,7 @@ impl Actor {
         &self.scenario().topics[index].name
     }
 
-    /// Returns the brokers that have joined and are not gone for good.
+    /// Returns the brokers that have joined and have not left permanently.
     pub fn brokers(&self) -> Vec<i32> {
         self.context.environment.brokers.borrow().clone()
     }

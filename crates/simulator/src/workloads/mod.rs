@@ -47,7 +47,7 @@ pub struct ClientEnvironment {
     pub networks: Vec<Arc<dyn Network>>,
     pub clock: Arc<dyn Clock>,
     pub random: Arc<dyn Random>,
-    /// The brokers that have joined and are not gone for good.
+    /// The brokers that have joined and have not left permanently.
     pub brokers: watch::Receiver<Vec<i32>>,
 }
 

@@ -139,7 +139,7 @@ fn partition(
 
 fn members(group: &Group) -> Markup {
     let mut members: Vec<_> = group.members.iter().map(|member| (member, None::<i64>)).collect();
-    // The members of a share group share their partitions, so a member has no lag of its own.
+    // The members of a share group share their partitions, so there is no lag per member.
     let has_lag = group.kind != GroupKind::Share;
     for position in group.positions.iter().filter(|_| has_lag) {
         if let Some((index, lag)) = position.member.zip(position.lag()) {

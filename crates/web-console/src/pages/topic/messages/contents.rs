@@ -30,7 +30,7 @@ impl Extent {
         if self == Self::Brief { brief_max } else { usize::MAX }
     }
 
-    /// Renders a heading. A record's page has a heading of its own above these, but a row does not.
+    /// Renders a heading. A record's page has a title above these headings, but a row does not.
     fn heading(self, text: Markup) -> Markup {
         html! { @if self == Self::Brief { h2 { (text) } } @else { h3 { (text) } } }
     }
