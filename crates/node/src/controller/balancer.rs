@@ -296,8 +296,15 @@ impl<'a> Term<'a> {
         throttle: i64,
     ) -> Vec<(String, String)> {
         for item in &actions.new_logs {
-            // The broker responds that it has no such replica, and remembers the directory (KIP-113).
-            let _ = self.brokers.move_log(basis, item).await;
+            if let Err(error) = self.brokers.place_log(basis, item).await {
+                tracing::warn!(
+                    partition = %item.partition,
+                    broker = item.broker.0,
+                    error,
+                    "the balancer cannot choose a new replica's directory, so the broker may use a \
+                     fuller one"
+                );
+            }
         }
         let command =
             BalancerCommand { basis: Arc::clone(basis), actions: actions.clone(), throttle };

@@ -231,10 +231,32 @@ impl<'a> Brokers<'a> {
         image: &MetadataImage,
         item: &DirectoryMove,
     ) -> Result<(), String> {
+        self.alter_directory(image, item).await.and_then(check)
+    }
+
+    /// Tells a broker where to create a log that it is about to receive (KIP-113).
+    pub async fn place_log(
+        &mut self,
+        image: &MetadataImage,
+        item: &DirectoryMove,
+    ) -> Result<(), String> {
+        match self.alter_directory(image, item).await? {
+            // The broker has no such replica yet, and remembers the directory.
+            code if code == ErrorCode::ReplicaNotAvailable.code() => Ok(()),
+            code => check(code),
+        }
+    }
+
+    /// Returns the broker's error code for the partition.
+    async fn alter_directory(
+        &mut self,
+        image: &MetadataImage,
+        item: &DirectoryMove,
+    ) -> Result<i16, String> {
         let fenced = self.fenced.get_mut(&item.broker).map(|fenced| &mut fenced.peer);
         let peer = self.peers.get_mut(&item.broker).or(fenced);
         let (Some(broker), Some(peer)) = (image.broker(item.broker), peer) else {
-            return Ok(());
+            return Ok(ErrorCode::None.code());
         };
         let topic = AlterReplicaLogDirTopic {
             name: item.partition.topic.to_string(),
@@ -249,7 +271,8 @@ impl<'a> Brokers<'a> {
         let request = AlterReplicaLogDirsRequest { dirs: vec![directory], ..Default::default() };
         let response = peer.call(self.access, broker, &request).await?;
         let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
-        results.try_for_each(|result| check(result.error_code))
+        let result = results.next().ok_or("the broker's response is empty")?;
+        Ok(result.error_code)
     }
 }
 
