@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use tooling::{Clients, cache_directory};
 
 use crate::commands;
@@ -36,10 +36,7 @@ pub struct Options {
 /// Installs the programs, and runs the suite with pytest.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     check_machine()?;
-    let binary = match &options.binary {
-        Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string())?,
-        None => super::build(root)?,
-    };
+    let binary = super::binary_or_build(root, options.binary.as_deref())?;
     let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let sources = clients.sources("kubernetes");
     let python = clients.cache.join("kubernetes-python");

@@ -71,12 +71,17 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     report.finish(true, started_at.elapsed())
 }
 
+/// Returns the absolute path of `binary`, or else builds the node's test binary.
+fn binary_or_build(root: &Path, binary: Option<&Path>) -> Result<PathBuf> {
+    match binary {
+        Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string()),
+        None => build(root),
+    }
+}
+
 /// Builds the programs that the suites run. `binary` overrides the test build of the node.
 pub fn build_programs(root: &Path, binary: Option<&Path>) -> Result<Programs> {
-    let ottla = match binary {
-        Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string())?,
-        None => build(root)?,
-    };
+    let ottla = binary_or_build(root, binary)?;
     Ok(Programs { ottla, judges: programs::build(root, programs::JUDGES)? })
 }
 

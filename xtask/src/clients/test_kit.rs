@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use tooling::{Clients, cache_directory, target_directory};
 
 use crate::commands;
@@ -23,10 +23,7 @@ pub struct Options {
 
 /// Installs the tools, and runs the suite with pytest.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
-    let binary = match &options.binary {
-        Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string())?,
-        None => super::build(root)?,
-    };
+    let binary = super::binary_or_build(root, options.binary.as_deref())?;
     let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let sources = clients.sources("test-kit");
     let cache = clients.cache.join("test-kit");
