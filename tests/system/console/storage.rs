@@ -37,6 +37,10 @@ fn tiered_topic_counts_the_records_that_left_the_disk() {
     let mut client = Client::connect(node.address);
     client.create_topic("plain", 1, &[]);
     client.create_topic(TOPIC, 1, &TIERED);
+    // The leader's first snapshot does not wait for the interval. The size is unknown until then.
+    let mut browser = Browser::new(address(&setup));
+    let empty = "tiered size 0 B local disk 0 B object storage 0 B";
+    browser.await_text(&format!("/topics/{TOPIC}"), empty);
     write(&mut client, 0..5);
     let batch_bytes = bytes_on_disk(setup.directory(), TOPIC);
     write(&mut client, 5..400);
@@ -45,7 +49,6 @@ fn tiered_topic_counts_the_records_that_left_the_disk() {
     // The remote segments hold all batches except the four in the active segment.
     let total = bytes(80 * batch_bytes);
     let stored = bytes(76 * batch_bytes);
-    let mut browser = Browser::new(address(&setup));
     until_true("the sizes match the log", || {
         let local = bytes_on_disk(setup.directory(), TOPIC);
         let expected = format!("{TOPIC} tiered 1 400 {total} {} {stored}", bytes(local));
