@@ -1,11 +1,9 @@
 //! The active controller's view of balancing: the balancer's status and all decommissions.
 
 use ottla_client::wire::additions::Addition as _;
-use ottla_client::wire::messages::DescribeQuorumRequest;
-use ottla_client::wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use ottla_client::wire::messages::describe_quorum_response::PartitionData as QuorumDescription;
 use ottla_client::{Admin, ApiError, Error, ErrorCode, Target};
-use ottla_metadata::decommission::DecommissionReport;
+use ottla_metadata::decommission::{DecommissionReport, report_request};
 pub use ottla_metadata::decommission::{Progress as Decommission, Stage};
 
 use crate::moves::status::{self, BalancerStatus, Obstacle};
@@ -73,16 +71,7 @@ impl Balancing {
 pub async fn describe_decommissions(
     admin: &Admin,
 ) -> Result<Option<(QuorumDescription, Vec<Decommission>)>, Error> {
-    let topic = TopicData {
-        topic_name: "__cluster_metadata".to_owned(),
-        partitions: vec![PartitionData::default()],
-        ..TopicData::default()
-    };
-    let request = DescribeQuorumRequest {
-        topics: vec![topic],
-        unknown_tagged_fields: vec![DecommissionReport::question()],
-    };
-    let response = admin.cluster().send(&Target::Any, &request).await?;
+    let response = admin.cluster().send(&Target::Any, &report_request()).await?;
     ApiError::check(response.error_code, response.error_message)?;
     let quorum = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let Some(mut quorum) = quorum else { return Ok(None) };

@@ -11,10 +11,15 @@ use std::collections::BTreeMap;
 
 use ottla_ids::NodeId;
 use ottla_wire::additions::Addition;
+use ottla_wire::messages::describe_quorum_request::{PartitionData, TopicData};
+use ottla_wire::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest};
 use ottla_wire::{DecodeError, EncodeError, Reader, Uuid, Writer};
 
 use crate::config::{Values, list_items};
-use crate::{ConfigResource, MetadataImage};
+use crate::{ConfigResource, MetadataImage, ResourceType};
 
 /// The setting that starts a decommission.
 pub const REQUESTED: &str = "ottla.decommission";
@@ -107,6 +112,49 @@ pub fn is_registered(image: &MetadataImage, id: NodeId) -> bool {
     let is_removable =
         image.metadata_version().is_some_and(|level| level.unregisters_controllers());
     image.broker(id).is_some() || (is_removable && image.controllers.contains_key(&id))
+}
+
+/// Returns the request that starts a node's decommission, or cancels it.
+#[must_use]
+pub fn request(node_id: i32, is_requested: bool) -> IncrementalAlterConfigsRequest {
+    let change = (REQUESTED.to_owned(), is_requested.then(|| "true".to_owned()));
+    settings_request(NodeId(node_id), [change])
+}
+
+/// Returns a request that changes a node's dynamic settings. A value of `None` deletes the setting.
+pub fn settings_request(
+    id: NodeId,
+    changes: impl IntoIterator<Item = (String, Option<String>)>,
+) -> IncrementalAlterConfigsRequest {
+    const SET: i8 = 0;
+    const DELETE: i8 = 1;
+    let configs = changes.into_iter().map(|(name, value)| AlterableConfig {
+        name,
+        config_operation: if value.is_some() { SET } else { DELETE },
+        value,
+        ..AlterableConfig::default()
+    });
+    let resource = AlterConfigsResource {
+        resource_type: ResourceType::Broker.code(),
+        resource_name: id.to_string(),
+        configs: configs.collect(),
+        ..AlterConfigsResource::default()
+    };
+    IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }
+}
+
+/// Returns a request that describes the quorum and asks for a [`DecommissionReport`].
+#[must_use]
+pub fn report_request() -> DescribeQuorumRequest {
+    let topic = TopicData {
+        topic_name: "__cluster_metadata".to_owned(),
+        partitions: vec![PartitionData::default()],
+        ..TopicData::default()
+    };
+    DescribeQuorumRequest {
+        topics: vec![topic],
+        unknown_tagged_fields: vec![DecommissionReport::question()],
+    }
 }
 
 /// The active controller's view of all decommissions, in a tagged field of DescribeQuorum.

@@ -19,20 +19,15 @@ use ottla_metadata::config::broker::balancer::{BalancerValues, HEAL_AFTER_MS};
 use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_metadata::config::{ServerConfig, Values};
 use ottla_metadata::decommission::{self, Decommission, DecommissionReport, Progress, Stage};
-use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
+use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_raft::ReplicaKey;
 use ottla_supervision::{Job, JobKind};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::add_raft_voter_request::Listener;
-use ottla_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use ottla_wire::messages::describe_quorum_response::PartitionData as QuorumDescription;
-use ottla_wire::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
 use ottla_wire::messages::{
-    AddRaftVoterRequest, DescribeQuorumRequest, IncrementalAlterConfigsRequest,
-    RemoveRaftVoterRequest, RequestBody, ResponseBody, UnregisterBrokerRequest,
-    UnregisterControllerRequest,
+    AddRaftVoterRequest, RemoveRaftVoterRequest, RequestBody, ResponseBody,
+    UnregisterBrokerRequest, UnregisterControllerRequest,
 };
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -134,7 +129,13 @@ impl Upkeep {
     }
 
     async fn run_round(&self, planner: &mut Planner) {
-        let Some(description) = self.describe_quorum().await else { return };
+        let description = match self.describe_quorum().await {
+            Ok(description) => description,
+            Err(reason) => {
+                self.job.failed("the quorum", format_args!("cannot describe it: {reason}"));
+                return;
+            }
+        };
         let voters = description.current_voters.len();
         if self.policy.keeps_voters && self.policy.seeds.len() <= 1 && voters > 1 {
             self.seeds_job.failed("", format_args!("the quorum has {voters} voters"));
@@ -171,19 +172,22 @@ impl Upkeep {
         *known = dated.collect();
     }
 
-    async fn describe_quorum(&self) -> Option<QuorumDescription> {
-        let topic = TopicData {
-            topic_name: "__cluster_metadata".to_owned(),
-            partitions: vec![PartitionData::default()],
-            ..TopicData::default()
+    async fn describe_quorum(&self) -> Result<QuorumDescription, &'static str> {
+        let mut request = decommission::report_request();
+        // The report would count every replica, and is not needed here.
+        request.unknown_tagged_fields.clear();
+        let response = self.send(request.into(), 2).await.map_err(ErrorCode::message)?;
+        let ResponseBody::DescribeQuorum(response) = response else {
+            unreachable!("DescribeQuorum is answered with {response:?}");
         };
-        let request = DescribeQuorumRequest { topics: vec![topic], ..Default::default() };
-        let ResponseBody::DescribeQuorum(response) = self.send(request.into(), 2).await.ok()?
-        else {
-            return None;
-        };
-        let partition = response.topics.into_iter().next()?.partitions.into_iter().next()?;
-        (partition.error_code == 0 && partition.high_watermark >= 0).then_some(partition)
+        let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
+        let partition =
+            partitions.next().ok_or_else(|| ErrorCode::from_code(response.error_code).message())?;
+        match ErrorCode::from_code(partition.error_code) {
+            ErrorCode::None if partition.high_watermark >= 0 => Ok(partition),
+            ErrorCode::None => Err("the leader has not committed a record yet"),
+            code => Err(code.message()),
+        }
     }
 
     async fn execute(&self, image: &MetadataImage, step: &Step) -> Result<(), String> {
@@ -251,33 +255,12 @@ fn request(image: &MetadataImage, step: &Step) -> (RequestBody, i16) {
         }
         Step::Retire(id, directories) => {
             let list: Vec<String> = directories.iter().map(ToString::to_string).collect();
-            alter_configs(*id, [(decommission::RETIRED.to_owned(), Some(list.join(",")))])
+            let change = (decommission::RETIRED.to_owned(), Some(list.join(",")));
+            (decommission::settings_request(*id, [change]).into(), 1)
         }
         Step::DeleteSettings(id, names) => {
-            alter_configs(*id, names.iter().map(|name| (name.clone(), None)))
+            let changes = names.iter().map(|name| (name.clone(), None));
+            (decommission::settings_request(*id, changes).into(), 1)
         }
     }
-}
-
-fn alter_configs(
-    id: NodeId,
-    changes: impl IntoIterator<Item = (String, Option<String>)>,
-) -> (RequestBody, i16) {
-    const SET: i8 = 0;
-    const DELETE: i8 = 1;
-    let configs = changes.into_iter().map(|(name, value)| AlterableConfig {
-        name,
-        config_operation: if value.is_some() { SET } else { DELETE },
-        value,
-        ..AlterableConfig::default()
-    });
-    let resource = AlterConfigsResource {
-        resource_type: ResourceType::Broker.code(),
-        resource_name: id.to_string(),
-        configs: configs.collect(),
-        ..AlterConfigsResource::default()
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    (request.into(), 1)
 }

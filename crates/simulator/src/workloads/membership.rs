@@ -4,15 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use ottla_client::{ApiError, ErrorCode, Target};
-use ottla_metadata::ResourceType;
-use ottla_metadata::decommission::{DecommissionReport, REQUESTED, Stage};
+use ottla_metadata::decommission::{DecommissionReport, Stage, report_request};
 use ottla_wire::additions::Addition as _;
-use ottla_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use ottla_wire::messages::describe_quorum_response::PartitionData as QuorumDescription;
-use ottla_wire::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest};
 
 use super::actor::Actor;
 use super::retry::until_ok;
@@ -90,38 +84,14 @@ async fn set_requested(
     node: i32,
     is_requested: bool,
 ) -> Result<Result<(), ApiError>> {
-    const SET: i8 = 0;
-    const DELETE: i8 = 1;
-    let config = AlterableConfig {
-        name: REQUESTED.to_owned(),
-        config_operation: if is_requested { SET } else { DELETE },
-        value: is_requested.then(|| "true".to_owned()),
-        ..AlterableConfig::default()
-    };
-    let resource = AlterConfigsResource {
-        resource_type: ResourceType::Broker.code(),
-        resource_name: node.to_string(),
-        configs: vec![config],
-        ..AlterConfigsResource::default()
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let request = ottla_metadata::decommission::request(node, is_requested);
     let mut response = actor.admin().cluster().send(&Target::Any, &request).await?;
     let result = response.responses.pop().context("the response is empty")?;
     Ok(ApiError::check(result.error_code, result.error_message))
 }
 
 async fn describe_quorum(actor: &Actor) -> Result<(QuorumDescription, DecommissionReport)> {
-    let topic = TopicData {
-        topic_name: "__cluster_metadata".to_owned(),
-        partitions: vec![PartitionData::default()],
-        ..TopicData::default()
-    };
-    let request = DescribeQuorumRequest {
-        topics: vec![topic],
-        unknown_tagged_fields: vec![DecommissionReport::question()],
-    };
-    let response = actor.admin().cluster().send(&Target::Any, &request).await?;
+    let response = actor.admin().cluster().send(&Target::Any, &report_request()).await?;
     ApiError::check(response.error_code, response.error_message)?;
     let mut partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
     let quorum = partitions.next().context("the response is empty")?;

@@ -11,14 +11,10 @@ use ottla_cluster_view::balancing::describe_decommissions;
 use ottla_cluster_view::format::{bytes, pluralize};
 use ottla_cluster_view::moves::status;
 use ottla_cluster_view::timeouts::with_timeout;
-use ottla_metadata::ResourceType;
-use ottla_metadata::decommission::{Progress, REQUESTED, Stage};
+use ottla_metadata::decommission::{Progress, Stage};
 use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit};
 use ottla_tool_options::{connect, output};
 use ottla_wire::messages::IncrementalAlterConfigsRequest;
-use ottla_wire::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
 use tokio::time::{Instant, sleep};
 
 use super::drain::{client_error, error_with_hint};
@@ -127,22 +123,7 @@ fn reason(error: &Error) -> String {
 /// Sets or deletes the setting. [`Admin::alter_configs`] would send the request to the node itself,
 /// which may be dead or have no broker.
 async fn request(admin: &Admin, id: i32, is_requested: bool) -> Result<(), Error> {
-    const SET: i8 = 0;
-    const DELETE: i8 = 1;
-    let config = AlterableConfig {
-        name: REQUESTED.to_owned(),
-        config_operation: if is_requested { SET } else { DELETE },
-        value: is_requested.then(|| "true".to_owned()),
-        ..AlterableConfig::default()
-    };
-    let resource = AlterConfigsResource {
-        resource_type: ResourceType::Broker.code(),
-        resource_name: id.to_string(),
-        configs: vec![config],
-        ..AlterConfigsResource::default()
-    };
-    let request =
-        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let request = ottla_metadata::decommission::request(id, is_requested);
     let mut outcome = send(admin, &Target::Any, &request).await;
     // Apache Kafka's brokers do not forward changes to another node's settings.
     let is_refused = |outcome: &Result<(), Error>| {
