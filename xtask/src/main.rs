@@ -25,6 +25,8 @@ mod install;
 #[cfg(unix)]
 mod life;
 #[cfg(unix)]
+mod node_process;
+#[cfg(unix)]
 mod package;
 #[cfg(unix)]
 mod platforms;

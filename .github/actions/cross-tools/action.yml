@@ -1,11 +1,12 @@
 name: Prepare cross-compilation
-description: Installs the standard libraries and emulators, which xtask does not install for a user other than root.
+description: Installs the standard libraries, LLVM tools and emulators, which xtask does not install for a user other than root.
 runs:
   using: composite
   steps:
     - shell: bash
       run: |
         rustup toolchain install
+        rustup component add llvm-tools
         rustup target add aarch64-unknown-linux-gnu aarch64-apple-darwin x86_64-pc-windows-gnu
         sudo apt-get update -qq
         sudo apt-get install -y -qq --no-install-recommends \

@@ -3,6 +3,7 @@
 //! The standard library comes from rustup if the target is installed there. Otherwise cargo compiles it from
 //! conda-forge's copy of the pinned Rust release. The user's rustup installation is never changed.
 
+use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -64,6 +65,28 @@ impl Toolchain {
     /// Builds the `ottla` binary and returns its path.
     pub fn build(&self) -> Result<PathBuf> {
         commands::run(&mut self.cargo(self.build_subcommand(), &["ottla-cli"])?)?;
+        Ok(self.binary())
+    }
+
+    /// Builds an `ottla` binary for this machine that records a profile, and returns its path.
+    ///
+    /// It uses the system's linker, because zig rejects the option that links the profiler runtime.
+    pub fn build_instrumented(&self) -> Result<PathBuf> {
+        let directory = self.target_directory().with_file_name("instrumented");
+        let mut command =
+            tooling::cargo(&self.root, &["build", "--locked", "--package", "ottla-cli"]);
+        command.args(["--target", &self.target.triple(), "--profile", &self.profile]);
+        command.env("CARGO_TARGET_DIR", &directory).env("OTTLA_PORTABLE", "1");
+        add_compiler_flag(&mut command, "-Cprofile-generate");
+        commands::run(&mut command)?;
+        Ok(self.binary_in(&directory))
+    }
+
+    /// Builds the `ottla` binary with a profile from an instrumented binary, and returns its path.
+    pub fn build_with_profile(&self, profile: &Path) -> Result<PathBuf> {
+        let mut command = self.cargo(self.build_subcommand(), &["ottla-cli"])?;
+        add_compiler_flag(&mut command, &format!("-Cprofile-use={}", profile.display()));
+        commands::run(&mut command)?;
         Ok(self.binary())
     }
 
@@ -139,16 +162,29 @@ impl Toolchain {
     }
 
     fn binary(&self) -> PathBuf {
+        self.binary_in(&self.target_directory())
+    }
+
+    fn binary_in(&self, target_directory: &Path) -> PathBuf {
         let profile = match self.profile.as_str() {
             "dev" | "test" => "debug",
             "bench" => "release",
             other => other,
         };
-        self.target_directory()
-            .join(self.target.triple())
-            .join(profile)
-            .join(self.target.binary_name())
+        target_directory.join(self.target.triple()).join(profile).join(self.target.binary_name())
     }
+}
+
+/// Makes a cargo command pass `flag` to the compiler, after the flags in this process's environment.
+fn add_compiler_flag(command: &mut Command, flag: &str) {
+    const ENCODED: &str = "CARGO_ENCODED_RUSTFLAGS";
+    const SEPARATOR: &str = "\x1f";
+    let inherited = env::var(ENCODED).unwrap_or_else(|_| {
+        let words = env::var("RUSTFLAGS").unwrap_or_default();
+        words.split_whitespace().collect::<Vec<_>>().join(SEPARATOR)
+    });
+    let separator = if inherited.is_empty() { "" } else { SEPARATOR };
+    command.env(ENCODED, format!("{inherited}{separator}{flag}"));
 }
 
 /// Writes the two objects that rustc links into every MinGW program, and that `-Zbuild-std` does not build.

@@ -8,6 +8,7 @@
 //! - `image`: the Containerfile for all Linux architectures
 //! - `chart`: the Helm chart
 //! - `test_kit`: the packages for Python, JavaScript, Java, Go and Rust test suites
+//! - `pgo`: profile-guided optimization
 //! - `glibc`: the version of the C library that a binary requires
 //! - `trial`: installs each Linux package in a scratch root and follows the README there
 
@@ -16,6 +17,7 @@ mod chart;
 mod debian;
 mod glibc;
 mod image;
+mod pgo;
 mod test_kit;
 mod trial;
 mod windows;
@@ -54,6 +56,9 @@ pub struct Options {
     /// Build with this cargo profile
     #[arg(long, value_name = "NAME", default_value = DIST_PROFILE, conflicts_with = "binary")]
     profile: String,
+    /// Skip profile-guided optimization, which compiles this machine's Linux binary twice
+    #[arg(long, conflicts_with = "binary")]
+    no_pgo: bool,
     /// Package this binary instead of building one
     #[arg(long, value_name = "PATH", env = "OTTLA_BINARY")]
     binary: Option<PathBuf>,
@@ -117,6 +122,13 @@ impl Options {
 
     fn includes(&self, group: Group) -> bool {
         self.only.is_none_or(|only| only == group)
+    }
+
+    /// Returns whether the binary for `target` is optimized with a profile. Recording the profile
+    /// requires running the binary natively.
+    fn uses_pgo(&self, target: Target, host: Target) -> bool {
+        let builds_dist = self.binary.is_none() && self.profile == DIST_PROFILE;
+        builds_dist && !self.no_pgo && target == host && host.os == Os::Linux
     }
 
     fn has_trial(&self) -> bool {
@@ -186,6 +198,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     }
     let runners =
         targets.iter().map(|target| Runner::install(root, *target)).collect::<Result<Vec<_>>>()?;
+    let uses_pgo = targets.iter().any(|target| options.uses_pgo(*target, host));
+    let profile_tool = uses_pgo.then(|| pgo::ProfileTool::install(root)).transpose()?;
     if directory.exists() {
         fs::remove_dir_all(&directory)?;
     }
@@ -194,9 +208,13 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     let mut packages = Vec::new();
     let mut artifacts = Vec::new();
     for (target, runner) in targets.into_iter().zip(runners) {
-        let binary = match &options.binary {
-            Some(binary) => binary.clone(),
-            None => Toolchain::install(root, target, &options.profile)?.build()?,
+        let toolchain = || Toolchain::install(root, target, &options.profile);
+        let binary = match (&options.binary, &profile_tool) {
+            (Some(binary), _) => binary.clone(),
+            (None, Some(tool)) if options.uses_pgo(target, host) => {
+                pgo::build(root, &toolchain()?, tool)?
+            }
+            (None, _) => toolchain()?.build()?,
         };
         let package = Package::new(root, &directory, target, &binary, &runner, compression)?;
         if options.binary.is_none() && target.os == Os::Linux {
@@ -426,6 +444,7 @@ mod tests {
         Options {
             targets: Vec::new(),
             profile,
+            no_pgo: false,
             binary: None,
             only: None,
             folder: "package".to_owned(),
@@ -441,6 +460,17 @@ mod tests {
         assert_eq!(options().targets(Target::MACOS_ARM64).unwrap(), [Target::MACOS_ARM64]);
         let specified = Options { binary: Some("ottla".into()), trial: true, ..options() };
         assert_eq!(specified.targets(linux).unwrap(), [linux]);
+    }
+
+    #[test]
+    fn only_a_native_linux_dist_build_uses_a_profile() {
+        let linux = Target::LINUX_X86_64;
+        assert!(options().uses_pgo(linux, linux));
+        assert!(!options().uses_pgo(Target::LINUX_ARM64, linux));
+        assert!(!options().uses_pgo(Target::MACOS_ARM64, Target::MACOS_ARM64));
+        assert!(!Options { no_pgo: true, ..options() }.uses_pgo(linux, linux));
+        assert!(!Options { profile: "dev".to_owned(), ..options() }.uses_pgo(linux, linux));
+        assert!(!Options { binary: Some("ottla".into()), ..options() }.uses_pgo(linux, linux));
     }
 
     #[test]

@@ -2,25 +2,22 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Child;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use tempfile::TempDir;
-use tooling::{free_port, last_lines, spawn_logged};
+use tooling::free_port;
 
-use crate::commands::wait_until;
 use crate::cross::Runner;
-
-/// Part of the startup message that a node prints once it accepts connections.
-const READY: &str = "  stop with ";
+use crate::node_process::{CONFIG_FILE, NodeProcess};
 
 pub struct Node<'a> {
     /// The value for `--bootstrap-server`.
     pub address: String,
     runner: &'a Runner,
     binary: PathBuf,
+    /// Declared before the directory, so that the process is killed before its files are deleted.
+    process: Option<NodeProcess>,
     directory: TempDir,
-    process: Option<Child>,
 }
 
 impl<'a> Node<'a> {
@@ -32,42 +29,18 @@ impl<'a> Node<'a> {
             "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs=./data\n\
              offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n"
         );
-        fs::write(directory.path().join("server.properties"), settings)?;
+        fs::write(directory.path().join(CONFIG_FILE), settings)?;
         let mut node =
-            Node { address, runner, binary: binary.to_owned(), directory, process: None };
+            Node { address, runner, binary: binary.to_owned(), process: None, directory };
         node.restart()?;
         Ok(node)
     }
 
     /// Kills the running process with SIGKILL, starts another on the same data, and waits until it is ready.
     pub fn restart(&mut self) -> Result<()> {
-        self.kill()?;
-        let log = self.directory.path().join("node.log");
-        fs::write(&log, "")?;
-        let mut command = self.runner.command(&self.binary);
-        command.args(["start", "server.properties"]).current_dir(self.directory.path());
-        let process = self.process.insert(spawn_logged(&mut command, &log)?);
-        let ready = wait_until("the node's startup message", || {
-            ensure!(process.try_wait()?.is_none(), "the node exited");
-            Ok(fs::read_to_string(&log)?.contains(READY).then_some(()))
-        });
-        ready.with_context(|| last_lines(&log, 20))
-    }
-
-    fn kill(&mut self) -> Result<()> {
-        if let Some(mut process) = self.process.take() {
-            process.kill()?;
-            process.wait()?;
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Node<'_> {
-    fn drop(&mut self) {
-        if let Err(error) = self.kill() {
-            eprintln!("warning: cannot stop the node at {}: {error:#}", self.address);
-        }
+        self.process = None;
+        let process = NodeProcess::spawn(self.runner.command(&self.binary), self.directory.path())?;
+        self.process.insert(process).wait_until_ready()
     }
 }
 
