@@ -86,6 +86,9 @@ impl Toolchain {
     pub fn build_with_profile(&self, profile: &Path) -> Result<PathBuf> {
         let mut command = self.cargo(self.build_subcommand(), &["ottla-cli"])?;
         add_compiler_flag(&mut command, &format!("-Cprofile-use={}", profile.display()));
+        // cargo-zigbuild turns this off. That changes the symbol hashes of every crate that depends on
+        // a build script, so that they would not match the instrumented binary's.
+        command.args(["--config", "target-applies-to-host=true"]);
         commands::run(&mut command)?;
         Ok(self.binary())
     }

@@ -144,8 +144,8 @@ pub struct Package {
     target: Target,
     binary: PathBuf,
     version: String,
-    /// Time of the packaged commit in seconds since the Unix epoch, which makes the packages
-    /// reproducible.
+    /// Time of the packaged commit in seconds since the Unix epoch, so that one binary always
+    /// gives the same packages.
     date: String,
     compression: Compression,
 }

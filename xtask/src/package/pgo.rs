@@ -14,12 +14,16 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
+use self::cluster::Instrumented;
 use crate::commands::{self, stdout_of};
 use crate::cross::{Target, Toolchain};
 use crate::install::CondaEnvironment;
 
 /// Number of the profile's busiest functions that are looked up in the optimized binary.
-const CHECKED_FUNCTIONS: usize = 200;
+const CHECKED_FUNCTIONS: usize = 2000;
+
+/// The crates that must each have one of those functions in the optimized binary.
+const CHECKED_CRATES: [&str; 4] = ["ottla_wire", "ottla_log", "ottla_broker", "ottla_node"];
 
 /// The program that merges and prints profiles. It must be from the compiler's LLVM release.
 pub struct ProfileTool {
@@ -60,12 +64,16 @@ impl ProfileTool {
     fn check_symbols(&self, profile: &Path, binary: &Path) -> Result<()> {
         let mut command = Command::new(&self.path);
         command.arg("show").arg(format!("--topn={CHECKED_FUNCTIONS}")).arg(profile);
-        ensure!(
-            contains_a_profiled_function(&stdout_of(&mut command)?, &fs::read(binary)?),
-            "the profile does not match {}\n\
-             hint: both builds must use the same compiler, cargo profile and features",
-            binary.display()
-        );
+        let listing = stdout_of(&mut command)?;
+        let content = fs::read(binary)?;
+        for name in CHECKED_CRATES {
+            ensure!(
+                contains_a_profiled_function(&listing, name, &content),
+                "the profile does not match the functions of {name} in {}\n\
+                 hint: both builds must use the same compiler, cargo settings and features",
+                binary.display()
+            );
+        }
         Ok(())
     }
 }
@@ -73,24 +81,33 @@ impl ProfileTool {
 /// Builds the `ottla` binary for this machine with a new profile, and returns its path.
 pub fn build(root: &Path, toolchain: &Toolchain, tool: &ProfileTool) -> Result<PathBuf> {
     let instrumented = toolchain.build_instrumented()?;
-    let raw_profiles = tempfile::tempdir()?;
-    training::run(root, &instrumented, raw_profiles.path())?;
+    // An interrupted run leaves this directory behind, and its counts must not be merged.
+    let directory = instrumented.with_file_name("training");
+    if directory.exists() {
+        fs::remove_dir_all(&directory)?;
+    }
+    let raw_profiles = directory.join("profiles");
+    fs::create_dir_all(&raw_profiles)?;
+    let ottla =
+        Instrumented { binary: &instrumented, raw_profiles: &raw_profiles, directory: &directory };
+    training::run(root, ottla)?;
     let profile = instrumented.with_extension("profdata");
-    tool.merge(raw_profiles.path(), &profile)?;
+    tool.merge(&raw_profiles, &profile)?;
     let binary = toolchain.build_with_profile(&profile)?;
     tool.check_symbols(&profile, &binary)?;
     Ok(binary)
 }
 
-/// Returns whether `binary` contains one of Ottla's functions in the output of
+/// Returns whether `binary` contains one of a crate's functions in the output of
 /// `llvm-profdata show --topn`. Many of them are missing because they were inlined.
-fn contains_a_profiled_function(listing: &str, binary: &[u8]) -> bool {
+fn contains_a_profiled_function(listing: &str, crate_name: &str, binary: &[u8]) -> bool {
+    let prefix = format!("_ZN{}{crate_name}", crate_name.len());
     listing
         .lines()
         .filter_map(|line| line.trim().split_once(", max count"))
         // The name of a private function follows the name of its codegen unit.
         .map(|(name, _)| name.split_once(';').map_or(name, |(_, symbol)| symbol))
-        .filter(|symbol| symbol.contains("ottla_"))
+        .filter(|symbol| symbol.starts_with(&prefix))
         .any(|symbol| memchr::memmem::find(binary, symbol.as_bytes()).is_some())
 }
 
@@ -99,12 +116,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_ottlas_functions_with_the_same_hash_match_a_profile() {
+    fn only_the_crates_functions_with_the_same_hash_match_a_profile() {
         let listing = "Top 2 functions with the largest internal block counts: \n  \
                        _ZN5bytes4drop17h01E, max count = 90\n  \
                        ottla_log.5f-cgu.0;_ZN9ottla_log6append17h02E, max count = 80\n";
-        assert!(contains_a_profiled_function(listing, b"\0_ZN9ottla_log6append17h02E\0"));
-        assert!(!contains_a_profiled_function(listing, b"\0_ZN9ottla_log6append17h03E\0"));
-        assert!(!contains_a_profiled_function(listing, b"\0_ZN5bytes4drop17h01E\0"));
+        let matches = |binary| contains_a_profiled_function(listing, "ottla_log", binary);
+        assert!(matches(b"\0_ZN9ottla_log6append17h02E\0"));
+        assert!(!matches(b"\0_ZN9ottla_log6append17h03E\0"));
+        assert!(!matches(b"\0_ZN5bytes4drop17h01E\0"));
     }
 }

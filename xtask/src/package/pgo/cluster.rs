@@ -1,12 +1,13 @@
 //! A cluster of instrumented nodes on loopback ports, with its data in a temporary directory.
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
 use tempfile::TempDir;
-use tooling::{CLUSTER_ID, free_port};
+use tooling::CLUSTER_ID;
 
 use crate::commands::capture;
 use crate::node_process::{CONFIG_FILE, NodeProcess};
@@ -19,6 +20,8 @@ const TLS_CLIENT_FILE: &str = "tls.properties";
 pub struct Instrumented<'a> {
     pub binary: &'a Path,
     pub raw_profiles: &'a Path,
+    /// The parent of the clusters' data directories.
+    pub directory: &'a Path,
 }
 
 impl Instrumented<'_> {
@@ -50,13 +53,21 @@ pub struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     /// Starts `size` nodes, each of which holds a replica of every partition.
     pub fn start(root: &Path, ottla: Instrumented<'a>, size: usize) -> Result<Cluster<'a>> {
-        let directory = tempfile::tempdir()?;
+        let directory = tempfile::tempdir_in(ottla.directory)?;
         let certificates = root.join("crates/tls/fixtures");
         let tls_client = format!(
             "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n",
             certificates.join("root.pem").display()
         );
         fs::write(directory.path().join(TLS_CLIENT_FILE), tls_client)?;
+        // The listeners stay open until all ports are chosen, so that no port is chosen twice.
+        let mut listeners = Vec::new();
+        let mut free_port = || -> Result<u16> {
+            let listener = TcpListener::bind("127.0.0.1:0")?;
+            let port = listener.local_addr()?.port();
+            listeners.push(listener);
+            Ok(port)
+        };
         let mut ports = Vec::new();
         for _ in 0..size {
             ports.push(Ports {
@@ -66,6 +77,7 @@ impl<'a> Cluster<'a> {
             });
         }
         let sql_address = format!("127.0.0.1:{}", free_port()?);
+        drop(listeners);
         let mut nodes = Vec::new();
         for id in 0..size {
             let mut settings = node_settings(id, &ports, &certificates);

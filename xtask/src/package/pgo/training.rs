@@ -120,11 +120,11 @@ const QUERIES: &str = "
       SELECT events.id, amount, latest.page FROM events LEFT JOIN latest ON events.id = latest.id;
 ";
 
-/// Runs the workload on one node and on three. The profiles are written to `raw_profiles`.
-pub fn run(root: &Path, binary: &Path, raw_profiles: &Path) -> Result<()> {
+/// Runs the workload on one node and on three.
+pub fn run(root: &Path, ottla: Instrumented<'_>) -> Result<()> {
     for size in [1, 3] {
         println!("training a cluster of size {size}");
-        let cluster = Cluster::start(root, Instrumented { binary, raw_profiles }, size)?;
+        let cluster = Cluster::start(root, ottla, size)?;
         cluster.write_file(EVENTS_FILE, &events())?;
         LOADS.iter().try_for_each(|load| run_load(&cluster, load))?;
         if size == 1 {
