@@ -34,6 +34,8 @@ pub(super) struct Budget {
     permits_loss: bool,
     has_redundant_records: bool,
     has_redundant_voter: bool,
+    /// Whether partitions with a single replica are created during the faults.
+    creates_unreplicated_partitions: bool,
     /// The brokers that have not caught up since an unclean shutdown.
     unclean: BTreeSet<i32>,
     /// The unclean broker that may have lost records.
@@ -58,6 +60,13 @@ impl Budget {
         let cluster = &scenario.cluster;
         let removes_voter = scenario
             .has_operation(|operation| matches!(operation, AdminOperation::RemoveVoter { .. }));
+        let creates_unreplicated_partitions = scenario.has_operation(|operation| {
+            matches!(
+                *operation,
+                AdminOperation::RecreateTopic { topic } | AdminOperation::AddPartition { topic }
+                    if scenario.topics[topic].replication_factor == 1
+            )
+        });
         let has_redundant_topics = scenario.topics.iter().all(|topic| {
             topic.guaranteed_copies() > 1
                 || scenario.always_diskless_topics().any(|diskless| diskless.name == topic.name)
@@ -73,6 +82,7 @@ impl Budget {
             permits_loss: scenario.permits_loss,
             has_redundant_records: has_redundant_topics && cluster.internal_min_insync_replicas > 1,
             has_redundant_voter: cluster.has_dynamic_quorum && voters >= 3 && !removes_voter,
+            creates_unreplicated_partitions,
             unclean: BTreeSet::new(),
             incomplete: None,
             converted_topics: converted_topics.collect(),
@@ -135,6 +145,12 @@ impl Budget {
             self.loss_detected_at = trace::now() + LOSS_DETECTION;
         }
         can_lose
+    }
+
+    /// Returns false if the node could take the only replica of a new partition with it. Even a
+    /// diskless partition then needs an operator, because its leader has not written a snapshot.
+    pub fn permits_death(&self, node: &NodeSpec) -> bool {
+        !node.is_broker || !self.creates_unreplicated_partitions
     }
 
     /// Returns false if the cluster could remove the node in reliance on a voter that is lost.
