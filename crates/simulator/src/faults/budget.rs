@@ -147,10 +147,22 @@ impl Budget {
         can_lose
     }
 
-    /// Returns false if the node could take the only replica of a new partition with it. Even a
-    /// diskless partition then needs an operator, because its leader has not written a snapshot.
-    pub fn permits_death(&self, node: &NodeSpec) -> bool {
-        !node.is_broker || !self.creates_unreplicated_partitions
+    /// Returns false if a partition could need an operator after the node's permanent death.
+    pub fn permits_death(&self, cluster: &Cluster, node: &NodeSpec) -> bool {
+        if !node.is_broker {
+            return true;
+        }
+        // Even a diskless partition cannot fail over before its leader has written a snapshot.
+        let Some(image) = cluster.image().filter(|_| !self.creates_unreplicated_partitions) else {
+            return false;
+        };
+        // A partition that was created while its other replicas were down has only one candidate.
+        let survives = |id: &NodeId| id.0 != node.id && cluster.present().any(|it| it.id == id.0);
+        let diskless: BTreeSet<_> = image.diskless_topics().map(|topic| topic.id).collect();
+        let topics = image.topics.iter().filter(|topic| !diskless.contains(&topic.id));
+        topics
+            .flat_map(|topic| topic.partitions.values())
+            .all(|partition| partition.isr.iter().chain(&partition.elr).any(survives))
     }
 
     /// Returns false if the cluster could remove the node in reliance on a voter that is lost.

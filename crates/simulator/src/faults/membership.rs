@@ -59,7 +59,7 @@ impl FaultInjector {
         let Some(node) = self.choose_leaver(cluster, target) else { return };
         if cluster.machine(node.id).presence == Presence::Present
             && !self.reassigned_to.contains(&node.id)
-            && self.budget.permits_death(&node)
+            && self.budget.permits_death(cluster, &node)
             && self.budget.can_lose_metadata_log(cluster, &node)
             && self.budget.spend(&node, Harm::LostRecords)
         {

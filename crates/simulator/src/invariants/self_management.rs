@@ -137,7 +137,12 @@ impl SelfManagementHistory {
                 let is_balancers = own_moves.get(&*name).is_some_and(|own| own.contains(&listed));
                 // In more steps, the reassignment and a later move could both have finished.
                 let steps = new.partition_epoch.0 - old.partition_epoch.0;
-                if requested.contains(&&wanted) && !is_balancers && steps <= 2 {
+                // A diskless failover replaces a replica, even one that the operator has chosen.
+                let is_failover = !old.has_leader()
+                    && new.has_leader()
+                    && !old.replicas.contains(&new.leader)
+                    && after.diskless_topics().any(|diskless| diskless.id == topic.id);
+                if requested.contains(&&wanted) && !is_balancers && !is_failover && steps <= 2 {
                     coverage::hit("operator's reassignment continues");
                     require!(
                         requested.contains(&&target(new))
