@@ -1,7 +1,7 @@
 //! Properties of a cluster that manages itself: there is only one cluster, and the balancer leaves
 //! the operator's reassignments and throttles alone and cleans up its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -142,7 +142,13 @@ impl SelfManagementHistory {
                     && new.has_leader()
                     && !old.replicas.contains(&new.leader)
                     && after.diskless_topics().any(|diskless| diskless.id == topic.id);
-                if requested.contains(&&wanted) && !is_balancers && !is_failover && steps <= 2 {
+                // The operator's next reassignment can finish in one step, and free the partition.
+                let is_replaced = origin(new) != origin(old)
+                    && requested
+                        .iter()
+                        .any(|ids| ids.iter().copied().collect::<BTreeSet<_>>() == origin(new));
+                let is_exempt = is_balancers || is_failover || is_replaced;
+                if requested.contains(&&wanted) && !is_exempt && steps <= 2 {
                     coverage::hit("operator's reassignment continues");
                     require!(
                         requested.contains(&&target(new))
@@ -200,4 +206,10 @@ fn balancer_moves(image: &MetadataImage) -> impl Iterator<Item = (&str, &String)
 fn target(partition: &PartitionImage) -> Vec<i32> {
     let staying = partition.replicas.iter().filter(|id| !partition.removing.contains(id));
     staying.map(|id| id.0).collect()
+}
+
+/// Returns the replicas that the partition had before its reassignment, if any.
+fn origin(partition: &PartitionImage) -> BTreeSet<i32> {
+    let original = partition.replicas.iter().filter(|id| !partition.adding.contains(id));
+    original.map(|id| id.0).collect()
 }
