@@ -116,10 +116,21 @@ impl OwnMove {
     pub fn is_running(&self, replicas: &[NodeId], adding: &[NodeId], removing: &[NodeId]) -> bool {
         let remaining = replicas.iter().filter(|id| !removing.contains(id));
         let is_added = |id: &NodeId| self.to.contains(id) && !self.from.contains(id);
+        // A diskless failover can replace a leaving replica, so only their number is compared.
+        let leaving = self.from.iter().filter(|id| !self.to.contains(id)).count();
         !adding.is_empty()
             && adding.iter().all(is_added)
-            && removing.iter().all(|id| self.from.contains(id))
+            && removing.len() <= leaving
             && remaining.eq(&self.to)
+    }
+
+    /// Updates the original replicas of a running move after a diskless failover has replaced one.
+    pub fn follow_failover(&mut self, replicas: &[NodeId], removing: &[NodeId]) {
+        let successors: Vec<_> = removing.iter().filter(|id| !self.from.contains(id)).collect();
+        let replaced = self.from.iter_mut().filter(|id| !replicas.contains(id));
+        for (id, successor) in replaced.zip(successors) {
+            *id = *successor;
+        }
     }
 
     /// Returns the replicas that remain if the move is canceled. These are the original replicas,

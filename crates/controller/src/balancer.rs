@@ -144,6 +144,7 @@ impl Controller {
         let id = TopicIdPartition::new(own.topic_id, key.partition);
         let record = if own.is_running(&partition.replicas, &partition.adding, &partition.removing)
         {
+            own.follow_failover(&partition.replicas, &partition.removing);
             let cancellation = is_canceled.then(|| self.cancel_move(id, partition, own)).flatten();
             if cancellation.is_none() {
                 throttles.apply(key, own, partition);

@@ -1,5 +1,6 @@
 use ottla_balancer::Goal;
 use ottla_metadata::config::broker::balancer::{BalancerValues, HEAL_AFTER_MS, MODE};
+use ottla_metadata::config::tiering::DISKLESS_ENABLE;
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -9,8 +10,8 @@ use ottla_wire::messages::{
 };
 
 use super::*;
-use crate::Request;
 use crate::fixture::TestController;
+use crate::{FAILOVER_VERSION, Request};
 
 const LEADERS: &str = "leader.replication.throttled.replicas";
 const FOLLOWERS: &str = "follower.replication.throttled.replicas";
@@ -152,6 +153,28 @@ fn canceling_keeps_a_new_replica_that_is_in_sync_if_an_original_is_not() {
         assert_eq!(NodeId::to_wire(&partition.replicas), expected);
         assert_eq!(NodeId::to_wire(&partition.isr), expected);
     }
+}
+
+#[test]
+fn move_can_be_canceled_after_a_diskless_failover() {
+    let mut fixture = TestController::with_store(&[1, 2, 3, 4], true);
+    fixture.topic("t", &[&[1, 2]]);
+    fixture.set_topic_config("t", DISKLESS_ENABLE, "true");
+    run(&mut fixture, start(&[3, 2]), 100);
+    for broker in [3, 2, 1] {
+        fixture.heartbeat(broker, true);
+    }
+    let leader_epoch = fixture.partition("t", 0).leader_epoch.0;
+    let partitions = vec![PartitionData { leader_epoch, ..Default::default() }];
+    let topic_id = fixture.controller.image.topics.id_of("t").expect("the topic exists");
+    let topics = vec![TopicData { topic_id, partitions, ..Default::default() }];
+    fixture.call(AlterPartitionRequest { topics, ..Default::default() }, FAILOVER_VERSION);
+    assert_eq!(NodeId::to_wire(&fixture.partition("t", 0).replicas), [3, 2, 4]);
+
+    run(&mut fixture, cancel(), 100);
+    assert_eq!(NodeId::to_wire(&fixture.partition("t", 0).replicas), [4, 2]);
+    assert_eq!(lists(&fixture), ["", ""]);
+    assert_eq!(ledger(&fixture.controller.image), Ledger::default());
 }
 
 #[test]

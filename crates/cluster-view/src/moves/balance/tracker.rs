@@ -62,7 +62,12 @@ impl Tracker {
         self.ledger.moves.retain(|key, own| {
             placement.partitions.contains_key(key) && {
                 let partition = cluster.partition(key);
-                own.is_running(&partition.replicas, &partition.adding, &partition.removing)
+                let is_running =
+                    own.is_running(&partition.replicas, &partition.adding, &partition.removing);
+                if is_running {
+                    own.follow_failover(&partition.replicas, &partition.removing);
+                }
+                is_running
             }
         });
         self.expected.retain(|key, _| self.ledger.moves.contains_key(key));
