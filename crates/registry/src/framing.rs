@@ -52,6 +52,7 @@ impl SchemaId {
 
     /// Splits `bytes` into an ID and the remainder. Returns `None` if they do not start with an ID.
     #[must_use]
+    #[inline]
     pub fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         match bytes.split_first()? {
             (&ID, rest) => {

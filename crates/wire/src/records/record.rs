@@ -22,6 +22,7 @@ pub struct RecordView<'a> {
 }
 
 impl<'a> RecordView<'a> {
+    #[inline]
     pub(super) fn new(bytes: &'a [u8], layout: &RecordLayout, offset: i64, timestamp: i64) -> Self {
         let slice = |span: Span| &bytes[span.start..span.start + span.length];
         RecordView {

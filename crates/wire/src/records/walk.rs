@@ -85,7 +85,9 @@ fn walk_all<S: Source, T>(
 }
 
 /// Parses one record of at most `bytes_max` bytes and returns its layout.
-#[inline]
+// Without inlining, this function and `read_span` return their results through memory, and the
+// processor's store forwarding stalls take more time than the parsing.
+#[inline(always)]
 pub(super) fn walk<S: Source>(
     source: &mut S,
     bytes_max: usize,
@@ -137,7 +139,7 @@ pub(super) fn walk<S: Source>(
 }
 
 /// Skips a length-prefixed field and returns its span. A negative length means null.
-#[inline]
+#[inline(always)]
 pub(super) fn read_span<S: Source>(
     source: &mut S,
     end: usize,
