@@ -42,6 +42,7 @@ pub struct OwnMove {
     pub topic_id: Uuid,
     pub reason: Reason,
     pub from: Vec<NodeId>,
+    /// Empty once an operator has reassigned the partition. Only the throttles remain to be removed.
     pub to: Vec<NodeId>,
     /// The replicas that the balancer added to the topic's lists of throttled leaders and followers.
     pub throttled: [Vec<NodeId>; 2],
@@ -87,6 +88,13 @@ impl Ledger {
         })
     }
 
+    /// Gives up the move of a partition that an operator has reassigned, even to the same replicas.
+    pub fn disown(&mut self, key: &TopicPartition) {
+        if let Some(own) = self.moves.get_mut(key) {
+            own.to.clear();
+        }
+    }
+
     /// Returns the values to store.
     #[must_use]
     pub fn to_values(&self) -> BTreeMap<String, String> {
@@ -120,7 +128,7 @@ impl OwnMove {
         let leaving = self.from.iter().filter(|id| !self.to.contains(id)).count();
         !adding.is_empty()
             && adding.iter().all(is_added)
-            && removing.len() <= leaving
+            && removing.len() == leaving
             && remaining.eq(&self.to)
     }
 

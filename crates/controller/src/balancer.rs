@@ -93,10 +93,19 @@ impl Controller {
 
         // The throttles come first, so that no broker sees a move without them.
         let mut records = throttles.into_records(&mut ledger);
-        let stored = self.image.configs.get(&ledger_resource());
-        records.extend(replace_ledger(stored.map_or(&Values::new(), Arc::as_ref), &ledger));
+        records.extend(replace_ledger(&self.image, &ledger));
         records.extend(changes.into_values().map(MetadataRecord::PartitionChange));
         ControllerResult::new(records, AlterPartitionReassignmentsResponse::default())
+    }
+
+    /// Returns the records that hand partitions over to the operator who is reassigning them.
+    pub(crate) fn disown_moves(&self, partitions: &[TopicPartition]) -> Vec<MetadataRecord> {
+        let mut ledger = ledger(&self.image);
+        if !partitions.iter().any(|key| ledger.moves.contains_key(key)) {
+            return Vec::new();
+        }
+        partitions.iter().for_each(|key| ledger.disown(key));
+        replace_ledger(&self.image, &ledger)
     }
 
     /// Returns the records that hand a broker's rates over to the operator who is changing them.
@@ -152,7 +161,7 @@ impl Controller {
             }
             cancellation
         } else if partition.is_reassigning() {
-            // An operator has replaced the move, and may rely on the same list entries.
+            throttles.hand_over(key, own);
             return true;
         } else if partition.replicas == own.to && partition.has_leader() {
             let mut change = self.change(id, partition, |broker| self.is_active(broker));
@@ -230,8 +239,10 @@ impl Controller {
 }
 
 /// Returns the records that turn the stored values into `ledger`.
-fn replace_ledger(stored: &Values, ledger: &Ledger) -> Vec<MetadataRecord> {
+fn replace_ledger(image: &MetadataImage, ledger: &Ledger) -> Vec<MetadataRecord> {
     let resource = ledger_resource();
+    let empty = Values::new();
+    let stored = image.configs.get(&resource).map_or(&empty, Arc::as_ref);
     let values = ledger.to_values();
     let removed = stored.keys().filter(|key| !values.contains_key(*key));
     let changed = values.iter().filter(|(key, value)| stored.get(*key) != Some(value));

@@ -1,12 +1,16 @@
 use ottla_balancer::Goal;
 use ottla_metadata::config::broker::balancer::{BalancerValues, HEAL_AFTER_MS, MODE};
 use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_wire::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
 use ottla_wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 use ottla_wire::messages::{
-    AlterPartitionRequest, DeleteTopicsRequest, IncrementalAlterConfigsRequest, ResponseBody,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, DeleteTopicsRequest,
+    IncrementalAlterConfigsRequest, ResponseBody,
 };
 
 use super::*;
@@ -99,6 +103,19 @@ fn set_isr(fixture: &mut TestController, isr: &[i32]) {
     fixture.call(request, 2);
 }
 
+/// Reassigns the partition as an operator.
+fn reassign(fixture: &mut TestController, replicas: &[i32]) {
+    let partition =
+        ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() };
+    let topic = ReassignableTopic {
+        name: "t".to_owned(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    fixture
+        .call(AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() }, 1);
+}
+
 fn recreate_topic(fixture: &mut TestController) {
     fixture
         .call(DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() }, 5);
@@ -173,6 +190,40 @@ fn move_can_be_canceled_after_a_diskless_failover() {
 
     run(&mut fixture, cancel(), 100);
     assert_eq!(NodeId::to_wire(&fixture.partition("t", 0).replicas), [4, 2]);
+    assert_eq!(lists(&fixture), ["", ""]);
+    assert_eq!(ledger(&fixture.controller.image), Ledger::default());
+}
+
+#[test]
+fn operators_reassignment_to_the_balancers_target_is_neither_canceled_nor_throttled() {
+    for has_detour in [false, true] {
+        let mut fixture = fixture();
+        fixture.add_brokers(&[4]);
+        run(&mut fixture, start(&[3, 2]), 100);
+        if has_detour {
+            reassign(&mut fixture, &[4, 2]);
+            set_isr(&mut fixture, &[1, 2, 4]);
+            assert!(!fixture.partition("t", 0).is_reassigning());
+        }
+        reassign(&mut fixture, &[3, 2]);
+        run(&mut fixture, cancel(), 100);
+        assert_eq!(fixture.partition("t", 0).adding, [NodeId(3)], "detour: {has_detour}");
+        assert_eq!(lists(&fixture), ["", ""], "detour: {has_detour}");
+    }
+}
+
+#[test]
+fn operators_replacement_keeps_only_the_list_entries_for_the_operators_rates() {
+    let mut fixture = fixture();
+    fixture.add_brokers(&[4]);
+    run(&mut fixture, start(&[3, 2]), 100);
+    set(&mut fixture, "1", Rate::Leader.setting(), "5");
+    reassign(&mut fixture, &[4, 2]);
+    run(&mut fixture, Actions::default(), 100);
+    assert_eq!(lists(&fixture), ["0:1", ""]);
+
+    set_isr(&mut fixture, &[1, 2, 4]);
+    run(&mut fixture, Actions::default(), 100);
     assert_eq!(lists(&fixture), ["", ""]);
     assert_eq!(ledger(&fixture.controller.image), Ledger::default());
 }

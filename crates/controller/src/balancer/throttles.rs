@@ -95,6 +95,18 @@ impl<'a> Throttles<'a> {
         }
     }
 
+    /// Removes the list entries of a move that an operator has replaced, so that the balancer's rates
+    /// do not slow the replacement down. The operator may rely on an entry for a broker that has an
+    /// operator's rate, so it stays until the replacement ends.
+    pub fn hand_over(&mut self, key: &TopicPartition, own: &mut OwnMove) {
+        for ((setting, rate), owned) in LISTS.into_iter().zip(RATES).zip(&mut own.throttled) {
+            let is_unused = |id: &mut NodeId| self.operator_rate(*id, rate).is_none();
+            let unused: Vec<NodeId> = owned.extract_if(.., is_unused).collect();
+            let list = self.list(key, setting);
+            unused.into_iter().for_each(|id| list.remove(key, id));
+        }
+    }
+
     /// Returns the records for the lists and the rates, and updates the rates in `ledger`.
     pub fn into_records(self, ledger: &mut Ledger) -> Vec<MetadataRecord> {
         let replication = self.brokers.iter().flat_map(|id| RATES.map(|rate| (*id, rate)));

@@ -19,7 +19,7 @@ use ottla_wire::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, PartitionChangeRecord,
 };
-use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 
 use super::batch::ChangeBatch;
 use super::change::Election;
@@ -34,6 +34,7 @@ impl Controller {
     ) -> ControllerResult {
         let allow_factor_change = request.allow_replication_factor_change;
         let mut changes = ChangeBatch::default();
+        let mut reassigned = Vec::new();
         let mut responses = Vec::new();
         for topic in &request.topics {
             let mut partitions = Vec::new();
@@ -48,6 +49,9 @@ impl Controller {
                             .push(record)
                             .map_err(|code| ApiError::new(code, "Duplicate partition."))
                     });
+                if outcome.is_ok() && target.replicas.is_some() {
+                    reassigned.push(TopicPartition::new(&*topic.name, target.partition_index));
+                }
                 let (error_code, error_message) = code_and_message(outcome);
                 partitions.push(ReassignablePartitionResponse {
                     partition_index: target.partition_index,
@@ -66,7 +70,9 @@ impl Controller {
             responses,
             ..Default::default()
         };
-        ControllerResult::new(changes.into_records(), response)
+        let mut records = self.disown_moves(&reassigned);
+        records.extend(changes.into_records());
+        ControllerResult::new(records, response)
     }
 
     fn reassign(

@@ -58,7 +58,7 @@ const SLEEP_MAX: Duration = Duration::from_hours(24);
 
 const BALANCER: JobKind = JobKind {
     name: "balancer",
-    summary: "The balancer cannot start its moves",
+    summary: "The balancer cannot start or cancel its moves",
     hint: "Replicas stay where they are until the cause is removed. Moves between directories need \
            Alter on the cluster for the brokers' principal.",
     grace: JobKind::GRACE,
@@ -313,9 +313,17 @@ impl<'a> Term<'a> {
         }
         // The controller has set a broker's throttle only if the plan was still current.
         let image = self.balancer.image();
-        log_actions(&actions, &image);
-        let throttled = ledger(&image).copying_brokers;
+        let Ledger { moves, copying_brokers: throttled, .. } = ledger(&image);
+        log_moves(&actions, &image);
         let mut errors = Vec::new();
+        for partition in &actions.cancels {
+            if moves.contains_key(partition) {
+                let error = "the controller has not canceled the move".to_owned();
+                errors.push((partition.to_string(), error));
+            } else {
+                tracing::info!(%partition, "the balancer has canceled one of its moves");
+            }
+        }
         for item in actions.directory_moves.iter().filter(|item| throttled.contains(&item.broker)) {
             let topic = &item.partition.topic;
             if image.topics.id_of(topic) == basis.topics.id_of(topic)
@@ -328,11 +336,8 @@ impl<'a> Term<'a> {
     }
 }
 
-/// Logs the actions, except for the moves that the controller has skipped according to `image`.
-fn log_actions(actions: &Actions, image: &MetadataImage) {
-    for partition in &actions.cancels {
-        tracing::info!(%partition, "the balancer is canceling one of its moves");
-    }
+/// Logs the new moves, except for those that the controller has skipped according to `image`.
+fn log_moves(actions: &Actions, image: &MetadataImage) {
     for (item, _) in &actions.starts {
         let topic = image.topics.by_name(&item.partition.topic);
         let partition = topic.and_then(|topic| topic.partition(item.partition.partition));
