@@ -3,7 +3,10 @@
 use std::fs;
 use std::process::Output;
 
+use ottla_wire::messages::{FindCoordinatorRequest, ShareGroupHeartbeatRequest};
+
 use crate::console::browser::{Browser, address, with_console};
+use crate::harness::client::Client;
 use crate::harness::cluster::format;
 use crate::harness::node::Setup;
 use crate::harness::wait::{until, until_true};
@@ -34,12 +37,12 @@ fn status(broker: &Setup) -> Output {
 }
 
 /// Waits until the status shows a failing job, and returns its text.
-fn failing_status(broker: &Setup) -> String {
+fn failing_status(broker: &Setup, job: &str) -> String {
     until("the status shows the job", || {
         let output = status(broker);
         let text = String::from_utf8_lossy(&output.stdout);
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        (output.status.code() == Some(1) && text.contains("token-keys")).then_some(text)
+        (output.status.code() == Some(1) && text.contains(job)).then_some(text)
     })
 }
 
@@ -59,7 +62,7 @@ fn failing_job_of_a_broker_is_shown_until_it_succeeds() {
     }
     let _node = setup.start();
 
-    let text = failing_status(&setup);
+    let text = failing_status(&setup, "token-keys");
     assert!(text.contains("broker 1 has a failing background job"), "{text}");
     assert!(text.contains("No such file"), "the last error is missing from {text}");
     repair(&setup, &setup);
@@ -95,7 +98,7 @@ fn failing_job_of_a_separate_controller_is_shown_through_a_broker_and_its_consol
     let _controller_node = controller.start();
     let _broker_node = broker.start();
 
-    let text = failing_status(&broker);
+    let text = failing_status(&broker, "token-keys");
     assert!(text.contains("failing background job on controller 7"), "{text}");
     let mut browser = Browser::new(address(&broker));
     let overview = browser.await_text("/", "failing background job on controller 7");
@@ -105,4 +108,27 @@ fn failing_job_of_a_separate_controller_is_shown_through_a_broker_and_its_consol
     until_true("the console no longer shows the job", || {
         !browser.get("/").text().contains("failing background job")
     });
+}
+
+#[test]
+fn share_group_that_cannot_be_initialized_is_shown() {
+    let setup = Setup::new()
+        .set("share.coordinator.state.topic.replication.factor", 3)
+        .set("group.share.initialize.retry.interval.ms", 5000);
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    client.create_topic("jobs", 1, &[]);
+    let request = ShareGroupHeartbeatRequest {
+        group_id: "workers".to_owned(),
+        member_id: "member".to_owned(),
+        subscribed_topic_names: Some(vec!["jobs".to_owned()]),
+        ..Default::default()
+    };
+    let find = FindCoordinatorRequest { key: request.group_id.clone(), ..Default::default() };
+    client.call(&find, 0).expect("a response");
+    until_true("the member has joined", || {
+        client.call(&request, 1).expect("a response").error_code == 0
+    });
+    let text = failing_status(&setup, "share-initialization");
+    assert!(text.contains("workers"), "{text}");
 }

@@ -29,6 +29,7 @@ use parking_lot::Mutex;
 use crate::accounts::Accounts;
 use crate::activity::Activity;
 use crate::api::configs::ConfigValidator;
+use crate::api::groups::ShareInitializations;
 use crate::api::transactions::{ProducerIds, TransactionPartitions};
 use crate::authorization::Permissions;
 use crate::forward::ControllerChannel;
@@ -89,6 +90,7 @@ pub struct Broker {
     /// Client for the share coordinators, which store share partition state.
     pub(crate) persister: Arc<Persister>,
     pub(crate) share_groups: Arc<ShareGroups>,
+    pub(crate) share_initializations: ShareInitializations,
     pub(crate) dead_letters: Arc<DeadLetterWriter>,
     /// Creates internal topics for streams groups.
     pub(crate) streams_topics: StreamsTopics,
@@ -175,6 +177,7 @@ impl Broker {
             transaction_partitions: RequestBatcher::new(Arc::clone(&parts.replicas)),
             persister: Arc::new(persister),
             share_groups: Arc::default(),
+            share_initializations: ShareInitializations::default(),
             dead_letters: Arc::new(dead_letters),
             replicas: parts.replicas,
             fetch_sessions,

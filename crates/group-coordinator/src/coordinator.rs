@@ -187,8 +187,8 @@ impl Machine for GroupCoordinator {
                 self.delete_share_offsets(token, &request, now)
             }
             Body::SharePartitions(group_id) => self.share_partitions(token, &group_id),
-            Body::ShareStateInitialized { group_id, response } => {
-                self.share_state_initialized(token, &group_id, &response, now)
+            Body::ShareStateInitialized { request, response } => {
+                self.share_state_initialized(token, &request, &response, now)
             }
             Body::ShareStateDeleted { group_id, topics } => {
                 self.share_state_deleted(token, &group_id, &topics, now)

@@ -39,6 +39,7 @@ pub use coordinator::{CommittedOffset, GroupCoordinator, SoftStateUpdate};
 pub use group::{Disruption, GroupCounters, GroupFilter, GroupState, Metadata, TopicChanges};
 pub use record::{ConsumerRecord, Record, RecordError, ShareRecord, StreamsRecord};
 pub use request::{Body, Caller, DeletedTopic, Request, Response, SharePartitions, VisibleTopics};
+pub use share::INITIALIZATION_TIME_MIN;
 pub use streams::StreamsHeartbeat;
 
 #[cfg(test)]

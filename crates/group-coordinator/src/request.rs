@@ -117,7 +117,7 @@ pub enum Body {
     /// Reports the result of the InitializeShareGroupState request triggered by a heartbeat or by
     /// AlterShareGroupOffsets.
     ShareStateInitialized {
-        group_id: String,
+        request: InitializeShareGroupStateRequest,
         response: InitializeShareGroupStateResponse,
     },
     /// Reports the topics whose state the share coordinators have deleted.

@@ -4,7 +4,7 @@ use ottla_state_machine::{Decision, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::state::{Draft, Share, ShareGroup};
+use super::state::{Attempt, Draft, Share, ShareGroup};
 use crate::coordinator::GroupCoordinator;
 use crate::modern::GroupError;
 use crate::request::Response;
@@ -54,7 +54,8 @@ impl GroupCoordinator {
         let mut draft = Draft::new(self, now, group.clone()).with_timers_started();
         let topics =
             group.details.state_partitions.iter().flat_map(|state| state.initializing.keys());
-        draft.group.soft.details.attempts.extend(topics.map(|topic| (*topic, now)));
+        let attempt = Attempt { started_at: now, epoch: group.epoch };
+        draft.group.soft.details.attempts.extend(topics.map(|topic| (*topic, attempt)));
         draft.into_decision()
     }
 }

@@ -24,5 +24,6 @@ mod target_assignment;
 mod tests;
 
 pub(crate) use heartbeat::validate_heartbeat;
+pub use partitions::INITIALIZATION_TIME_MIN;
 pub use state::ShareGroupState;
 pub(crate) use state::{Share, ShareGroup};

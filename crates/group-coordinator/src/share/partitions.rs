@@ -9,9 +9,11 @@
 //! Because the intent is committed before the request is sent, a failover cannot lose track of an
 //! initialization in progress. If no result arrives within
 //! `group.share.initialize.retry.interval.ms`, the next heartbeat repeats the request. If the
-//! broker reports a failure, the next heartbeat retries immediately.
+//! broker reports a failure, the next heartbeat retries immediately. Failed partitions stay marked
+//! as initializing, because they may have state that must be deleted with the group.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ottla_state_machine::{Decision, Millis, Token};
 use ottla_time::MonotonicMillis;
@@ -21,41 +23,75 @@ use ottla_wire::messages::initialize_share_group_state_request::{
 use ottla_wire::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::state::{Draft, Share, TopicState};
+use super::state::{Attempt, Draft, Share, TopicState};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
-use crate::modern::TopicProtocol;
+use crate::modern::{GroupEpoch, TopicProtocol};
 use crate::request::{Response, SharePartitions};
 
 /// A placeholder start offset, which the partition leader resolves using `share.auto.offset.reset`.
 pub(super) const UNSET: i64 = -1;
 
+/// The time that an attempt gets even with a shorter retry interval, so that it can finish at all.
+/// The broker abandons an attempt before the coordinator starts the next.
+pub const INITIALIZATION_TIME_MIN: Duration = Duration::from_secs(5);
+
+/// The maximum increase of the group epoch to catch up with the state of a deleted group.
+const EPOCH_STEP_MAX: i32 = 1 << 16;
+
 /// Start offsets by topic and partition.
 pub(super) type Offsets = BTreeMap<Uuid, BTreeMap<i32, i64>>;
 
 impl GroupCoordinator {
-    /// Handles the result of an initialization. Either all partitions are marked as initialized or
-    /// none are, so that a retry still treats the topic as new to the group.
+    /// Handles the result of an initialization.
     pub(crate) fn share_state_initialized(
         &self,
         token: Token,
-        group_id: &str,
+        request: &InitializeShareGroupStateRequest,
         response: &InitializeShareGroupStateResponse,
         now: MonotonicMillis,
     ) -> Decision<Self> {
         let reply = Decision::answer(token, Response::ShareStateReported);
-        let Some(Group::Share(group)) = self.group(group_id) else { return reply };
-        let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
-        let has_failed = results.any(|result| result.error_code != ErrorCode::None.code());
+        let Some(Group::Share(group)) = self.group(&request.group_id) else { return reply };
+        let mut codes = BTreeMap::new();
+        for topic in &response.results {
+            for result in &topic.partitions {
+                let code = ErrorCode::from_code(result.error_code);
+                codes.insert((topic.topic_id, result.partition), code);
+            }
+        }
         let mut draft = Draft::new(self, now, group.clone());
         let mut state = draft.state_partitions();
-        for topic in &response.results {
-            let ended = topic.partitions.iter().map(|result| result.partition).collect();
-            let known = state.end(topic.topic_id, &ended);
-            if !has_failed {
-                state.complete(topic.topic_id, known);
+        let mut has_foreign_state = false;
+        for InitializeStateData { topic_id, partitions, .. } in &request.topics {
+            let code = |part: &PartitionData| codes.get(&(*topic_id, part.partition)).copied();
+            let has_succeeded = |part: &PartitionData| code(part) == Some(ErrorCode::None);
+            // Partitions without a start offset are completed together or not at all, so that a
+            // retry still treats the topic as new to the group.
+            let is_whole = partitions.iter().all(has_succeeded);
+            let completed = partitions.iter().filter(|part| {
+                state.is_initialized(*topic_id, part.partition)
+                    || has_succeeded(part) && (is_whole || part.start_offset != UNSET)
+            });
+            let completed = completed.map(|part| part.partition).collect();
+            state.complete(*topic_id, &completed);
+
+            let Some(epoch) = partitions.first().map(|part| GroupEpoch(part.state_epoch)) else {
+                continue;
+            };
+            // An offset reset may have started since this attempt.
+            let attempts = &mut draft.group.soft.details.attempts;
+            if attempts.get(topic_id).is_some_and(|latest| latest.epoch <= epoch) {
+                attempts.remove(topic_id);
             }
-            draft.group.soft.details.attempts.remove(&topic.topic_id);
+            has_foreign_state |= epoch == group.epoch
+                && partitions.iter().any(|part| code(part) == Some(ErrorCode::FencedStateEpoch));
+        }
+        if has_foreign_state {
+            // State with a higher epoch than the group's is left over from a deleted group with the
+            // same name. Its epoch is unknown, so the group's epoch doubles until it has caught up.
+            let epoch = group.epoch.0.saturating_add(group.epoch.0.min(EPOCH_STEP_MAX));
+            draft.write_epoch(GroupEpoch(epoch), group.metadata_hash);
         }
         if draft.group.details.state_partitions.as_deref() != Some(&state) {
             draft.write_state_partitions(&state);
@@ -139,36 +175,36 @@ impl Draft<'_> {
 
     /// Returns the topic's partitions that need initializing now, with their start offsets.
     fn uninitialized(&self, topic: Uuid) -> BTreeMap<i32, i64> {
+        let retry_ms = Millis::from(self.config.share.initialize_retry_interval_ms)
+            .max(INITIALIZATION_TIME_MIN.as_millis() as Millis);
+        let attempt = self.group.soft.details.attempts.get(&topic);
+        if attempt.is_some_and(|attempt| self.now.millis_since(attempt.started_at) < retry_ms) {
+            return BTreeMap::new();
+        }
         let state = self.group.details.state_partitions.as_deref();
         let initialized = state.and_then(|state| state.initialized.get(&topic));
-        let initializing = state.and_then(|state| state.initializing.get(&topic));
-        let has = |state: Option<&TopicState>, partition| {
-            state.is_some_and(|state| state.partitions.contains(&partition))
-        };
-        let retry_ms = Millis::from(self.config.share.initialize_retry_interval_ms);
-        let attempt = self.group.soft.details.attempts.get(&topic);
-        let is_in_flight = attempt.is_some_and(|at| self.now.millis_since(*at) < retry_ms);
         let missing = (0..self.metadata.partition_count(topic)).filter(|partition| {
-            !(has(initialized, *partition) || is_in_flight && has(initializing, *partition))
+            !initialized.is_some_and(|topic| topic.partitions.contains(partition))
         });
         // Partitions added to a topic that the group already consumes start at offset 0, because
         // records may have been written before the group discovered them.
-        let is_added = |partition| {
-            initialized.is_some() || initializing.is_some() && !has(initializing, partition)
-        };
-        missing.map(|partition| (partition, if is_added(partition) { 0 } else { UNSET })).collect()
+        let start_offset = if initialized.is_some() { 0 } else { UNSET };
+        missing.map(|partition| (partition, start_offset)).collect()
     }
 
     /// Marks partitions as initializing and returns the request to send to the share coordinators.
     pub(super) fn initialize(&mut self, offsets: &Offsets) -> InitializeShareGroupStateRequest {
         let mut state = self.state_partitions();
+        let attempt = Attempt { started_at: self.now, epoch: self.group.epoch };
         for (topic, partitions) in offsets {
             let name = self.metadata.name_of(*topic).unwrap_or_default().to_owned();
             let partitions: BTreeSet<i32> = partitions.keys().copied().collect();
             state.begin(*topic, TopicState { name, partitions });
-            self.group.soft.details.attempts.insert(*topic, self.now);
+            self.group.soft.details.attempts.insert(*topic, attempt);
         }
-        self.write_state_partitions(&state);
+        if self.group.details.state_partitions.as_deref() != Some(&state) {
+            self.write_state_partitions(&state);
+        }
         let state_epoch = self.group.epoch.0;
         let topics = offsets.iter().map(|(topic, partitions)| InitializeStateData {
             topic_id: *topic,

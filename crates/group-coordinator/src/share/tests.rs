@@ -74,6 +74,15 @@ fn offsets(request: Option<&InitializeShareGroupStateRequest>) -> Vec<(&'static 
 
 /// Reports that the share coordinators returned this error code for every partition.
 fn report(harness: &mut Harness, request: &InitializeShareGroupStateRequest, error: ErrorCode) {
+    report_each(harness, request, |_| error);
+}
+
+/// Reports that the share coordinators returned an error code that depends on the partition.
+fn report_each(
+    harness: &mut Harness,
+    request: &InitializeShareGroupStateRequest,
+    error: impl Fn(i32) -> ErrorCode,
+) {
     let topics = request.topics.iter().map(|topic| InitializeStateResult {
         topic_id: topic.topic_id,
         partitions: topic
@@ -81,7 +90,7 @@ fn report(harness: &mut Harness, request: &InitializeShareGroupStateRequest, err
             .iter()
             .map(|each| PartitionResult {
                 partition: each.partition,
-                error_code: error.code(),
+                error_code: error(each.partition).code(),
                 ..PartitionResult::default()
             })
             .collect(),
@@ -89,7 +98,7 @@ fn report(harness: &mut Harness, request: &InitializeShareGroupStateRequest, err
     });
     let response =
         InitializeShareGroupStateResponse { results: topics.collect(), ..Default::default() };
-    let body = Body::ShareStateInitialized { group_id: GROUP.to_owned(), response };
+    let body = Body::ShareStateInitialized { request: request.clone(), response };
     assert_eq!(harness.call(0, body), Response::ShareStateReported);
 }
 
@@ -488,4 +497,65 @@ fn reset_to_no_offset_has_a_new_state_epoch() {
         initialize.topics[0].partitions[0].state_epoch
     };
     assert!(state_epoch(7) < state_epoch(-1));
+}
+
+/// Returns an error for partition 1 only.
+fn partial_failure(partition: i32) -> ErrorCode {
+    if partition == 1 { ErrorCode::CoordinatorNotAvailable } else { ErrorCode::None }
+}
+
+#[test]
+fn failure_of_an_earlier_initialization_does_not_undo_a_reset() {
+    let mut harness = harness();
+    let earlier = send(&mut harness, heartbeat("m", 0, &["b"])).1.expect("a request");
+    send(&mut harness, heartbeat("m", -1, &[]));
+    let reset = alter(&mut harness, "b", 0, 7).1.expect("a request");
+    report(&mut harness, &earlier, ErrorCode::CoordinatorNotAvailable);
+    assert_eq!(send(&mut harness, heartbeat("m", 0, &["b"])).1, None, "the reset is in progress");
+    report(&mut harness, &reset, ErrorCode::None);
+    harness.advance(30_000);
+    assert_eq!(send(&mut harness, heartbeat("m", 0, &["b"])).1, None);
+    assert_eq!(assigned(&mut harness)["m"], [partition("b", 0)]);
+}
+
+#[test]
+fn reset_that_fails_for_one_partition_holds_for_the_other() {
+    let mut harness = harness();
+    let mut reset = alter(&mut harness, "a", 0, 7).1.expect("a request");
+    let mut other = alter(&mut harness, "a", 1, 7).1.expect("a request");
+    reset.topics[0].partitions.append(&mut other.topics[0].partitions);
+    report_each(&mut harness, &reset, partial_failure);
+    let (_, initialize) = send(&mut harness, heartbeat("m", 0, &["a"]));
+    assert_eq!(offsets(initialize.as_ref()), [("a", 1, 0)]);
+}
+
+#[test]
+fn state_of_a_partly_failed_initialization_is_deleted_with_the_group() {
+    let mut harness = harness();
+    let initialize = send(&mut harness, heartbeat("m", 0, &["a"])).1.expect("a request");
+    report_each(&mut harness, &initialize, partial_failure);
+    send(&mut harness, heartbeat("m", -1, &[]));
+    let Response::DeleteShareGroupState(delete) = delete_group(&mut harness) else {
+        panic!("expected a request to delete the share state")
+    };
+    assert_eq!(delete.topics[0].partitions.len(), 2);
+}
+
+#[test]
+fn group_overtakes_the_state_epoch_of_a_deleted_group_with_the_same_name() {
+    const LEFT_OVER_EPOCH: i32 = 1_000;
+    let mut harness = harness();
+    let mut epoch = 0;
+    for _ in 0..12 {
+        let topics: &[&str] = if epoch == 0 { &["b"] } else { &[] };
+        let (response, initialize) = send(&mut harness, heartbeat("m", epoch, topics));
+        epoch = response.member_epoch;
+        if let Some(request) = initialize {
+            let is_fenced = request.topics[0].partitions[0].state_epoch < LEFT_OVER_EPOCH;
+            let code = if is_fenced { ErrorCode::FencedStateEpoch } else { ErrorCode::None };
+            report(&mut harness, &request, code);
+        }
+        harness.advance(INTERVAL_MS);
+    }
+    assert_eq!(assigned(&mut harness)["m"], [partition("b", 0)]);
 }

@@ -261,7 +261,7 @@ impl ShareGroupRun {
         }
         if !is_lost {
             let response = InitializeShareGroupStateResponse { results, ..Default::default() };
-            let body = Body::ShareStateInitialized { group_id: GROUP.to_owned(), response };
+            let body = Body::ShareStateInitialized { request, response };
             self.harness.send_request(0, body);
         }
     }

@@ -4,6 +4,7 @@
 //! Each API has a file named after it.
 //! - `explanations`: a protocol extension to the describe APIs
 //! - `share_group_state`: calls the share coordinators on behalf of the group coordinator
+//! - `share_initializations`: initializes share partitions in the background
 //! - `end_offsets`: looks up end offsets to compute share group lag
 mod alter_share_group_offsets;
 mod consumer_group_describe;
@@ -28,6 +29,7 @@ mod share_group_heartbeat;
 mod share_group_state;
 #[cfg(test)]
 mod share_group_tests;
+mod share_initializations;
 mod streams_group_describe;
 mod streams_group_heartbeat;
 mod streams_group_topology_description_update;
@@ -49,6 +51,7 @@ pub(crate) use offset_delete::offset_delete;
 pub(crate) use offset_fetch::{check_offset_fetch_duplicates, offset_fetch};
 pub(crate) use share_group_describe::share_group_describe;
 pub(crate) use share_group_heartbeat::share_group_heartbeat;
+pub(crate) use share_initializations::ShareInitializations;
 pub(crate) use streams_group_describe::streams_group_describe;
 pub(crate) use streams_group_heartbeat::streams_group_heartbeat;
 pub(crate) use streams_group_topology_description_update::streams_group_topology_description_update;

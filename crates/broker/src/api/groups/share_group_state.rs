@@ -27,9 +27,8 @@ pub(super) async fn initialize(
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
     let group_id = request.group_id.clone();
-    let mut response = persister.initialize(request).await;
-    let body =
-        Body::ShareStateInitialized { group_id: group_id.clone(), response: response.clone() };
+    let mut response = persister.initialize(request.clone()).await;
+    let body = Body::ShareStateInitialized { request, response: response.clone() };
     if let Err(code) = report(groups, &group_id, body).await {
         let results = response.results.iter_mut().flat_map(|topic| &mut topic.partitions);
         for result in results.filter(|result| result.error_code == ErrorCode::None.code()) {

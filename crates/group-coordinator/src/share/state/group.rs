@@ -7,7 +7,7 @@ use ottla_time::MonotonicMillis;
 use ottla_wire::Uuid;
 
 use super::state_partitions::StatePartitions;
-use crate::modern::ModernGroup;
+use crate::modern::{GroupEpoch, ModernGroup};
 
 /// Share group state, as in Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,8 +41,16 @@ pub(crate) struct Share {
 /// Soft state specific to share groups.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ShareSoftState {
-    /// Time of the last initialization attempt for each topic.
-    pub(in crate::share) attempts: OrdMap<Uuid, MonotonicMillis>,
+    /// The last initialization attempt for each topic, until its result arrives.
+    pub(in crate::share) attempts: OrdMap<Uuid, Attempt>,
+}
+
+/// An attempt to initialize a topic's partitions.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::share) struct Attempt {
+    pub(in crate::share) started_at: MonotonicMillis,
+    /// The state epoch of the request, which was the group epoch.
+    pub(in crate::share) epoch: GroupEpoch,
 }
 
 impl ShareGroup {

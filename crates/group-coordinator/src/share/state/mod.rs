@@ -4,6 +4,7 @@ mod member;
 mod protocol;
 mod state_partitions;
 
+pub(in crate::share) use group::Attempt;
 pub use group::ShareGroupState;
 pub(crate) use group::{Share, ShareGroup};
 pub(in crate::share) use member::Member;

@@ -58,24 +58,23 @@ impl StatePartitions {
         add(&mut self.initializing, topic_id, added);
     }
 
-    /// Removes partitions from `initializing` and returns those that were present.
-    pub(in crate::share) fn end(&mut self, topic_id: Uuid, ended: &BTreeSet<i32>) -> TopicState {
-        let Some(topic) = self.initializing.get_mut(&topic_id) else {
-            return TopicState::default();
-        };
-        let known = topic.partitions.intersection(ended).copied().collect();
-        topic.partitions.retain(|partition| !ended.contains(partition));
-        let state = TopicState { name: topic.name.clone(), partitions: known };
+    /// Moves partitions from `initializing` to `initialized`. Any others are ignored, because their
+    /// state may have been deleted since.
+    pub(in crate::share) fn complete(&mut self, topic_id: Uuid, completed: &BTreeSet<i32>) {
+        let Some(topic) = self.initializing.get_mut(&topic_id) else { return };
+        let is_completed = |partition: &i32| completed.contains(partition);
+        let partitions: BTreeSet<i32> = topic.partitions.extract_if(.., is_completed).collect();
+        if !partitions.is_empty() {
+            let name = topic.name.clone();
+            add(&mut self.initialized, topic_id, TopicState { name, partitions });
+        }
         if topic.partitions.is_empty() {
             self.initializing.remove(&topic_id);
         }
-        state
     }
 
-    pub(in crate::share) fn complete(&mut self, topic_id: Uuid, initialized: TopicState) {
-        if !initialized.partitions.is_empty() {
-            add(&mut self.initialized, topic_id, initialized);
-        }
+    pub(in crate::share) fn is_initialized(&self, topic_id: Uuid, partition: i32) -> bool {
+        self.initialized.get(&topic_id).is_some_and(|topic| topic.partitions.contains(&partition))
     }
 
     /// Removes a topic. Returns true if it was present.
