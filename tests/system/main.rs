@@ -19,6 +19,7 @@
 //! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
 //! - `voters`: controllers that join and leave; `elections`: partition leader elections, including
 //!   unclean elections
+//! - `controller_only`: the tools against a node without a broker
 //! - `balancing`: the balancer, and `ottla cluster balance`
 //! - `membership`: nodes that form, join and leave a cluster by themselves
 //! - `transactions`: several producers while a node hangs
@@ -69,6 +70,7 @@ mod commands;
 mod completion;
 mod connections;
 mod console;
+mod controller_only;
 mod crash;
 mod credentials;
 mod damage;

@@ -51,7 +51,7 @@ mod tests;
 
 pub use accounts::Accounts;
 pub use api::cluster::controller_api_versions;
-pub use api::configs::ConfigValidator;
+pub use api::configs::{ConfigValidator, ControllerConfigs};
 pub use api::{forwarded_error, node_error, supports_api};
 pub use authorization::AuthorizingController;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};

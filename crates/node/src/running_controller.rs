@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ottla_broker::Broker;
+use ottla_broker::{Broker, ControllerConfigs};
 use ottla_metadata::version::{AUDIT_FEATURE, SUPPORTED_FEATURES};
 use ottla_wire::Uuid;
 use ottla_wire::messages::ControllerRegistrationRequest;
@@ -48,6 +48,12 @@ impl RunningController {
             jobs: environment.jobs.clone(),
             quorum: Arc::clone(quorum),
             gate: Arc::clone(&metadata.gate),
+            configs: ControllerConfigs::new(
+                node_id,
+                config.values().clone(),
+                Arc::clone(&environment.log_levels),
+                Arc::clone(&metadata.gate),
+            ),
             has_unstable_versions: config.flag("unstable.api.versions.enable"),
             broker: OnceLock::new(),
             liveness,

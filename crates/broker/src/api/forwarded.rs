@@ -85,7 +85,10 @@ async fn incremental_alter_configs(
             }
         }
     }
-    let logger_results = log_levels::alter(broker, context, &mut request);
+    let logger_results =
+        log_levels::alter(broker.node_id, &broker.log_levels, &mut request, || {
+            context.is_allowed_on_cluster(broker, Operation::AlterConfigs)
+        });
     let locally_rejected = local_validation::take_invalid(broker, context, &mut request);
     let mut response = Box::<IncrementalAlterConfigsResponse>::default();
     if !request.resources.is_empty() {

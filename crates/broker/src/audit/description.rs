@@ -12,6 +12,7 @@ use ottla_wire::{ApiKey, ErrorCode, Uuid};
 
 use super::rejection::error_response;
 use crate::activity::{Change, Changes, RequestedChanges};
+use crate::authorization::configured_resource;
 
 /// A summary of a request, kept until its response arrives.
 pub(super) struct Description {
@@ -74,6 +75,14 @@ impl Description {
                     (Resource::new(Resource::TOPIC, &name).with_change("delete"), topic.error_code)
                 });
                 return deleted.collect();
+            }
+            ResponseBody::DescribeConfigs(response) => {
+                let described = response.results.iter().filter_map(|result| {
+                    let kind = ottla_metadata::ResourceType::from_code(result.resource_type)?;
+                    let (kind, name, _) = configured_resource(kind, &result.resource_name);
+                    Some((acl_resource(kind, name), result.error_code))
+                });
+                return described.collect();
             }
             ResponseBody::OffsetCommit(response) => {
                 let mut changes = Changes::new(self.api);

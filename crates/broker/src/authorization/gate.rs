@@ -38,7 +38,7 @@ pub struct AuthorizingController {
 }
 
 /// Runs authorization checks for a request's sender.
-pub(super) struct Sender<'a> {
+pub(crate) struct Sender<'a> {
     permissions: &'a Permissions,
     client: Client<'a>,
     groups: &'a Groups,
@@ -102,6 +102,18 @@ impl AuthorizingController {
     #[must_use]
     pub fn denial_count(&self) -> Option<u64> {
         self.permissions.denial_count()
+    }
+
+    /// Returns the authorization checks for a request that does not pass through the controller.
+    pub(crate) fn current_sender<'a>(
+        &'a self,
+        api: ApiKey,
+        requester: Requester<'a>,
+    ) -> Sender<'a> {
+        if self.permissions.has_authorizer() {
+            self.refresh_acls();
+        }
+        self.sender(api, requester)
     }
 
     fn refresh_acls(&self) {
@@ -204,7 +216,7 @@ impl ControllerChannel for AuthorizingController {
 
 impl Sender<'_> {
     /// Returns true if the sender may perform `operation` on a resource that it requested.
-    pub(super) fn is_allowed(
+    pub(crate) fn is_allowed(
         &self,
         operation: Operation,
         resource: ResourceType,

@@ -12,8 +12,8 @@ use ottla_audit::Caller;
 use ottla_broker::audit::{Audit, has_credential, send_unless_protected};
 use ottla_broker::metrics::jobs::job_failures;
 use ottla_broker::{
-    AuthorizingController, Broker, Completion, Connection, ControllerChannel as _, RequestOutcome,
-    ResponseChunk, controller_api_versions, node_error,
+    AuthorizingController, Broker, Completion, Connection, ControllerChannel as _,
+    ControllerConfigs, RequestOutcome, ResponseChunk, controller_api_versions, node_error,
 };
 use ottla_ids::NodeId;
 use ottla_raft::SERVED_APIS;
@@ -48,6 +48,8 @@ pub(crate) struct ControllerApis {
     pub quorum: Arc<QuorumHandle>,
     /// Authorizes requests.
     pub gate: Arc<AuthorizingController>,
+    /// Handles the requests of clients if this process has no broker.
+    pub configs: ControllerConfigs,
     /// `unstable.api.versions.enable`.
     pub has_unstable_versions: bool,
     /// The broker in this process, once it is built.
@@ -139,7 +141,8 @@ impl ControllerApis {
                 let decided = if is_node_request {
                     self.quorum.send(body, version, sender).await
                 } else {
-                    let send = |body| self.gate.send(body, version, sender);
+                    let image = self.quorum.image();
+                    let send = |body| self.configs.send(body, version, sender, &image);
                     self.audited(|| connection.caller(&client_id), body, version, send).await
                 };
                 match decided.map_err(|code| (code, node_error(api, code))) {

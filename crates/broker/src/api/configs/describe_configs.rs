@@ -15,7 +15,7 @@ use ottla_metadata::config::{
     BrokerValues, Key, Kind, UpdateMode, broker as broker_keys, listener, without_logins,
 };
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType, topic_name};
-use ottla_security::acl::Operation;
+use ottla_security::acl::{self, Operation};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::describe_configs_request::DescribeConfigsResource;
 use ottla_wire::messages::describe_configs_response::{
@@ -27,7 +27,16 @@ use super::log_levels;
 use crate::api::response_limits::ResponseBudget;
 use crate::authorization::configured_resource;
 use crate::broker::Broker;
+use crate::log_levels::Logging;
 use crate::request::RequestContext;
+
+/// The state that a node describes settings from.
+pub(super) struct ConfigState<'a> {
+    pub node_id: NodeId,
+    pub image: &'a MetadataImage,
+    pub values: &'a BrokerValues,
+    pub log_levels: &'a Logging,
+}
 
 /// # Errors
 /// Returns the reason for closing the connection.
@@ -35,6 +44,26 @@ pub(crate) fn describe_configs(
     broker: &Broker,
     context: &RequestContext,
     request: &DescribeConfigsRequest,
+) -> Result<DescribeConfigsResponse, String> {
+    let node = ConfigState {
+        node_id: broker.node_id,
+        image: &broker.image(),
+        values: &broker.settings().values,
+        log_levels: &broker.log_levels,
+    };
+    describe_resources(&node, request, |resource, name| {
+        context.is_allowed(broker, Operation::DescribeConfigs, resource, name)
+    })
+}
+
+/// Describes the resources for which `is_allowed` returns true.
+///
+/// # Errors
+/// Returns the reason for closing the connection.
+pub(super) fn describe_resources(
+    node: &ConfigState<'_>,
+    request: &DescribeConfigsRequest,
+    is_allowed: impl Fn(acl::ResourceType, &str) -> bool,
 ) -> Result<DescribeConfigsResponse, String> {
     if request
         .resources
@@ -55,9 +84,9 @@ pub(crate) fn describe_configs(
             error_message: Some(String::new()),
             ..DescribeConfigsResult::default()
         };
-        let configs = match authorization_error(broker, context, resource) {
+        let configs = match authorization_error(resource, &is_allowed) {
             Some(code) => Err((code, code.message().to_owned())),
-            None => configs(broker, resource, include),
+            None => configs(node, resource, include),
         };
         match configs {
             Ok(mut configs) => {
@@ -93,14 +122,12 @@ pub(crate) fn describe_configs(
 
 /// Returns an authorization error if the client may not describe the resource's configuration.
 fn authorization_error(
-    broker: &Broker,
-    context: &RequestContext,
     resource: &DescribeConfigsResource,
+    is_allowed: impl Fn(acl::ResourceType, &str) -> bool,
 ) -> Option<ErrorCode> {
     let kind = ResourceType::from_code(resource.resource_type)?;
     let (resource, name, code) = configured_resource(kind, &resource.resource_name);
-    let is_allowed = context.is_allowed(broker, Operation::DescribeConfigs, resource, name);
-    (!is_allowed).then_some(code)
+    (!is_allowed(resource, name)).then_some(code)
 }
 
 /// Builds the response to a request with an unknown resource type. Every resource gets an error.
@@ -143,59 +170,57 @@ struct OptionalParts {
 type ResourceError = (ErrorCode, String);
 
 fn configs(
-    broker: &Broker,
+    node: &ConfigState<'_>,
     resource: &DescribeConfigsResource,
     include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     let name = resource.resource_name.as_str();
     match ResourceType::from_code(resource.resource_type) {
-        Some(ResourceType::Topic) => topic_configs(broker, name, include),
-        Some(ResourceType::Broker) if name.is_empty() => Ok(cluster_configs(broker, include)),
+        Some(ResourceType::Topic) => topic_configs(node, name, include),
+        Some(ResourceType::Broker) if name.is_empty() => Ok(cluster_configs(node, include)),
         Some(ResourceType::Broker) => {
-            check_broker_id(broker, name)?;
-            Ok(broker_configs(broker, include))
+            check_broker_id(node, name)?;
+            Ok(broker_configs(node, include))
         }
-        Some(ResourceType::Group) => group_configs(broker, name, include),
-        Some(ResourceType::ClientMetrics) => client_metrics_configs(broker, name, include),
-        Some(ResourceType::BrokerLogger) => logger_configs(broker, name),
+        Some(ResourceType::Group) => group_configs(node, name, include),
+        Some(ResourceType::ClientMetrics) => client_metrics_configs(node, name, include),
+        Some(ResourceType::BrokerLogger) => logger_configs(node, name),
         None => Err((ErrorCode::InvalidRequest, ErrorCode::InvalidRequest.message().to_owned())),
     }
 }
 
-fn check_broker_id(broker: &Broker, name: &str) -> Result<(), ResourceError> {
+fn check_broker_id(node: &ConfigState<'_>, name: &str) -> Result<(), ResourceError> {
     let Ok(id) = name.parse::<NodeId>() else {
         let message = format!("Broker id must be an integer, but it is: {name}");
         return Err((ErrorCode::InvalidRequest, message));
     };
-    if id == broker.node_id {
+    if id == node.node_id {
         return Ok(());
     }
     let message = format!(
         "Unexpected broker id, expected {} or empty string, but received {name}",
-        broker.node_id
+        node.node_id
     );
     Err((ErrorCode::InvalidRequest, message))
 }
 
 fn topic_configs(
-    broker: &Broker,
+    node: &ConfigState<'_>,
     name: &str,
     include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     if let Err(reason) = topic_name::check(name) {
         return Err((ErrorCode::InvalidTopicException, reason));
     }
-    let image = broker.image();
-    if image.topics.by_name(name).is_none() {
+    if node.image.topics.by_name(name).is_none() {
         let code = ErrorCode::UnknownTopicOrPartition;
         return Err((code, String::new()));
     }
-    let settings = broker.settings();
-    let overrides: Option<&Values> = image.configs.topic(name).map(AsRef::as_ref);
+    let overrides: Option<&Values> = node.image.configs.topic(name).map(AsRef::as_ref);
     let entry = |entry: &TopicKey| {
-        let layers = resolve::described_topic_layers(entry, overrides, settings.values.layers());
+        let layers = resolve::described_topic_layers(entry, overrides, node.values.layers());
         DescribeConfigsResourceResult {
-            value: Some(resolve::topic_value(entry, overrides, settings.values.layers())),
+            value: Some(resolve::topic_value(entry, overrides, node.values.layers())),
             ..describe(&entry.key, layers, false, include)
         }
     };
@@ -204,18 +229,16 @@ fn topic_configs(
 
 /// Describes a group's settings. The group does not have to exist yet.
 fn group_configs(
-    broker: &Broker,
+    node: &ConfigState<'_>,
     name: &str,
     include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
     if name.is_empty() {
         return Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()));
     }
-    let image = broker.image();
-    let settings = broker.settings();
-    let overrides = overrides_for(&image, ResourceType::Group, name);
+    let overrides = overrides_for(node.image, ResourceType::Group, name);
     let entry = |entry: &GroupKey| {
-        let layers = resolve::group(entry, overrides, settings.values.layers());
+        let layers = resolve::group(entry, overrides, node.values.layers());
         describe(&entry.key, layers, false, include)
     };
     Ok(group::described(overrides).map(entry).collect())
@@ -223,7 +246,7 @@ fn group_configs(
 
 /// Describes the settings of a client metrics subscription. Default values have no synonyms.
 fn client_metrics_configs(
-    broker: &Broker,
+    node: &ConfigState<'_>,
     name: &str,
     include: OptionalParts,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
@@ -231,8 +254,7 @@ fn client_metrics_configs(
         let message = "Client metrics subscription name must not be empty".to_owned();
         return Err((ErrorCode::InvalidRequest, message));
     }
-    let image = broker.image();
-    let overrides = overrides_for(&image, ResourceType::ClientMetrics, name);
+    let overrides = overrides_for(node.image, ResourceType::ClientMetrics, name);
     let entry = |key: &Key| match resolve::client_metrics(key, overrides) {
         Some(layer) => describe(key, vec![layer], false, include),
         None => DescribeConfigsResourceResult {
@@ -254,27 +276,29 @@ fn overrides_for<'a>(
 
 /// Returns the log level of each logger in this process.
 fn logger_configs(
-    broker: &Broker,
+    node: &ConfigState<'_>,
     name: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, ResourceError> {
-    log_levels::require_this_broker(broker.node_id, name)?;
+    log_levels::require_this_broker(node.node_id, name)?;
     let entry = |(target, level): (String, String)| DescribeConfigsResourceResult {
         name: target,
         value: Some(level),
         config_source: resolve::ConfigSource::BrokerLogger.code(),
         ..DescribeConfigsResourceResult::default()
     };
-    Ok(broker.log_levels.all().into_iter().map(entry).collect())
+    Ok(node.log_levels.all().into_iter().map(entry).collect())
 }
 
-fn broker_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
-    let settings = broker.settings();
+fn broker_configs(
+    node: &ConfigState<'_>,
+    include: OptionalParts,
+) -> Vec<DescribeConfigsResourceResult> {
     let known_configs = broker_keys::all()
         .filter(|entry| !broker_keys::is_plugin_setting(entry.key.name))
-        .filter(|entry| is_listed(entry.key.name, &settings.values))
+        .filter(|entry| is_listed(entry.key.name, node.values))
         .map(|entry| {
             let synonyms = broker_keys::synonyms(entry.key.name);
-            let layers = resolve::broker(&entry.key, synonyms, settings.values.layers());
+            let layers = resolve::broker(&entry.key, synonyms, node.values.layers());
             let value = own_value(&entry.key, &layers);
             let read_only = entry.update == UpdateMode::ReadOnly;
             DescribeConfigsResourceResult {
@@ -282,10 +306,8 @@ fn broker_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfig
                 ..describe(&entry.key, layers, read_only, include)
             }
         });
-    let names = settings.values.names().into_iter();
-    known_configs
-        .chain(names.filter_map(|name| other_config(name, &settings.values, include)))
-        .collect()
+    let names = node.values.names().into_iter();
+    known_configs.chain(names.filter_map(|name| other_config(name, node.values, include))).collect()
 }
 
 /// Placeholder definition for an unknown setting.
@@ -339,9 +361,11 @@ fn is_listed(name: &str, values: &BrokerValues) -> bool {
 }
 
 /// Describes the cluster-wide dynamic broker settings that have been set explicitly.
-fn cluster_configs(broker: &Broker, include: OptionalParts) -> Vec<DescribeConfigsResourceResult> {
-    let settings = broker.settings();
-    let set = settings.values.cluster().iter().filter_map(|(name, value)| {
+fn cluster_configs(
+    node: &ConfigState<'_>,
+    include: OptionalParts,
+) -> Vec<DescribeConfigsResourceResult> {
+    let set = node.values.cluster().iter().filter_map(|(name, value)| {
         let entry = listener::key_of(name)?;
         let layer = Layer {
             name: name.clone(),

@@ -1,9 +1,8 @@
 //! Handles the `BROKER_LOGGER` resources in IncrementalAlterConfigs. Log levels are local to each
-//! broker and are not stored by the controller.
+//! node and are not stored by the controller.
 
 use ottla_ids::NodeId;
 use ottla_metadata::ResourceType;
-use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::IncrementalAlterConfigsRequest;
 use ottla_wire::messages::incremental_alter_configs_request::{
@@ -11,18 +10,17 @@ use ottla_wire::messages::incremental_alter_configs_request::{
 };
 use ottla_wire::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 
-use crate::broker::Broker;
 use crate::log_levels::{LEVELS, Logging, ROOT};
-use crate::request::RequestContext;
 
 type ResourceError = (ErrorCode, String);
 
 /// Removes the logger resources from a request and applies them. Returns each result with its index
-/// in the request.
+/// in the request. `is_allowed` returns whether the client may alter the cluster's settings.
 pub(in crate::api) fn alter(
-    broker: &Broker,
-    context: &RequestContext,
+    node_id: NodeId,
+    levels: &Logging,
     request: &mut IncrementalAlterConfigsRequest,
+    is_allowed: impl Fn() -> bool,
 ) -> Vec<(usize, AlterConfigsResourceResponse)> {
     let is_logger = |resource: &AlterConfigsResource| {
         resource.resource_type == ResourceType::BrokerLogger.code()
@@ -37,8 +35,8 @@ pub(in crate::api) fn alter(
             others.push(resource);
             continue;
         }
-        let altered = if context.is_allowed_on_cluster(broker, Operation::AlterConfigs) {
-            alter_one(broker, &resource, request.validate_only)
+        let altered = if is_allowed() {
+            alter_one(node_id, levels, &resource, request.validate_only)
         } else {
             let code = ErrorCode::ClusterAuthorizationFailed;
             Err((code, code.message().to_owned()))
@@ -92,19 +90,20 @@ fn require_this_broker_to_alter(node_id: NodeId, name: &str) -> Result<(), Resou
 
 /// Applies either all of a resource's changes or none of them.
 fn alter_one(
-    broker: &Broker,
+    node_id: NodeId,
+    levels: &Logging,
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), ResourceError> {
-    require_this_broker_to_alter(broker.node_id, &resource.resource_name)?;
+    require_this_broker_to_alter(node_id, &resource.resource_name)?;
     let changes: Vec<LevelChange<'_>> = resource
         .configs
         .iter()
-        .map(|config| parse_change(&broker.log_levels, config))
+        .map(|config| parse_change(levels, config))
         .collect::<Result<_, _>>()?;
     if !validate_only {
         for LevelChange { target, level } in changes {
-            broker.log_levels.set(target, level);
+            levels.set(target, level);
         }
     }
     Ok(())
