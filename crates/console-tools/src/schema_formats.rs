@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use ottla_serializers::{ConfigError, RegistryClient, RegistryClientConfig, SchemaType};
 use ottla_tool_options::connect::Properties;
+use ottla_tool_options::java_options;
 
 use crate::{console_consumer, console_producer};
 
@@ -40,6 +41,11 @@ pub(crate) fn reader_format(class: &str) -> Option<SchemaType> {
 /// schema.
 pub(crate) fn is_formatter(class: &str) -> bool {
     CLASSES.iter().any(|(_, _, formatter)| *formatter == class)
+}
+
+/// Adds the JAAS file from the variable that Confluent's scripts pass to these tools.
+pub(crate) fn add_jaas_file(client: &mut Properties) {
+    java_options::add_jaas_file(client, &["SCHEMA_REGISTRY_OPTS"]);
 }
 
 /// Creates a client for the registry configured in `properties`.

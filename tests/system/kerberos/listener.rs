@@ -88,6 +88,26 @@ fn keys_are_rotated_without_a_restart() {
 }
 
 #[test]
+fn schema_tools_read_the_jaas_file_in_schema_registry_opts() {
+    let Some(kdc) = Kdc::start() else { return };
+    let setup = kerberized(&kdc);
+    let _node = setup.start();
+    let alice = keytab_module(&kdc, "alice", "alice.keytab");
+    let file = kdc.write("jaas.conf", &format!("KafkaClient {{ {alice} }};"));
+    let registry = format!("schema.registry.url=http://{}:8081", setup.address().ip());
+    let properties = "security.protocol=SASL_PLAINTEXT\nsasl.kerberos.service.name=kafka";
+    for arguments in [
+        ["avro-console-producer", "--property", r#"value.schema="string""#],
+        ["avro-console-consumer", "--timeout-ms", "100"],
+    ] {
+        let mut command = tool(&kdc, &setup, properties, &arguments);
+        command.args(["--topic", "orders", "--property", &registry]);
+        command.env("SCHEMA_REGISTRY_OPTS", format!("-Djava.security.auth.login.config={file}"));
+        outcome(command, "").expect(arguments[0]);
+    }
+}
+
+#[test]
 fn embedded_registry_logs_in_with_kerberos() {
     let Some(kdc) = Kdc::start() else { return };
     let setup = kerberized(&kdc);

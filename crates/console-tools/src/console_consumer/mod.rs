@@ -23,8 +23,10 @@ use ottla_client::consumer::ConsumerConfig;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, local_broker, old_options};
 
+use self::formatter::Formatter;
 use crate::interrupt::exit_with;
 use crate::key_values;
+use crate::schema_formats;
 
 const LOGGER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
@@ -39,6 +41,9 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let options = parser.parse(arguments).map_err(usage_error)?;
     let mut args = cli::Args::read(&options)?;
     java_options::add_to_client(&mut args.consumer);
+    if matches!(args.print_options.formatter, Formatter::Schema(_)) {
+        schema_formats::add_jaas_file(&mut args.consumer);
+    }
     let configured = ConsumerConfig::from_properties(&args.consumer);
     let config = key_values::unwrap_config(configured)
         .map_err(|exception| printer::unknown_error(&exception, LOGGER))?;

@@ -22,6 +22,8 @@ use ottla_client::producer::ProducerConfig;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, local_broker, old_options, output};
 
+use crate::schema_formats;
+
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
     finish(execute(&old_options::translate(arguments)))
@@ -33,6 +35,9 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
     let options = parser.parse(arguments).map_err(usage_error)?;
     let mut args = cli::Args::read(&options)?;
     java_options::add_to_client(&mut args.producer);
+    if args.schema_format.is_some() {
+        schema_formats::add_jaas_file(&mut args.producer);
+    }
     let reader = line_reader::LineReader::new(&args.topic, &args.reader)?;
     let configured = ProducerConfig::from_properties(&args.producer).map_err(|error| {
         EarlyExit::error(format!("org.apache.kafka.common.config.ConfigException: {error}"))

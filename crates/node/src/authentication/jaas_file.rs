@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use ottla_connection::security::kerberos::environment::jaas_property;
-use ottla_security::jaas::LoginFile;
+use ottla_security::jaas::{LoginFile, system_property};
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
 
@@ -21,25 +21,23 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The file cannot be read or parsed.
 pub(crate) fn read(disk: &dyn Disk) -> Result<Option<LoginFile>, StartError> {
     let options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-    let Some(path) = system_property(&options, PROPERTY) else { return Ok(None) };
+    let Some(path) = file_path(&options) else { return Ok(None) };
     let failed = |detail: &dyn std::fmt::Display| {
         StartError::new(format!("cannot read the JAAS file {path}"), detail)
             .hint(format!("correct -D{PROPERTY} in KAFKA_OPTS, or remove it"))
     };
-    let bytes = read_file(disk, Path::new(path), FILE_BYTES_MAX).map_err(|error| failed(&error))?;
+    let bytes =
+        read_file(disk, Path::new(&path), FILE_BYTES_MAX).map_err(|error| failed(&error))?;
     let text = String::from_utf8(bytes).map_err(|_| failed(&"the file is not valid UTF-8"))?;
     let file = LoginFile::parse(&text).map_err(|error| failed(&error))?;
     Ok(Some(file.with_properties(jaas_property)))
 }
 
-/// Returns the value of `-Dname=value`. As in Java, the last occurrence wins, and `==` means that
-/// no other file is used.
-fn system_property<'a>(options: &'a str, name: &str) -> Option<&'a str> {
-    let value_of =
-        |option: &'a str| option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=');
-    let value = options.split_whitespace().filter_map(value_of).next_back()?;
-    let value = value.strip_prefix('=').unwrap_or(value);
-    Some(value.strip_prefix("file:").unwrap_or(value).trim_matches(['"', '\'']))
+/// Returns the path of the file. In Java, `==` means that no other file is used.
+fn file_path(options: &str) -> Option<String> {
+    let value = system_property(PROPERTY, options)?;
+    let value = value.strip_prefix('=').unwrap_or(&value);
+    Some(value.strip_prefix("file:").unwrap_or(value).trim_matches('\'').to_owned())
 }
 
 #[cfg(test)]
@@ -59,9 +57,10 @@ mod tests {
             ),
             ("-Djava.security.auth.login.config=file:/a", Some("/a")),
             ("-Djava.security.auth.login.configs=/a", None),
+            (r#"-Djava.security.auth.login.config="/my files/a""#, Some("/my files/a")),
             ("", None),
         ] {
-            assert_eq!(system_property(options, PROPERTY), expected, "{options}");
+            assert_eq!(file_path(options).as_deref(), expected, "{options}");
         }
     }
 }
