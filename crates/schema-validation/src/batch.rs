@@ -164,10 +164,8 @@ impl FieldCheck {
             return Err(self.missing_id(header.is_some(), data));
         };
         if self.strategy == SubjectNameStrategy::TopicName {
-            let subject = || [shared.topic, "-", self.name].concat();
             self.registrations.get((id, 0), || {
-                let query = Query { kind: QueryKind::Registration, subject: subject(), id };
-                shared.request.resolve(shared.topic, query)
+                shared.request.resolve(shared.topic, Query::for_topic(shared.topic, self.name, id))
             })?;
             if !self.checks_content {
                 return Ok(());

@@ -27,6 +27,13 @@ pub(crate) struct Query {
     pub id: SchemaId,
 }
 
+impl Query {
+    /// Asks whether the ID is registered under the subject for a topic's `key` or `value` field.
+    pub(crate) fn for_topic(topic: &str, field: &str, id: SchemaId) -> Self {
+        Self { kind: QueryKind::Registration, subject: [topic, "-", field].concat(), id }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum QueryKind {
     /// Whether the ID is registered under the subject.

@@ -8,6 +8,7 @@
 //! - `validator`: the entry point, which implements the broker's interface
 //! - `request`: the lookups that one produce request has made and still needs
 //! - `batch`: the check of each key and value in a batch
+//! - `common_ids`: a faster check for batches with one schema
 //! - `lookups`, `pace`, `failures`: shared lookups, their rate limit, and retries during an outage
 //! - `cache`: the results of successful lookups
 //! - `source`, `registry`: the interface for lookups, and its implementation over HTTP
@@ -16,6 +17,7 @@
 
 mod batch;
 mod cache;
+mod common_ids;
 mod content;
 mod failures;
 mod lookups;

@@ -10,11 +10,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ottla_broker::schema_validation::{RequestValidator, Verdict};
 use ottla_metadata::config::schema_validation::ValidationRules;
+use ottla_registry::framing::SchemaId;
 use ottla_wire::records::Batch;
 use tokio::time::Instant;
 
 use crate::batch::{Problem, invalid_records};
 use crate::cache::{Fact, Query};
+use crate::common_ids::CommonIds;
 use crate::lookups::{Answer, Cached, Cause, Lookups};
 
 /// The bounds on how long a request waits for unknown IDs, within which its own timeout applies.
@@ -49,6 +51,8 @@ pub(crate) struct Request<'a> {
     missing: Vec<Missing>,
     /// The reason why the current check cannot be completed.
     unavailable: Option<Arc<str>>,
+    /// The topic and the IDs that the fast path has accepted last.
+    accepted: Option<(String, CommonIds)>,
 }
 
 impl<'a> Request<'a> {
@@ -60,6 +64,7 @@ impl<'a> Request<'a> {
             answers: HashMap::default(),
             missing: Vec::new(),
             unavailable: None,
+            accepted: None,
         }
     }
 
@@ -96,6 +101,23 @@ impl<'a> Request<'a> {
         self.missing.len() >= MISSING_MAX
     }
 
+    /// Returns true if the IDs are known to be registered under the topic's subjects.
+    fn accepts(&mut self, topic: &str, ids: CommonIds) -> bool {
+        if self.accepted.as_ref().is_some_and(|(name, known)| name == topic && *known == ids) {
+            return true;
+        }
+        let are_registered =
+            [("key", ids.key), ("value", ids.value)].into_iter().all(|(field, id)| {
+                id.is_none_or(|id| {
+                    self.resolve(topic, Query::for_topic(topic, field, SchemaId::Id(id))).is_ok()
+                })
+            });
+        if are_registered {
+            self.accepted = Some((topic.to_owned(), ids));
+        }
+        are_registered
+    }
+
     async fn answer(&self, missing: &Missing, since: Instant) -> Answer {
         let Missing { query, topic, fallback } = missing;
         let Some(fact) = fallback else {
@@ -112,6 +134,9 @@ impl<'a> Request<'a> {
 #[async_trait]
 impl RequestValidator for Request<'_> {
     fn check(&mut self, topic: &str, rules: ValidationRules, batch: &Batch) -> Verdict {
+        if CommonIds::find(rules, batch).is_some_and(|ids| self.accepts(topic, ids)) {
+            return Verdict::Valid;
+        }
         self.missing.clear();
         let errors = invalid_records(self, topic, rules, batch);
         match self.unavailable.take() {

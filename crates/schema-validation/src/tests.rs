@@ -350,3 +350,41 @@ async fn windowed_key_passes_if_only_the_content_of_values_is_checked() {
         assert!(found[0].starts_with(expected), "{found:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn accepted_id_vouches_for_no_other_record_topic_or_field() {
+    let fixture = Fixture::new();
+    fixture.register("t-value", 1);
+    let by_id = rules(TopicName, ValidationMode::Id);
+    let valid = framed(1, b"a");
+    let with = |key: Option<&[u8]>, value: &[u8], header: Option<&[u8]>| {
+        let header = header.map(|id| HeaderView { key: b"__value_schema_id", value: Some(id) });
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(0, None, Some(&valid), &[]).unwrap();
+        builder.append(0, key, Some(value), header.as_slice()).unwrap();
+        Batch::first(&builder.build().unwrap().freeze()).unwrap()
+    };
+    let mut request = fixture.validator.begin(Duration::from_secs(30));
+    for (topic, rules, batch, invalid_records) in [
+        ("t", by_id, with(None, &framed(2, b"a"), None), 1),
+        ("t", by_id, with(None, b"\0\0\0", None), 1),
+        ("t", by_id, with(None, &valid, Some(&framed(2, &[]))), 1),
+        (
+            "t",
+            ValidationRules { key: Some(TopicName), ..by_id },
+            with(Some(&valid), &valid, None),
+            1,
+        ),
+        ("t", rules(RecordName, ValidationMode::Id), with(None, &valid, None), 2),
+        ("other", by_id, with(None, &valid, None), 2),
+    ] {
+        let mut judge = async |topic, rules, batch: &Batch| loop {
+            match request.check(topic, rules, batch) {
+                Verdict::NeedsLookup => request.look_up().await,
+                verdict => break errors(verdict),
+            }
+        };
+        assert_eq!(judge("t", by_id, &with(None, &valid, None)).await, [""; 0]);
+        assert_eq!(judge(topic, rules, &batch).await.len(), invalid_records, "{topic} {rules:?}");
+    }
+}
