@@ -167,7 +167,7 @@ pub fn load_batches_through(
 ) -> Result<Metrics> {
     let topic = fresh_topic(suite, process, 16, &[])?;
     let load = BatchLoad { acks, address, extra, payload_file: None };
-    send_batches(suite, process, &topic, load)
+    RunningBatches::start(suite, process, &topic, load)?.finish(suite)
 }
 
 /// The variable parts of P1's load.
@@ -181,44 +181,61 @@ pub struct BatchLoad<'a> {
     pub payload_file: Option<&'a str>,
 }
 
-/// Sends P1's load to an existing topic, and deletes the topic.
-pub fn send_batches(
-    suite: &Suite,
-    process: &Process,
-    topic: &str,
-    load: BatchLoad<'_>,
-) -> Result<Metrics> {
-    let BatchLoad { acks, address, extra, payload_file } = load;
-    let records = suite.scaled(1_000_000) / PRODUCERS;
-    let properties = [
-        format!("bootstrap.servers={address}"),
-        format!("acks={}", acks.name()),
-        "linger.ms=5".to_owned(),
-        "batch.size=16384".to_owned(),
-    ];
-    let count = records.to_string();
-    let size = RECORD_BYTES.to_string();
-    let mut arguments = vec!["--topic", topic, "--num-records", &count];
-    arguments.extend(match payload_file {
-        Some(path) => ["--payload-file", path],
-        None => ["--record-size", &size],
-    });
-    arguments.extend(["--throughput", "-1", "--producer-props"]);
-    arguments.extend(properties.iter().chain(extra).map(String::as_str));
-    let before = process.cpu_seconds()?;
-    let mut tools = Vec::new();
-    for _ in 0..PRODUCERS {
-        let class = "org.apache.kafka.tools.ProducerPerformance";
-        tools.push(suite.tools.spawn_kafka_tool(class, &arguments)?);
+/// P1's producers while they are running.
+pub struct RunningBatches<'a> {
+    process: &'a Process,
+    topic: String,
+    producers: Vec<ChildProcess>,
+    records_per_producer: u64,
+    cpu_seconds_before: f64,
+}
+
+impl<'a> RunningBatches<'a> {
+    /// Starts sending P1's load to an existing topic.
+    pub fn start(
+        suite: &Suite,
+        process: &'a Process,
+        topic: &str,
+        load: BatchLoad<'_>,
+    ) -> Result<Self> {
+        let BatchLoad { acks, address, extra, payload_file } = load;
+        let records_per_producer = suite.scaled(1_000_000) / PRODUCERS;
+        let properties = [
+            format!("bootstrap.servers={address}"),
+            format!("acks={}", acks.name()),
+            "linger.ms=5".to_owned(),
+            "batch.size=16384".to_owned(),
+        ];
+        let count = records_per_producer.to_string();
+        let size = RECORD_BYTES.to_string();
+        let mut arguments = vec!["--topic", topic, "--num-records", &count];
+        arguments.extend(match payload_file {
+            Some(path) => ["--payload-file", path],
+            None => ["--record-size", &size],
+        });
+        arguments.extend(["--throughput", "-1", "--producer-props"]);
+        arguments.extend(properties.iter().chain(extra).map(String::as_str));
+        let cpu_seconds_before = process.cpu_seconds()?;
+        let mut producers = Vec::new();
+        for _ in 0..PRODUCERS {
+            let class = "org.apache.kafka.tools.ProducerPerformance";
+            producers.push(suite.tools.spawn_kafka_tool(class, &arguments)?);
+        }
+        let topic = topic.to_owned();
+        Ok(Self { process, topic, producers, records_per_producer, cpu_seconds_before })
     }
-    let mut records_per_s = 0.0;
-    for tool in tools {
-        records_per_s += records_per_second(&tool.output()?)?;
+
+    /// Waits for the producers, and deletes the topic.
+    pub fn finish(self, suite: &Suite) -> Result<Metrics> {
+        let mut records_per_s = 0.0;
+        for producer in self.producers {
+            records_per_s += records_per_second(&producer.output()?)?;
+        }
+        let cpu = self.process.cpu_seconds()? - self.cpu_seconds_before;
+        delete_topic(suite, self.process, &self.topic)?;
+        let gigabytes = (self.records_per_producer * PRODUCERS * RECORD_BYTES) as f64 / GIGABYTE;
+        Ok(vec![("cpu_s_per_gb", cpu / gigabytes), ("records_per_s", records_per_s)])
     }
-    let cpu = process.cpu_seconds()? - before;
-    delete_topic(suite, process, topic)?;
-    let gigabytes = (records * PRODUCERS * RECORD_BYTES) as f64 / GIGABYTE;
-    Ok(vec![("cpu_s_per_gb", cpu / gigabytes), ("records_per_s", records_per_s)])
 }
 
 /// Parses records per second from the tool's last line: "1000 records sent, 27027.0 records/sec

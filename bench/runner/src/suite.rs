@@ -114,6 +114,22 @@ impl Suite {
         sides: [S; 2],
         mut measure: impl FnMut(&Suite, S) -> Result<Metrics>,
     ) -> Result<()> {
+        self.compare_pairs(case, sides, |suite, order| {
+            let mut measure_alone = |side| {
+                suite.settle()?;
+                measure(suite, side).with_context(|| format!("on {side}"))
+            };
+            Ok([measure_alone(order[0])?, measure_alone(order[1])?])
+        })
+    }
+
+    /// Like `compare`, for a function that measures both sides in the given order.
+    pub fn compare_pairs<S: Copy + Display>(
+        &mut self,
+        case: &str,
+        sides: [S; 2],
+        mut measure: impl FnMut(&Suite, [S; 2]) -> Result<[Metrics; 2]>,
+    ) -> Result<()> {
         if !self.includes(case) {
             return Ok(());
         }
@@ -126,10 +142,8 @@ impl Suite {
             if pair % 2 == 1 {
                 order.reverse();
             }
-            for side in order {
-                self.settle()?;
-                let metrics = measure(self, side)
-                    .with_context(|| format!("{} {case} on {side}", self.workload))?;
+            let measured = measure(self, order).with_context(|| format!("{workload} {case}"))?;
+            for (side, metrics) in order.into_iter().zip(measured) {
                 let shown: Vec<String> =
                     metrics.iter().map(|(name, value)| format!("{name} {value:.3}")).collect();
                 println!("  {} {case} pair {pair} {side}: {}", self.workload, shown.join(", "));
