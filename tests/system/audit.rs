@@ -22,6 +22,7 @@ use crate::harness::node::Setup;
 use crate::harness::wait::until;
 
 const ENABLE: &str = "ottla.audit.enable";
+const SESSIONS: &str = "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=300\n";
 
 /// The values of `status_id`.
 const UNKNOWN: i64 = 0;

@@ -27,6 +27,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// not retried, so that an outage hardly delays changes.
 const DISABLED_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// Backoff before queued events are sent again after no broker has responded.
+const REQUEUE_BACKOFF: Duration = Duration::from_secs(1);
 
 /// How long events other than changes are discarded after a broker has said that it does not audit.
 const DISABLED_FOR: Duration = Duration::from_secs(10);
@@ -120,7 +122,7 @@ impl Reporter for ClusterReporter {
         if matches!(state.auditing, Auditing::Disabled { at } if at.elapsed() < DISABLED_FOR) {
             return;
         }
-        if state.queued.len() == QUEUED_EVENTS_MAX {
+        if state.queued.len() >= QUEUED_EVENTS_MAX {
             tracing::warn!("discarding an audit event, because too many are waiting for a broker");
             return;
         }
@@ -147,20 +149,36 @@ impl Shared {
                 }
                 state.queued.drain(..count).collect()
             };
-            self.report(|_| AuditRequest::Record(events.clone()).to_field()).await;
+            let has_response =
+                self.report(|_| AuditRequest::Record(events.clone()).to_field()).await;
+            if !has_response && self.requeue(events) {
+                sleep(REQUEUE_BACKOFF).await;
+            }
         }
     }
 
-    /// Sends a request, and logs a failure if the cluster audits.
-    async fn report(&self, request: impl Fn(i32) -> RawTaggedField) {
-        let error = match self.call(request).await {
-            Ok((_, response)) => response.and_then(|response| response.error),
-            Err(error) => Some(error),
+    /// Puts events back at the head of the queue, unless the cluster is known not to audit. Returns
+    /// whether it did.
+    fn requeue(&self, events: Vec<Event>) -> bool {
+        let mut state = self.state.lock();
+        let may_audit = !matches!(state.auditing, Auditing::Disabled { .. });
+        if may_audit {
+            state.queued.splice(..0, events);
+        }
+        may_audit
+    }
+
+    /// Sends a request, and logs a failure if the cluster audits. Returns whether a broker responded.
+    async fn report(&self, request: impl Fn(i32) -> RawTaggedField) -> bool {
+        let (has_response, error) = match self.call(request).await {
+            Ok((_, response)) => (true, response.and_then(|response| response.error)),
+            Err(error) => (false, Some(error)),
         };
         let auditing = self.state.lock().auditing;
         if let (Some(error), Auditing::Enabled { .. }) = (error, auditing) {
             tracing::error!(error, "cannot record an event in the cluster's audit log");
         }
+        has_response
     }
 
     /// Tries the brokers in turn, and returns the ID and the response of the first that responds.

@@ -33,9 +33,6 @@ struct Series {
 impl Folder {
     /// Counts the event if it repeats a recent event. Otherwise, returns it for recording.
     pub(crate) fn fold(&mut self, mut event: Event, now_ms: i64) -> Option<Event> {
-        if !is_foldable(&event) {
-            return Some(event);
-        }
         let port = event.caller.port.take();
         if let Some(series) = self.series.get_mut(&event) {
             if let Some(repeats) = &mut series.repeats {
@@ -74,10 +71,11 @@ impl Folder {
     }
 }
 
-/// Returns true for denials and for all requests other than changes.
-fn is_foldable(event: &Event) -> bool {
+/// Returns true for all requests other than changes that may have taken effect.
+pub(crate) fn is_foldable(event: &Event) -> bool {
+    let has_failed = matches!(event.outcome.status, Status::Denied | Status::Failure);
     matches!(&event.action, Action::Request(request)
-        if request.category != Some(Category::Management) || event.outcome.status == Status::Denied)
+        if request.category != Some(Category::Management) || has_failed)
 }
 
 fn memory_bytes(event: &Event) -> usize {

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-use crate::folding::Folder;
+use crate::folding::{Folder, is_foldable};
 use crate::policy::{FailurePolicy, Policy};
 use crate::spool::{Batch, Priority, Spool};
 
@@ -291,9 +291,12 @@ impl Recorder {
 
     /// Filters, folds and queues an event. Returns true if it was queued.
     fn add(&self, event: Event, limit: Option<Priority>) -> bool {
-        let Some(event) = self.policy().filter(event) else { return false };
+        let Some(mut event) = self.policy().filter(event) else { return false };
         let now_ms = self.parts.clock.now_ms();
-        let Some(event) = self.state.lock().folder.fold(event, now_ms) else { return false };
+        if limit == Some(Priority::Routine) && is_foldable(&event) {
+            let Some(first) = self.state.lock().folder.fold(event, now_ms) else { return false };
+            event = first;
+        }
         self.push(&event, Occurrences::once(now_ms), limit)
     }
 

@@ -225,7 +225,10 @@ impl Outcome {
     pub fn from_error_code(code: ErrorCode) -> Self {
         let status = match code {
             ErrorCode::None => return Self::new(Status::Success, ""),
-            ErrorCode::RequestTimedOut => Status::Unknown,
+            // A coordinator also returns these errors if it fails after it has appended the change.
+            ErrorCode::RequestTimedOut
+            | ErrorCode::NotCoordinator
+            | ErrorCode::CoordinatorNotAvailable => Status::Unknown,
             ErrorCode::TopicAuthorizationFailed
             | ErrorCode::GroupAuthorizationFailed
             | ErrorCode::ClusterAuthorizationFailed

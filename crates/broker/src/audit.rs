@@ -24,6 +24,7 @@ mod rejection;
 mod reports;
 mod topic;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use commits::Committers;
@@ -52,13 +53,31 @@ pub struct Audit {
     /// Set on a broker, before it registers.
     credential: OnceLock<BrokerCredential>,
     committers: Committers,
+    /// The number of times that a client's request has been sent to a controller again.
+    retries: AtomicU64,
 }
 
 impl Audit {
     /// Creates the audit log of a node. `reporters` may submit the events of standalone servers.
     #[must_use]
     pub fn new(recorder: Arc<Recorder>, reporters: Vec<String>) -> Self {
-        Self { recorder, reporters, credential: OnceLock::new(), committers: Committers::default() }
+        Self {
+            recorder,
+            reporters,
+            credential: OnceLock::new(),
+            committers: Committers::default(),
+            retries: AtomicU64::new(0),
+        }
+    }
+
+    /// Notes that a forwarded request is sent again, although the last attempt may have taken
+    /// effect. The failure of a request that is in progress then has an unknown outcome.
+    pub fn note_retry(&self) {
+        self.retries.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn retries(&self) -> u64 {
+        self.retries.load(Ordering::Relaxed)
     }
 
     /// Connects the audit log to the node's broker, which registers with `incarnation_id`.

@@ -86,10 +86,16 @@ impl TopicCreator {
         requester: Requester<'_>,
     ) -> RuleViolations {
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-        let request =
+        let mut request =
             CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
+        let is_for_internal_topics = names.iter().all(|name| is_internal(name));
+        if requester.is_node && is_for_internal_topics {
+            // A remote controller would otherwise record each attempt as a client's change.
+            let credential = self.activity.audit.get().and_then(|audit| audit.credential_field());
+            request.unknown_tagged_fields.extend(credential);
+        }
         let body = RequestBody::CreateTopics(Box::new(request));
-        let is_own = requester.is_node || names.iter().all(|name| is_internal(name));
+        let is_own = requester.is_node || is_for_internal_topics;
         let result = if is_own {
             self.controller.send(body, CREATE_TOPICS_VERSION, requester).await
         } else {
@@ -121,7 +127,8 @@ impl TopicCreator {
         let Some(audit) = self.activity.audit.get() else { return send(request).await };
         let image = self.image.load_full();
         let caller = requester.caller();
-        Box::pin(audit.forward(caller, request, CREATE_TOPICS_VERSION, &image, send)).await
+        Box::pin(audit.forward_automatic(caller, request, CREATE_TOPICS_VERSION, &image, send))
+            .await
     }
 
     /// Creates a topic if it does not exist.

@@ -19,7 +19,7 @@ use ottla_audit_recorder::{
     FailurePolicy, Policy, Recorder, RecorderParts, SPOOL_FILE, abandoned_events,
 };
 use ottla_broker::Broker;
-use ottla_broker::audit::{Audit, TopicSettings, TopicWriter};
+use ottla_broker::audit::{Audit, TopicSettings, TopicWriter, is_valid_credential};
 use ottla_connection::Security;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::audit as keys;
@@ -118,20 +118,30 @@ impl RunningAudit {
     }
 
     /// Returns a future that resolves when a decommissioned node may exit permanently.
-    /// A broker waits until it has delivered its events. Brokers may no longer collect those of a
-    /// controller-only node, so its wait is limited.
-    pub(crate) fn handed_over(&self) -> impl Future<Output = ()> + use<> {
-        let recorder = Arc::clone(&self.audit.recorder);
-        let is_broker = !self.delivery.is_empty();
+    /// A broker waits until it has delivered its events, which it can do only while it is registered.
+    /// Brokers may no longer collect the events of a controller-only node, so its wait is limited.
+    pub(crate) fn handed_over(
+        &self,
+        quorum: &Arc<QuorumHandle>,
+    ) -> impl Future<Output = ()> + use<> {
+        let audit = Arc::clone(&self.audit);
+        let quorum = Arc::clone(quorum);
         async move {
-            recorder.drain(HANDOVER_INTERVAL).await;
-            while is_broker && recorder.undelivered_events() > 0 {
+            loop {
+                audit.recorder.drain(HANDOVER_INTERVAL).await;
+                let events = audit.recorder.undelivered_events();
+                if events == 0 {
+                    return;
+                }
+                let credential = audit.credential();
+                if !credential.is_some_and(|known| is_valid_credential(known, &quorum.image())) {
+                    return report_abandoned(events);
+                }
                 tracing::warn!(
-                    events = recorder.undelivered_events(),
+                    events,
                     "this node has been decommissioned, but stays until its audit events have \
                      reached the topic"
                 );
-                recorder.drain(HANDOVER_INTERVAL).await;
             }
         }
     }
@@ -139,11 +149,7 @@ impl RunningAudit {
     /// Reports the events of a decommissioned node that cannot start again to deliver them.
     pub(crate) fn report_abandoned_events(&self) {
         if self.recovered_events > 0 {
-            tracing::error!(
-                events = self.recovered_events,
-                "audit events never reached the topic; hint: archive {SPOOL_FILE} before you empty \
-                 this node's directories"
-            );
+            report_abandoned(self.recovered_events);
         }
     }
 
@@ -172,6 +178,14 @@ impl RunningAudit {
             tracing::warn!(events, "audit events remain in {SPOOL_FILE} until the next start");
         }
     }
+}
+
+fn report_abandoned(events: usize) {
+    tracing::error!(
+        events,
+        "audit events never reached the topic; hint: archive {SPOOL_FILE} before you empty this \
+         node's directories"
+    );
 }
 
 fn policy(config: &ServerConfig) -> Policy {

@@ -341,7 +341,7 @@ impl Node {
     /// exits successfully.
     #[must_use]
     pub fn decommissioned(&self) -> Boxed<'static, ()> {
-        let audit = self.audit.as_ref().map(RunningAudit::handed_over);
+        let audit = self.audit.as_ref().map(|audit| audit.handed_over(&self.metadata.quorum));
         Box::pin(self.departure.clone().wait(async {
             if let Some(handed_over) = audit {
                 handed_over.await;

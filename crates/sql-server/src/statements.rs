@@ -90,7 +90,11 @@ pub(crate) async fn run(
         let caller = session.caller.clone();
         let execution = Box::pin(execute(server, statement, &mut session, &dry_run_engine));
         let result = match change {
-            Some(change) => change.run(server, caller, execution).await,
+            Some(change) => {
+                let is_queued =
+                    |entity: &Option<Json>| entity.as_ref().is_some_and(distribute::is_queued);
+                change.run(server, caller, execution, is_queued).await
+            }
             None => execution.await,
         };
         match result {

@@ -33,6 +33,10 @@ fn logins_changes_and_denials_are_recorded_with_their_outcomes_and_without_secre
     let run =
         |tool: &str, arguments: &str| admin.run(tool, &arguments.split(' ').collect::<Vec<_>>());
     admin.create_topic("orders").expect("creation succeeds");
+    run("topics", "--create --topic brief --config retention.ms=1234567")
+        .expect("creation succeeds");
+    let removal = ["--remove", "--force", "--allow-principal", "User:bob", "--topic", "orders"];
+    let _ = tools_for(&setup, "alice").run("acls", &removal);
     run("topics", "--create --topic wide --replication-factor 5").expect_err("too few brokers");
     run("acls", "--add --allow-principal User:bob --operation Read --topic orders").expect("added");
     let password = "SCRAM-SHA-512=[password=opensesame]";
@@ -50,6 +54,10 @@ fn logins_changes_and_denials_are_recorded_with_their_outcomes_and_without_secre
     assert_eq!(created["actor"]["user"]["name"], "admin");
     assert_eq!(created["class_uid"], 6003);
     assert!(created["src_endpoint"]["ip"].is_string() && created["src_endpoint"]["port"].is_u64());
+    let configured = await_request(&brokers, "create_topics", "brief", SUCCESS).to_string();
+    assert!(configured.contains("settings: retention.ms"), "{configured}");
+    let filter = "ALLOW User:bob ALL on Topic:LITERAL:orders from *";
+    await_request(&brokers, "delete_acls", filter, FAILURE);
     let failed = await_request(&brokers, "create_topics", "wide", FAILURE);
     assert_eq!(failed["status_code"], "INVALID_REPLICATION_FACTOR");
     assert_eq!(failed["actor"]["authorizations"][0]["decision"], "authorized");

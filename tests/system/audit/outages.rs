@@ -4,15 +4,17 @@ use std::fs;
 use std::net::SocketAddr;
 
 use ottla_audit::TOPIC;
+use ottla_wire::ErrorCode;
+use ottla_wire::messages::metadata_request::MetadataRequestTopic;
+use ottla_wire::messages::{DeleteTopicsRequest, MetadataRequest};
+use rustix::process::Signal;
 
-use super::{ENABLE, SUCCESS, await_event, await_request, occurrences, read};
+use super::{ENABLE, SESSIONS, SUCCESS, await_event, await_request, occurrences, read};
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
-use crate::harness::node::Setup;
+use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};
-
-const SESSIONS: &str = "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=300\n";
 
 /// Returns a formatted, auditing node of a cluster whose only controller is node 1 at `controller`.
 fn node(setup: Setup, id: i32, controller: SocketAddr, settings: &str) -> Setup {
@@ -142,22 +144,89 @@ fn offline_topic_fills_the_spool_and_can_be_repaired() {
 
 #[test]
 fn decommissioned_broker_stays_until_its_events_are_in_the_topic() {
+    while_a_decommissioned_broker_waits(|leader, _, mut departing| {
+        let _leading = leader.start();
+        assert!(until("the broker exits", || departing.exit_status()).success());
+        await_request(&[leader.address().into()], "incremental_alter_configs", "3", SUCCESS);
+    });
+}
+
+#[test]
+fn decommissioned_broker_that_can_no_longer_deliver_its_events_says_so_and_exits() {
+    while_a_decommissioned_broker_waits(|_, staying, departing| {
+        departing.signal(Signal::STOP);
+        until_true("the broker is unregistered", || {
+            let mut command = staying.command();
+            command.args(["cluster", "list-endpoints", "--include-fenced-brokers"]);
+            let output =
+                command.args(["--bootstrap-server", &staying.address().to_string()]).output();
+            let listed = String::from_utf8(output.expect("the tool starts").stdout).expect("text");
+            let lists = |id| listed.lines().any(|line| line.starts_with(id));
+            lists("4 ") && !lists("3 ")
+        });
+        departing.signal(Signal::CONT);
+        let exit = departing.wait();
+        assert!(exit.output.contains("hint: archive ottla-audit-spool"), "{}", exit.output);
+    });
+}
+
+/// Decommissions broker 3 while the audit topic's only replica is down. Passes the setups of that
+/// replica's broker and of a running broker, and the waiting broker, to `check`.
+fn while_a_decommissioned_broker_waits(check: impl FnOnce(&Setup, &Setup, Node)) {
     let (controller, address) = controller();
     let settings = "ottla.audit.replication.factor=1\n";
     let [leader, leaving, staying] = [2, 3, 4].map(|id| node(Setup::new(), id, address, settings));
-    let brokers = [leader.address().into()];
     let _controller = controller.start();
     let leading = leader.start();
-    await_event(&brokers, "the first event", |_| true);
-    let mut departing = leaving.start();
+    await_event(&[leader.address().into()], "the first event", |_| true);
+    let departing = leaving.start();
     let _staying = staying.start();
     leading.stop();
     let tools = Tools::at(&leaving, 9092, "");
     let change = ["--alter", "--broker", "3", "--add-config", "ottla.decommission=true"];
     tools.run("configs", &change).expect("the change is accepted");
     departing.wait_for_output("stays until its audit events have reached the topic");
+    check(&leader, &staying, departing);
+}
 
-    let _leading = leader.start();
-    assert!(until("the broker exits", || departing.exit_status()).success());
-    await_request(&brokers, "incremental_alter_configs", "3", SUCCESS);
+#[test]
+fn failing_automatic_creations_leave_room_for_changes() {
+    let (controller, address) = controller();
+    let settings = "ottla.audit.replication.factor=1\nottla.audit.spool.bytes=16384\n\
+                    default.replication.factor=3\n";
+    let [leader, other] = [2, 3].map(|id| node(Setup::new(), id, address, settings));
+    let _controller = controller.start();
+    let leading = leader.start();
+    await_event(&[leader.address().into()], "the first event", |_| true);
+    let running = other.start();
+    leading.stop();
+
+    let mut client = Client::connect(running.address);
+    for number in 0..60 {
+        let name = Some(format!("automatic-{number}"));
+        let topics = Some(vec![MetadataRequestTopic { name, ..Default::default() }]);
+        let request =
+            MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+        client.call(&request, 9).expect("a response");
+    }
+    let change = ["--alter", "--broker", "3", "--add-config", "log.retention.ms=1000000"];
+    Tools::at(&other, 9092, "").run("configs", &change).expect("the spool has room");
+}
+
+#[test]
+fn failure_after_a_retry_on_another_controller_has_an_unknown_outcome() {
+    let cluster = Cluster::start(3, Voters::Configured, &format!("{ENABLE}=true\n{SESSIONS}"));
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
+    let active = cluster.active_controller();
+    let mut client = cluster.client(active % 3 + 1);
+    client.create_topic("before", 1, &[]);
+    cluster.signal(active, Signal::STOP);
+    let topic_names = vec!["gone".to_owned()];
+    let request = DeleteTopicsRequest { topic_names, timeout_ms: 60_000, ..Default::default() };
+    let response = client.call(&request, 5).expect("a response");
+    assert_eq!(response.responses[0].error_code, ErrorCode::UnknownTopicOrPartition.code());
+
+    let mut brokers = cluster.addresses();
+    brokers.remove(active as usize - 1);
+    await_request(&brokers, "delete_topics", "gone", super::UNKNOWN);
 }

@@ -1,14 +1,20 @@
 //! Changes in the schema registry, Connect, SQL and the console.
 
+use std::fs;
 use std::net::{SocketAddr, SocketAddrV4};
+use std::process::Command;
 
+use ottla_audit::TOPIC;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{ENABLE, FAILURE, SUCCESS, assert_absent, await_event, await_request};
+use super::{ENABLE, FAILURE, SESSIONS, SUCCESS, assert_absent, await_event, await_request};
 use crate::console::browser::{Browser, address, with_console};
+use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::process::Process;
 use crate::harness::service::{Service, request};
+use crate::harness::wait::until_true;
 use crate::workers::worker;
 
 const SCHEMA: &str = r#"{"schema":"{\"type\":\"string\",\"doc\":\"opensesame\"}"}"#;
@@ -117,6 +123,68 @@ fn standalone_servers_report_changes_and_reject_those_that_they_may_not_report()
 }
 
 #[test]
+fn standalone_server_reports_to_another_broker_while_its_broker_hangs() {
+    let cluster = Cluster::start(3, Voters::Configured, &format!("{ENABLE}=true\n{SESSIONS}"));
+    cluster.wait_for_isr_size(TOPIC, 0, 3);
+    let setup = cluster.setup(1);
+    let settings = format!("kafkastore.bootstrap.servers={}\n", cluster.bootstrap());
+    let mut registry =
+        Service::registry(&setup.directory().join("registry"), at_port(setup, 8081), &settings);
+    registry.start();
+    registry.request_ok("POST", "/subjects/before/versions", SCHEMA);
+    let mut brokers = cluster.addresses();
+    let event = await_request(&brokers, "register_schema", "before", SUCCESS);
+    let hanging = event["unmapped"]["node_id"].as_i64().expect("a node ID") as i32;
+
+    cluster.signal(hanging, Signal::STOP);
+    brokers.remove(hanging as usize - 1);
+    until_true("the registry accepts a change", || {
+        let response = registry.request("POST", "/subjects/after/versions", SCHEMA);
+        response.is_some_and(|(status, _)| status == 200)
+    });
+    let event = await_request(&brokers, "register_schema", "after", SUCCESS);
+    assert_ne!(event["unmapped"]["node_id"], hanging);
+}
+
+#[test]
+fn standalone_server_keeps_a_failed_login_until_a_broker_returns() {
+    let setup = Setup::new().set(ENABLE, true);
+    let node = setup.start();
+    let users = setup.directory().join("users");
+    let logins = setup.directory().join("logins");
+    let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
+    fs::write(&users, "alice: secret, reader\n").expect("the write succeeds");
+    fs::write(&logins, format!("Users {{ {class} required file=\"{}\"; }};", users.display()))
+        .expect("the write succeeds");
+    let settings = format!(
+        "kafkastore.bootstrap.servers={}\nauthentication.method=BASIC\nauthentication.realm=Users\n\
+         authentication.roles=reader\nauthentication.skip.paths=/subjects\n\
+         java.security.auth.login.config={}\n",
+        setup.address(),
+        logins.display()
+    );
+    let mut registry =
+        Service::registry(&setup.directory().join("registry"), at_port(&setup, 8081), &settings);
+    registry.start();
+    let url = format!("http://{}/config", registry.address);
+    let log_in = |user: &str| {
+        let mut curl = Command::new("curl");
+        curl.args(["-s", "-u", &format!("{user}:wrong"), &url]).output().expect("curl starts");
+    };
+    let brokers = [setup.address().into()];
+    log_in("before");
+    await_event(&brokers, "the first login", |event| event["user"]["name"] == "before");
+
+    node.stop();
+    log_in("during");
+    until_true("an attempt to report has failed", || {
+        registry.process.output().contains("cannot record an event")
+    });
+    let _node = setup.start();
+    await_event(&brokers, "the second login", |event| event["user"]["name"] == "during");
+}
+
+#[test]
 fn standalone_console_reports_logins_and_denials_with_its_own_credentials() {
     let (setup, open) = super::secured();
     let setup = setup.set("ottla.audit.reporters", "User:bob");
@@ -126,7 +194,7 @@ fn standalone_console_reports_logins_and_denials_with_its_own_credentials() {
                     ottla.console.audit.sasl.mechanism=PLAIN\nottla.console.audit.sasl.jaas.config=\
                     org.apache.kafka.common.security.plain.PlainLoginModule required \
                     username=\"bob\" password=\"secret\";\n";
-    std::fs::write(&file, settings).expect("the write succeeds");
+    fs::write(&file, settings).expect("the write succeeds");
     let mut console =
         Process::new("console", &setup.directory().join("console"), setup.program.clone());
     let arguments = format!(

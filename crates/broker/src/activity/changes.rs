@@ -12,7 +12,7 @@ use ottla_wire::{ApiKey, ErrorCode};
 
 use super::events::truncate;
 use super::requested::{
-    CHANGES_MAX, RequestedChanges, config_subject, format_acl, join_truncated, quota_entity,
+    CHANGES_MAX, RequestedChanges, config_subject, format_acl, join_partitions, quota_entity,
 };
 use crate::authorization::{configured_resource, required_cluster_operation};
 
@@ -151,6 +151,7 @@ impl Changes {
                         }
                         _ => "create".to_owned(),
                     };
+                    let description = description + requested.description(&topic.name);
                     self.add(ResourceType::Topic, &topic.name, &description, topic.error_code);
                 }
             }
@@ -227,8 +228,14 @@ impl Changes {
                 }
             }
             ResponseBody::DeleteAcls(response) => {
-                for filter in &response.filter_results {
-                    self.add_failure("remove ACLs", filter.error_code);
+                for (index, filter) in response.filter_results.iter().enumerate() {
+                    let pattern = requested.description(&index.to_string());
+                    if filter.matching_acls.is_empty() && !pattern.is_empty() {
+                        self.add_to_cluster("remove the matching ACLs", filter.error_code);
+                        self.set_subject("acl_filter", pattern);
+                    } else {
+                        self.add_failure("remove ACLs", filter.error_code);
+                    }
                     for entry in &filter.matching_acls {
                         let codes = [
                             entry.permission_type,
@@ -326,10 +333,8 @@ impl Changes {
     ) {
         codes.sort_unstable_by_key(|(index, code)| (*code, *index));
         for same_code in codes.chunk_by(|entry, other| entry.1 == other.1) {
-            let description = format!(
-                "{action}, partitions: {}",
-                join_truncated(same_code.iter().map(|(index, _)| index))
-            );
+            let partitions: Vec<i32> = same_code.iter().map(|(index, _)| *index).collect();
+            let description = format!("{action}, partitions: {}", join_partitions(&partitions));
             self.add(resource, name, &description, same_code[0].1);
         }
     }

@@ -85,6 +85,12 @@ impl RequestedChanges {
     fn add_topics_and_configurations(&mut self, request: &RequestBody) {
         const DELETE: i8 = 1;
         match request {
+            RequestBody::CreateTopics(request) if self.is_complete => {
+                for topic in request.topics.iter().filter(|topic| !topic.configs.is_empty()) {
+                    let keys = self.join_settings(topic.configs.iter().map(|config| &config.name));
+                    self.add(&topic.name, &format!(", settings: {keys}"));
+                }
+            }
             RequestBody::CreatePartitions(request) => {
                 for topic in request.topics.iter().take(self.changes_max()) {
                     self.add(&topic.name, &format!("up to {}", topic.count));
@@ -128,6 +134,23 @@ impl RequestedChanges {
                         &index.to_string(),
                         &format_acl(codes, &entry.principal, &entry.resource_name, &entry.host),
                     );
+                }
+            }
+            RequestBody::DeleteAcls(request) if self.is_complete => {
+                for (index, filter) in request.filters.iter().enumerate() {
+                    let codes = [
+                        filter.permission_type,
+                        filter.operation,
+                        filter.resource_type_filter,
+                        filter.pattern_type_filter,
+                    ];
+                    let [principal, name, host] = [
+                        &filter.principal_filter,
+                        &filter.resource_name_filter,
+                        &filter.host_filter,
+                    ]
+                    .map(|text| text.as_deref().unwrap_or("<any>"));
+                    self.add(&index.to_string(), &format_acl(codes, principal, name, host));
                 }
             }
             RequestBody::AlterUserScramCredentials(request) => {
@@ -227,6 +250,30 @@ pub(super) fn join_truncated(mut items: impl Iterator<Item = impl Display>) -> S
     texts.join(", ")
 }
 
+/// Joins sorted partition numbers, as ranges if they are too many to list.
+pub(super) fn join_partitions(partitions: &[i32]) -> String {
+    if partitions.len() <= ITEMS_MAX {
+        return join_truncated(partitions.iter());
+    }
+    let runs = partitions.chunk_by(|first, next| first.checked_add(1) == Some(*next));
+    join_truncated(runs.map(|run| match run {
+        [first, .., last] => format!("{first} to {last}"),
+        _ => run[0].to_string(),
+    }))
+}
+
 fn format_edit(key: &str, is_removed: bool) -> String {
     format!("{} {key}", if is_removed { "remove" } else { "set" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_partitions_are_listed_as_ranges() {
+        let partitions: Vec<i32> = (0..60).chain([70, 80, 81]).collect();
+        assert_eq!(join_partitions(&partitions), "0 to 59, 70, 80 to 81");
+        assert_eq!(join_partitions(&partitions[..3]), "0, 1, 2");
+    }
 }

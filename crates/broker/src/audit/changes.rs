@@ -29,6 +29,10 @@ pub(crate) struct PendingRequest<'a> {
     priority: Priority,
     description: Description,
     intent: Option<u64>,
+    /// The node's count of retried requests when this request began.
+    retries_before: u64,
+    /// Whether clients repeat the request by themselves for as long as it fails.
+    is_automatic: bool,
 }
 
 impl Audit {
@@ -48,13 +52,31 @@ impl Audit {
         if is_topic_maintenance(&request, image) {
             return send(request).await;
         }
-        let pending = match self.begin(caller, &request, version, image).await {
-            Ok(pending) => pending,
-            Err(error) => return rejection(&request, version, &error).ok_or(NOT_RECORDED),
-        };
-        let result = send_unless_protected(request, version, image, send).await;
-        pending.finish(result.as_ref().map_err(|code| *code)).await;
-        result
+        match self.begin(caller, &request, version, image).await {
+            Ok(pending) => {
+                pending.finish_after(send_unless_protected(request, version, image, send)).await
+            }
+            Err(error) => rejection(&request, version, &error).ok_or(NOT_RECORDED),
+        }
+    }
+
+    /// Like [`Audit::forward`], for the automatic creation of topics. Its failures are folded and
+    /// have a low priority, so that clients' retries cannot fill the spool.
+    pub(crate) async fn forward_automatic<F: Future<Output = Result<ResponseBody, ErrorCode>>>(
+        &self,
+        caller: Caller,
+        request: RequestBody,
+        version: i16,
+        image: &MetadataImage,
+        send: impl FnOnce(RequestBody) -> F,
+    ) -> Result<ResponseBody, ErrorCode> {
+        match self.begin(caller, &request, version, image).await {
+            Ok(pending) => {
+                let pending = PendingRequest { is_automatic: true, ..pending };
+                pending.finish_after(send_unless_protected(request, version, image, send)).await
+            }
+            Err(error) => rejection(&request, version, &error).ok_or(NOT_RECORDED),
+        }
     }
 
     /// Stores the intent of a request if it is a change.
@@ -90,6 +112,8 @@ impl Audit {
             priority,
             description,
             intent: None,
+            retries_before: self.retries(),
+            is_automatic: false,
         };
         if category != Some(Category::Management) {
             return Ok(pending);
@@ -108,6 +132,15 @@ impl Audit {
 }
 
 impl PendingRequest<'_> {
+    async fn finish_after(
+        self,
+        request: impl Future<Output = Result<ResponseBody, ErrorCode>>,
+    ) -> Result<ResponseBody, ErrorCode> {
+        let result = request.await;
+        self.finish(result.as_ref().map_err(|code| *code)).await;
+        result
+    }
+
     /// Records one event for each distinct outcome. For a change, waits until they are on disk.
     pub(crate) async fn finish(self, result: Result<&ResponseBody, ErrorCode>) {
         let mut events = match result {
@@ -122,7 +155,19 @@ impl PendingRequest<'_> {
             // The authorization checks record the denials of these requests, whoever sends them.
             events.retain(|event| event.outcome.status != Status::Denied);
         }
+        let has_failed = |event: &mut Event| event.outcome.status == Status::Failure;
+        if self.audit.retries() != self.retries_before {
+            // For example, a deletion that an earlier attempt has made fails on the retry.
+            for event in &mut events {
+                if has_failed(event) {
+                    event.outcome.status = Status::Unknown;
+                }
+            }
+        }
         let recorder = &self.audit.recorder;
+        if self.is_automatic {
+            events.extract_if(.., has_failed).for_each(|event| recorder.record(event));
+        }
         if self.category == Some(Category::Management) {
             recorder.finish(self.intent, events, self.priority).await;
         } else {
@@ -154,7 +199,7 @@ impl PendingRequest<'_> {
     }
 }
 
-/// Returns true for a broker's own request about the audit topic.
+/// Returns true for a broker's own request about the audit topic or another internal topic.
 fn is_topic_maintenance(request: &RequestBody, image: &MetadataImage) -> bool {
     let fields = match request {
         RequestBody::CreateTopics(request) => &request.unknown_tagged_fields,

@@ -174,3 +174,28 @@ fn set_configs(changes: Vec<(&str, String)>) -> IncrementalAlterConfigsRequest {
     };
     IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Fixture;
+
+    #[tokio::test]
+    async fn correction_keeps_the_local_retention_of_a_tiered_topic_within_the_total() {
+        let mut fixture = Fixture::new();
+        let configs = [
+            ("local.retention.bytes", "-1"),
+            ("local.retention.ms", "5000"),
+            ("remote.copy.lag.ms", "500"),
+        ];
+        fixture.create(TOPIC, 1, &configs);
+        let settings =
+            TopicSettings { replication_factor: 3, retention_ms: 1000, retention_bytes: 2000 };
+        let request = settings.correction(&fixture.broker.image()).expect("the settings differ");
+        let value = |name: &str| {
+            let change = request.resources[0].configs.iter().find(|change| change.name == name);
+            change.and_then(|change| change.value.as_deref())
+        };
+        assert_eq!(configs.map(|(name, _)| value(name)), [Some("2000"), Some("1000"), None]);
+    }
+}

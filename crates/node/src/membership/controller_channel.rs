@@ -185,6 +185,9 @@ impl ActiveControllerChannel {
                         detail,
                         "retrying the request to the controller"
                     );
+                    if let (Some(audit), Some(_)) = (&self.audit, &forwarded) {
+                        audit.note_retry();
+                    }
                     *slot.lock().await = None;
                 }
             }

@@ -59,7 +59,13 @@ fn describe(request: &Request) -> (&'static str, Vec<Resource>) {
     let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
     let (operation, mut resource) = name_change(request.method(), &path);
     let query = parameters(request.uri().query().unwrap_or_default());
-    if query.iter().any(|(name, value)| name == "permanent" && value.eq_ignore_ascii_case("true")) {
+    let is_set = |flag: &str| {
+        query.iter().any(|(name, value)| name == flag && value.eq_ignore_ascii_case("true"))
+    };
+    if is_set("cascadeLifecycle") {
+        resource.change = "delete the associated subjects".to_owned();
+    }
+    if is_set("permanent") {
         resource.change = format!("{} permanently", resource.change).trim_start().to_owned();
     }
     let context = request.extensions().get::<PathContext>();

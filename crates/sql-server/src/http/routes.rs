@@ -44,7 +44,7 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
             let body = body(request).await?;
             let service = server.config.setting("ksql.service.id");
             let change = Change::new("terminate_cluster", "sql_service", service);
-            change.run(server, caller, status::terminate(server, &body)).await
+            change.run(server, caller, status::terminate(server, &body), |_| false).await
         }
         (Method::POST, ["query"]) => {
             let server = app.server().await?;

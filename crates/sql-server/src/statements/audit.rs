@@ -3,7 +3,7 @@
 //! Only the kind of statement and the name of its object are recorded. The statement's text and its
 //! error message can contain passwords and data.
 
-use ottla_audit::{Action, Caller, Category, Outcome, Request as AuditRequest, Resource};
+use ottla_audit::{Action, Caller, Category, Outcome, Request as AuditRequest, Resource, Status};
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
 
@@ -56,18 +56,28 @@ impl Change {
             Statement::Terminate(id) => ("terminate", "query", id.as_deref().unwrap_or("ALL")),
             _ => return None,
         };
-        Some(Self::new(&format!("{verb}_{kind}"), kind, name))
+        let mut change = Self::new(&format!("{verb}_{kind}"), kind, name);
+        if matches!(statement, Statement::Drop { deletes_topic: true, .. }) {
+            change.resource.change = "delete its topic".to_owned();
+        }
+        Some(change)
     }
 
-    /// Runs the change between its announcement and the record of its outcome.
+    /// Runs the change between its announcement and the record of its outcome. `is_queued` returns
+    /// true for a result that does not show yet whether the change will succeed.
     pub(crate) async fn run<T>(
         self,
         server: &Server,
         caller: Caller,
         change: impl Future<Output = Result<T, ApiError>>,
+        is_queued: impl Fn(&T) -> bool,
     ) -> Result<T, ApiError> {
-        let outcome = |result: &Result<T, ApiError>| {
-            Outcome::from_http_status(result.as_ref().map_or_else(ApiError::status, |_| 200))
+        let outcome = |result: &Result<T, ApiError>| match result {
+            Ok(value) if is_queued(value) => {
+                Outcome::new(Status::Unknown, "The statement is queued.")
+            }
+            Ok(_) => Outcome::from_http_status(200),
+            Err(error) => Outcome::from_http_status(error.status()),
         };
         let audit = &server.config.http.audit;
         let recorded = audit.change(caller, &self.operation, vec![self.resource], change, outcome);

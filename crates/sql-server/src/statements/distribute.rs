@@ -25,6 +25,8 @@ use crate::json::{number, object, text};
 use crate::keys;
 use crate::server::{Server, VOID};
 
+const QUEUED: &str = "QUEUED";
+
 /// Returns a command's ID, which consists of the entity type, its name and the action.
 fn command_id(command: &Parsed) -> String {
     let statement = match command {
@@ -185,7 +187,7 @@ pub(super) async fn run(
             }
             (outcome.status, outcome.message, outcome.query)
         }
-        None => ("QUEUED", "Statement written to command topic".to_owned(), None),
+        None => (QUEUED, "Statement written to command topic".to_owned(), None),
     };
     let status = object([
         ("status", text(status)),
@@ -198,6 +200,12 @@ pub(super) async fn run(
         ("commandStatus", status),
         ("commandSequenceNumber", number(offset)),
     ]))
+}
+
+/// Returns true for the response to a command that has been written but has not run yet.
+pub(super) fn is_queued(entity: &Json) -> bool {
+    let status = entity.get("commandStatus").and_then(|status| status.get("status"));
+    status.and_then(Json::as_str) == Some(QUEUED)
 }
 
 /// Returns the stream or table whose topic the statement deletes.
