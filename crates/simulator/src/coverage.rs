@@ -69,7 +69,7 @@ const SELF_MANAGED_LOGGED: &[(&str, &str)] = &[
     ("balancer repairs racks", "the balancer is moving a partition to spread"),
     ("balancer evens out replicas", "the balancer is moving a partition to even out replicas"),
     ("balancer evens out leaders", "the balancer is moving a partition to even out leaders"),
-    ("balancer cancels a move", "the balancer is canceling"),
+    ("balancer cancels a move", "the balancer has canceled"),
     ("voter added automatically", "membership change completed: add voter"),
     ("voter removed automatically", "membership change completed: remove voter"),
 ];
