@@ -6,18 +6,24 @@ use crate::harness::wait::until_true;
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-fn controller(settings: &str) -> Setup {
-    let setup = Setup::new();
-    let address = setup.address();
-    let file = format!(
-        "process.roles=controller\nnode.id=7\ncontroller.listener.names=CONTROLLER\n\
-         listeners=CONTROLLER://{address}\ncontroller.quorum.voters=7@{address}\nlog.dirs={}\n\
-         {settings}",
-        setup.data.display()
-    );
-    let setup = setup.file(&file);
-    format(&setup, &[]);
-    setup
+/// Returns formatted controllers with the IDs 7, 8 and so on.
+fn controllers<const COUNT: usize>(settings: &str) -> [Setup; COUNT] {
+    let setups: [Setup; COUNT] = std::array::from_fn(|_| Setup::new());
+    let voters = (7..).zip(&setups).map(|(id, setup)| format!("{id}@{}", setup.address()));
+    let voters = voters.collect::<Vec<_>>().join(",");
+    let mut id = 6;
+    setups.map(|setup| {
+        id += 1;
+        let file = format!(
+            "process.roles=controller\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
+             listeners=CONTROLLER://{}\ncontroller.quorum.voters={voters}\nlog.dirs={}\n{settings}",
+            setup.address(),
+            setup.data.display()
+        );
+        let setup = setup.file(&file);
+        format(&setup, &[]);
+        setup
+    })
 }
 
 /// Runs a tool, and returns its output or its error output.
@@ -38,7 +44,7 @@ fn assert_shows(setup: &Setup, arguments: &str, expected: &str) {
 
 #[test]
 fn settings_and_log_levels_can_be_described_and_changed() {
-    let setup = controller("num.io.threads=3\nssl.key.password=opensesame\n");
+    let [setup] = controllers("num.io.threads=3\nssl.key.password=opensesame\n");
     let _node = setup.start();
     assert_shows(&setup, "configs --describe --all --broker 7", "num.io.threads=3 ");
     assert_shows(&setup, "configs --describe --all --broker 7", "ssl.key.password=null");
@@ -59,7 +65,7 @@ fn settings_and_log_levels_can_be_described_and_changed() {
 fn settings_and_log_levels_need_permissions() {
     let settings =
         format!("authorizer.class.name={AUTHORIZER}\nallow.everyone.if.no.acl.found=true\n");
-    let setup = controller(&settings);
+    let [setup] = controllers(&settings);
     let _node = setup.start();
     let describe = "configs --describe --broker-logger 7";
     let alter = "configs --alter --broker-logger 7 --add-config ottla_node=ERROR";
@@ -67,7 +73,7 @@ fn settings_and_log_levels_need_permissions() {
     run(&setup, acl).expect("the ACLs are created");
     let deny = "acls --add --cluster --deny-principal User:ANONYMOUS --operation";
 
-    run(&setup, &format!("{deny} AlterConfigs")).expect("the ACL is created");
+    run(&setup, &format!("{deny} ClusterAction")).expect("the ACL is created");
     let error = run(&setup, alter).expect_err("the change is denied");
     assert!(error.contains("Cluster authorization failed"), "{error}");
     assert_shows(&setup, describe, "ottla_node=INFO");
@@ -75,4 +81,17 @@ fn settings_and_log_levels_need_permissions() {
     run(&setup, &format!("{deny} DescribeConfigs")).expect("the ACL is created");
     let error = run(&setup, describe).expect_err("the description is denied");
     assert!(error.contains("Cluster authorization failed"), "{error}");
+}
+
+#[test]
+fn log_levels_of_active_and_standby_controllers_can_be_changed() {
+    let setups: [Setup; 2] = controllers("");
+    let _nodes = setups.each_ref().map(Setup::spawn);
+    for (id, level) in [(7, "ERROR"), (8, "WARN")] {
+        let describe = format!("configs --describe --broker-logger {id}");
+        until_true("the controller is registered", || run(&setups[0], &describe).is_ok());
+        let alter = format!("configs --alter --broker-logger {id} --add-config ottla_node={level}");
+        run(&setups[0], &alter).expect("the logger exists");
+        assert_shows(&setups[0], &describe, &format!("ottla_node={level}"));
+    }
 }

@@ -236,7 +236,7 @@ impl Admin {
         options: &DescribeConfigsOptions,
     ) -> Result<PerItem<ConfigResource, Vec<ConfigEntry>>, Error> {
         let mut results = Vec::new();
-        for (target, group) in group_by_target(resources.iter())? {
+        for (target, group) in group_by_target(resources.iter(), |_| true)? {
             let request = DescribeConfigsRequest {
                 resources: group
                     .iter()
@@ -275,9 +275,9 @@ impl Admin {
     ) -> Result<PerItem<ConfigResource, ()>, Error> {
         let mut results = Vec::new();
         let targets_controllers = self.cluster().config().asks_controllers();
-        for (target, group) in group_by_target(alterations.iter())? {
-            // The active controller handles changes for every broker.
-            let target = if targets_controllers { Target::Any } else { target };
+        // The active controller handles changes for every node, except for their log levels.
+        let is_local = |kind| !targets_controllers || kind == ConfigResourceKind::BrokerLogger;
+        for (target, group) in group_by_target(alterations.iter(), is_local)? {
             let request = IncrementalAlterConfigsRequest {
                 resources: group.into_iter().map(alteration).collect(),
                 validate_only,
@@ -340,10 +340,11 @@ impl HasResource for ConfigAlteration {
     }
 }
 
-/// Groups items by target. Items for a specific broker or its loggers go to that broker, and the
-/// rest go to any broker.
+/// Groups items by target. Items for a specific broker or its loggers go to that broker if
+/// `is_local` returns true for their kind, and the rest go to any broker.
 fn group_by_target<'a, T: HasResource>(
     items: impl Iterator<Item = &'a T>,
+    is_local: impl Fn(ConfigResourceKind) -> bool,
 ) -> Result<Vec<(Target, Vec<&'a T>)>, Error> {
     let mut groups: Vec<(Target, Vec<&T>)> = Vec::new();
     for item in items {
@@ -354,7 +355,7 @@ fn group_by_target<'a, T: HasResource>(
             let id = resource.name.parse().map_err(|_| Error::Misuse {
                 detail: format!("{} is not a broker id", resource.name),
             })?;
-            Target::Node(id)
+            if is_local(resource.kind) { Target::Node(id) } else { Target::Any }
         } else {
             Target::Any
         };

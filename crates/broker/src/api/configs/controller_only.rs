@@ -95,7 +95,8 @@ impl ControllerConfigs {
     ) -> Result<ResponseBody, ErrorCode> {
         let loggers = log_levels::alter(self.node_id, &self.log_levels, &mut request, || {
             let sender = self.controller.current_sender(ApiKey::IncrementalAlterConfigs, requester);
-            sender.is_allowed(Operation::AlterConfigs, ResourceType::Cluster, CLUSTER_NAME)
+            // Kafka's controllers require this operation, whereas brokers require AlterConfigs.
+            sender.is_allowed(Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME)
         });
         let mut response = Box::<IncrementalAlterConfigsResponse>::default();
         // A standby controller can change its log levels, but would reject any other request.
