@@ -3,7 +3,9 @@
 use std::fs;
 use std::process::Output;
 
-use ottla_wire::messages::{FindCoordinatorRequest, ShareGroupHeartbeatRequest};
+use ottla_wire::messages::{
+    DeleteGroupsRequest, FindCoordinatorRequest, ShareGroupHeartbeatRequest,
+};
 
 use crate::console::browser::{Browser, address, with_console};
 use crate::harness::client::Client;
@@ -111,7 +113,7 @@ fn failing_job_of_a_separate_controller_is_shown_through_a_broker_and_its_consol
 }
 
 #[test]
-fn share_group_that_cannot_be_initialized_is_shown() {
+fn share_group_that_cannot_be_initialized_is_shown_and_can_be_deleted() {
     let setup = Setup::new()
         .set("share.coordinator.state.topic.replication.factor", 3)
         .set("group.share.initialize.retry.interval.ms", 5000);
@@ -131,4 +133,9 @@ fn share_group_that_cannot_be_initialized_is_shown() {
     });
     let text = failing_status(&setup, "share-initialization");
     assert!(text.contains("workers"), "{text}");
+
+    let leave = ShareGroupHeartbeatRequest { member_epoch: -1, ..request };
+    assert_eq!(client.call(&leave, 1).expect("a response").error_code, 0);
+    let delete = DeleteGroupsRequest { groups_names: vec![leave.group_id], ..Default::default() };
+    assert_eq!(client.call(&delete, 2).expect("a response").results[0].error_code, 0);
 }

@@ -14,6 +14,7 @@ use ottla_coordinator_runtime::{BatchedRequest, RequestBatcher, ShareCoordinator
 use ottla_ids::NodeId;
 use ottla_replicas::ReplicaManager;
 use ottla_share_coordinator::{PartitionKey, StateRequest};
+use ottla_wire::messages::delete_share_group_state_response::PartitionResult;
 use ottla_wire::messages::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
     InitializeShareGroupStateResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
@@ -119,7 +120,15 @@ impl Persister {
         &self,
         request: DeleteShareGroupStateRequest,
     ) -> DeleteShareGroupStateResponse {
-        self.send(&self.delete, request).await
+        if self.parts.topics.image.load().topics.by_name(SHARE_STATE_TOPIC).is_some() {
+            return self.send(&self.delete, request).await;
+        }
+        // There is no state without the topic, and creating the topic might fail.
+        let (_, parts) = request.into_parts();
+        let deleted = parts.into_iter().map(|(topic_id, part)| {
+            (topic_id, PartitionResult { partition: part.partition, ..PartitionResult::default() })
+        });
+        DeleteShareGroupStateRequest::response(deleted.collect())
     }
 
     /// Reads a summary of each share partition's progress.
