@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ottla_audit::protocol::{AuditRequest, AuditResponse};
+use ottla_audit::protocol::{AuditRequest, AuditResponse, PastEvent};
 use ottla_audit::{Auditor, BoxFuture, Event, NotRecorded, Reporter, Service, Ticket};
 use ottla_client::cluster::Topics;
 use ottla_client::wire::additions::Addition as _;
@@ -71,7 +71,8 @@ struct State {
     auditing: Auditing,
     /// The broker that responded last, which is asked first.
     broker: Option<i32>,
-    queued: Vec<Event>,
+    /// The events that wait to be sent, with the times at which they occurred.
+    queued: Vec<(Event, Instant)>,
     is_sending: bool,
 }
 
@@ -126,7 +127,7 @@ impl Reporter for ClusterReporter {
             tracing::warn!("discarding an audit event, because too many are waiting for a broker");
             return;
         }
-        state.queued.push(event);
+        state.queued.push((event, Instant::now()));
         if !std::mem::replace(&mut state.is_sending, true) {
             tokio::spawn(Arc::clone(&self.0).send_queued());
         }
@@ -140,7 +141,7 @@ impl Shared {
 
     async fn send_queued(self: Arc<Self>) {
         loop {
-            let events: Vec<Event> = {
+            let events: Vec<(Event, Instant)> = {
                 let mut state = self.state.lock();
                 let count = state.queued.len().min(REQUEST_EVENTS_MAX);
                 if count == 0 {
@@ -149,8 +150,12 @@ impl Shared {
                 }
                 state.queued.drain(..count).collect()
             };
-            let has_response =
-                self.report(|_| AuditRequest::Record(events.clone()).to_field()).await;
+            let past = |(event, occurred_at): &(Event, Instant)| PastEvent {
+                event: event.clone(),
+                age_ms: u32::try_from(occurred_at.elapsed().as_millis()).unwrap_or(u32::MAX),
+            };
+            let request = |_| AuditRequest::Record(events.iter().map(past).collect()).to_field();
+            let has_response = self.report(request).await;
             if !has_response && self.requeue(events) {
                 sleep(REQUEUE_BACKOFF).await;
             }
@@ -159,7 +164,7 @@ impl Shared {
 
     /// Puts events back at the head of the queue, unless the cluster is known not to audit. Returns
     /// whether it did.
-    fn requeue(&self, events: Vec<Event>) -> bool {
+    fn requeue(&self, events: Vec<(Event, Instant)>) -> bool {
         let mut state = self.state.lock();
         let may_audit = !matches!(state.auditing, Auditing::Disabled { .. });
         if may_audit {

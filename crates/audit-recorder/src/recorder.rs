@@ -132,6 +132,12 @@ impl Recorder {
         self.add(event, Some(Priority::Routine));
     }
 
+    /// Like [`Recorder::record`], for an event that occurred `age_ms` ago.
+    pub fn record_past(&self, event: Event, age_ms: u32) {
+        let occurred_at_ms = self.parts.clock.now_ms() - i64::from(age_ms);
+        self.add_at(event, occurred_at_ms, Some(Priority::Routine));
+    }
+
     /// Records the start or stop of the node or of auditing.
     pub fn record_lifecycle(&self, change: Lifecycle) {
         self.add(lifecycle_event(change), Some(Priority::Repair));
@@ -291,13 +297,16 @@ impl Recorder {
 
     /// Filters, folds and queues an event. Returns true if it was queued.
     fn add(&self, event: Event, limit: Option<Priority>) -> bool {
+        self.add_at(event, self.parts.clock.now_ms(), limit)
+    }
+
+    fn add_at(&self, event: Event, time_ms: i64, limit: Option<Priority>) -> bool {
         let Some(mut event) = self.policy().filter(event) else { return false };
-        let now_ms = self.parts.clock.now_ms();
         if limit == Some(Priority::Routine) && is_foldable(&event) {
-            let Some(first) = self.state.lock().folder.fold(event, now_ms) else { return false };
+            let Some(first) = self.state.lock().folder.fold(event, time_ms) else { return false };
             event = first;
         }
-        self.push(&event, Occurrences::once(now_ms), limit)
+        self.push(&event, Occurrences::once(time_ms), limit)
     }
 
     /// Queues an event, unless it exceeds `limit`. Returns true if it was queued.

@@ -49,9 +49,17 @@ pub enum AuditRequest {
     /// Reports the outcome of a change. `intent` is set if this broker answered the `Begin`.
     Finish { intent: Option<u64>, event: Event },
     /// Reports events that are not changes.
-    Record(Vec<Event>),
+    Record(Vec<PastEvent>),
     /// Stands for a field that could not be parsed.
     Invalid,
+}
+
+/// An event that may have waited for a broker. Its age does not depend on the reporter's clock
+/// agreeing with the broker's.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct PastEvent {
+    pub event: Event,
+    pub age_ms: u32,
 }
 
 /// The field in a response. Its presence means that the node audits.

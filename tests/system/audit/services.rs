@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{ENABLE, FAILURE, SESSIONS, SUCCESS, assert_absent, await_event, await_request};
 use crate::console::browser::{Browser, address, with_console};
+use crate::harness::client::now_ms;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::process::Process;
@@ -180,8 +181,11 @@ fn standalone_server_keeps_a_failed_login_until_a_broker_returns() {
     until_true("an attempt to report has failed", || {
         registry.process.output().contains("cannot record an event")
     });
+    let restarted_at_ms = now_ms();
     let _node = setup.start();
-    await_event(&brokers, "the second login", |event| event["user"]["name"] == "during");
+    let login =
+        await_event(&brokers, "the second login", |event| event["user"]["name"] == "during");
+    assert!(login["time"].as_i64().is_some_and(|time| time < restarted_at_ms), "{login}");
 }
 
 #[test]

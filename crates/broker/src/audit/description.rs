@@ -79,8 +79,11 @@ impl Description {
             ResponseBody::DescribeConfigs(response) => {
                 let described = response.results.iter().filter_map(|result| {
                     let kind = ottla_metadata::ResourceType::from_code(result.resource_type)?;
-                    let (kind, name, _) = configured_resource(kind, &result.resource_name);
-                    Some((acl_resource(kind, name), result.error_code))
+                    let (kind, name, denial) = configured_resource(kind, &result.resource_name);
+                    // The event shows only whether the request was authorized.
+                    let code =
+                        if result.error_code == denial.code() { denial } else { ErrorCode::None };
+                    Some((acl_resource(kind, name), code.code()))
                 });
                 return described.collect();
             }

@@ -4,7 +4,7 @@
 //! broker encodes each event itself and adds the reporter's identity, and a reported event can
 //! never pass for an event of a node.
 
-use ottla_audit::protocol::{AuditRequest, AuditResponse};
+use ottla_audit::protocol::{AuditRequest, AuditResponse, PastEvent};
 use ottla_audit::{Action, Event, Service, TOPIC};
 use ottla_audit_recorder::{FailurePolicy, Priority};
 use ottla_security::acl::{Operation, ResourceType};
@@ -65,8 +65,8 @@ impl Audit {
                 self.recorder.finish(intent, vec![stamp(event)?], Priority::Change).await;
             }
             Some(AuditRequest::Record(events)) => {
-                for event in events {
-                    self.recorder.record(stamp(event)?);
+                for PastEvent { event, age_ms } in events {
+                    self.recorder.record_past(stamp(event)?, age_ms);
                 }
             }
             _ => return Err("the report is malformed or too large".to_owned()),

@@ -62,10 +62,10 @@ fn describe(request: &Request) -> (&'static str, Vec<Resource>) {
     let is_set = |flag: &str| {
         query.iter().any(|(name, value)| name == flag && value.eq_ignore_ascii_case("true"))
     };
-    if is_set("cascadeLifecycle") {
+    if operation == "delete_associations" && is_set("cascadeLifecycle") {
         resource.change = "delete the associated subjects".to_owned();
     }
-    if is_set("permanent") {
+    if matches!(operation, "delete_subject" | "delete_schema_version") && is_set("permanent") {
         resource.change = format!("{} permanently", resource.change).trim_start().to_owned();
     }
     let context = request.extensions().get::<PathContext>();
