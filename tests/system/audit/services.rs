@@ -139,11 +139,10 @@ fn standalone_server_reports_to_another_broker_while_its_broker_hangs() {
 
     cluster.signal(hanging, Signal::STOP);
     brokers.remove(hanging as usize - 1);
-    until_true("the registry accepts a change", || {
-        let response = registry.request("POST", "/subjects/after/versions", SCHEMA);
-        response.is_some_and(|(status, _)| status == 200)
-    });
-    let event = await_request(&brokers, "register_schema", "after", SUCCESS);
+    // A malformed change is recorded too, and does not wait for the leader of the registry's topic.
+    let (status, body) = registry.request("PUT", "/config/after", "{").expect("a response");
+    assert!((400..500).contains(&status), "{status} {body}");
+    let event = await_request(&brokers, "update_config", "after", FAILURE);
     assert_ne!(event["unmapped"]["node_id"], hanging);
 }
 
