@@ -9,12 +9,14 @@
 //! - `metadata`: a snapshot of brokers, topics and partitions (no I/O)
 //! - `refresh`: fetching metadata and rebootstrapping
 //! - `coordinators`: group and transaction coordinator lookup
+//! - `liveness`: failing the requests to a broker that the cluster has removed
 //! - `pool`: connections per broker, with reconnect backoff
 //! - `retry`: retry limits and backoff
 //! - `target`: request targets and bootstrap addresses
 //! - `telemetry`: pushing client metrics
 
 mod coordinators;
+mod liveness;
 mod metadata;
 mod pool;
 mod refresh;
@@ -22,6 +24,7 @@ mod retry;
 mod target;
 mod telemetry;
 
+pub(crate) use liveness::BrokerWatch;
 pub use metadata::{MetadataImage, Node, PartitionMetadata, TopicMetadata};
 pub(crate) use refresh::CONTROLLERS;
 pub use refresh::Topics;
@@ -47,6 +50,7 @@ use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, Tcp};
 use crate::error::{Error, ErrorKind};
 use coordinators::Coordinators;
+use liveness::LiveBrokers;
 use pool::{Peer, Pool, Purpose};
 
 /// A boxed future. It is compiled once in this crate instead of once per request type in every
@@ -74,6 +78,7 @@ struct Inner {
     /// Whether the next metadata refresh queries several brokers.
     queries_several: AtomicBool,
     coordinators: Coordinators,
+    live_brokers: tokio::sync::Mutex<Option<LiveBrokers>>,
 }
 
 impl fmt::Debug for Cluster {
@@ -116,6 +121,7 @@ impl Cluster {
                 refreshing: tokio::sync::Mutex::default(),
                 queries_several: AtomicBool::default(),
                 coordinators: Coordinators::default(),
+                live_brokers: tokio::sync::Mutex::default(),
             }),
         })
     }
@@ -238,11 +244,24 @@ impl Cluster {
                 (self.coordinator(target).await?, Purpose::Coordination)
             }
         };
-        let connection = self.inner.pool.get(&self.peer(&node), purpose).await;
-        connection.map_err(|error| match error.code() {
-            Some(ErrorCode::RebootstrapRequired) => self.rebootstrap(),
-            _ => error,
-        })
+        let peer = self.peer(&node);
+        let watch = self.watch(node.id);
+        let connecting = self.inner.pool.get(&peer, purpose);
+        let result = match &watch {
+            Some(watch) => tokio::select! {
+                biased;
+                result = connecting => result,
+                error = watch.removal(&peer.address) => Err(error),
+            },
+            None => connecting.await,
+        };
+        match result {
+            Ok(connection) => Ok(connection.with_watch(watch)),
+            Err(error) if error.code() == Some(ErrorCode::RebootstrapRequired) => {
+                Err(self.rebootstrap())
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the node's address and the expected identity for the broker to verify (KIP-1242).
@@ -318,6 +337,13 @@ impl Cluster {
     }
 
     async fn any_connection(&self) -> Result<Connection, Error> {
+        let connection = self.choose_connection().await?;
+        let image = self.metadata();
+        let node = image.nodes.values().find(|node| node.address() == connection.address());
+        Ok(connection.with_watch(node.and_then(|node| self.watch(node.id))))
+    }
+
+    async fn choose_connection(&self) -> Result<Connection, Error> {
         let image = self.metadata();
         let known: Vec<Peer> = image.nodes.values().map(|node| self.peer(node)).collect();
         if let Some(connection) = self.inner.pool.least_loaded(&known) {

@@ -18,6 +18,7 @@ use ottla_connection::{ConnectionOptions, Dialer, PendingResponse};
 use ottla_wire::ApiKey;
 use ottla_wire::api::Request;
 
+use crate::cluster::BrokerWatch;
 use crate::config::ClientConfig;
 use crate::error::Error;
 use crate::metrics::{RequestMeter, RequestTimer};
@@ -95,6 +96,8 @@ pub struct Connection {
     versions: Arc<BrokerVersions>,
     /// Set for a client that pushes its metrics.
     meter: Option<Arc<RequestMeter>>,
+    /// Set for a connection to a broker of a known cluster.
+    watch: Option<BrokerWatch>,
 }
 
 impl Connection {
@@ -122,6 +125,10 @@ impl Connection {
 
     pub(crate) fn with_meter(self, meter: RequestMeter) -> Self {
         Self { meter: Some(Arc::new(meter)), ..self }
+    }
+
+    pub(crate) fn with_watch(self, watch: Option<BrokerWatch>) -> Self {
+        Self { watch, ..self }
     }
 
     /// Returns the broker's `host:port`.
@@ -162,7 +169,11 @@ impl Connection {
         timeout: Duration,
     ) -> Result<R::Response, Error> {
         let timer = self.timer(R::API_KEY);
-        let response = self.inner.call(request, version, timeout).await?;
+        let response = tokio::select! {
+            biased;
+            response = self.inner.call(request, version, timeout) => response?,
+            error = self.close_on_removal() => return Err(error),
+        };
         timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
     }
@@ -175,7 +186,7 @@ impl Connection {
         version: i16,
     ) -> Result<Pending<R::Response>, Error> {
         let response = self.inner.start(request, version).await?;
-        Ok(Pending { response, timer: self.timer(R::API_KEY) })
+        Ok(Pending { response, timer: self.timer(R::API_KEY), connection: self.clone() })
     }
 
     /// Sends a request that gets no response (Produce with `acks=0`), and returns once it has been
@@ -199,6 +210,14 @@ impl Connection {
         self.send_without_response(request, version).await
     }
 
+    /// Waits until the cluster has removed the broker, and then closes the connection.
+    async fn close_on_removal(&self) -> Error {
+        let Some(watch) = &self.watch else { return std::future::pending().await };
+        let error = watch.removal(self.address()).await;
+        self.close(error.clone());
+        error
+    }
+
     /// Counts a request and starts timing it, if a broker subscribes to metrics.
     fn timer(&self, api: ApiKey) -> Option<RequestTimer> {
         self.meter.as_ref()?.start_timer(api)
@@ -208,7 +227,7 @@ impl Connection {
 impl From<ottla_connection::Connection> for Connection {
     fn from(inner: ottla_connection::Connection) -> Self {
         let versions = Arc::new(BrokerVersions::from(inner.api_versions()));
-        Self { inner, versions, meter: None }
+        Self { inner, versions, meter: None, watch: None }
     }
 }
 
@@ -217,12 +236,17 @@ impl From<ottla_connection::Connection> for Connection {
 pub struct Pending<T> {
     response: PendingResponse<T>,
     timer: Option<RequestTimer>,
+    connection: Connection,
 }
 
 impl<T> Pending<T> {
     /// Waits for the response. Closes the connection if `timeout` expires.
     pub async fn response(self, timeout: Duration) -> Result<T, Error> {
-        let response = self.response.response(timeout).await?;
+        let response = tokio::select! {
+            biased;
+            response = self.response.response(timeout) => response?,
+            error = self.connection.close_on_removal() => return Err(error),
+        };
         self.timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
     }

@@ -1,12 +1,12 @@
 //! Looks up group and transaction coordinators with FindCoordinator. A coordinator is cached until
-//! a request to it fails.
+//! a request to it fails, or until it disappears from the metadata.
 
 use std::collections::HashMap;
 
 use ottla_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use parking_lot::Mutex;
 
-use super::{Cluster, Node, Target};
+use super::{Cluster, Node, Target, Topics};
 use crate::error::{ApiError, Error};
 
 /// Maximum number of cached coordinators. The cache is cleared when it is full.
@@ -27,6 +27,10 @@ pub(super) struct Coordinators {
 impl Coordinators {
     pub(super) fn remove(&self, target: &Target) {
         self.cache.lock().remove(target);
+    }
+
+    pub(super) fn remove_node(&self, node_id: i32) {
+        self.cache.lock().retain(|_, node| node.id != node_id);
     }
 
     fn get(&self, target: &Target) -> Option<Node> {
@@ -55,6 +59,10 @@ impl Cluster {
         };
         if let Some(node) = self.inner.coordinators.get(target) {
             return Ok(node);
+        }
+        if self.metadata().nodes.is_empty() {
+            // The client needs another broker to ask if the coordinator hangs.
+            self.refresh_once(Topics::None).await?;
         }
         let (response, version) =
             self.send_to_any(&|version| build_request(version, key_type, key)).await?;

@@ -6,16 +6,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use ottla_clock::Random;
 use ottla_connection::{ConnectionOptions, Dialer, ExpectedPeer};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::retry::Backoff;
 use super::telemetry::{Telemetry, supports_telemetry};
 use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, options};
 use crate::error::{Error, ErrorKind};
+
+/// How long a connection to any broker may take before another broker is tried as well.
+const NEXT_ATTEMPT_DELAY: Duration = Duration::from_secs(2);
 
 /// The purpose of a connection. Brokers respond in order, so on a shared connection a long poll
 /// would delay heartbeats.
@@ -192,16 +197,25 @@ impl Pool {
         open.max_by_key(|connection| Some(connection.address()) == preferred)
     }
 
-    /// Tries to connect to `peers` in random order. Returns `None` if the list is empty.
+    /// Tries to connect to `peers` in random order. A slow attempt continues while the next one
+    /// starts, so that a broker that hangs does not cost a whole timeout. Returns `None` if the list
+    /// is empty.
     pub(super) async fn first_reachable(
         &self,
         mut peers: Vec<Peer>,
     ) -> Option<Result<Connection, Error>> {
+        let mut attempts = FuturesUnordered::new();
         let mut last = None;
-        while !peers.is_empty() {
-            let chosen = self.random.below(peers.len() as u64) as usize;
-            let peer = peers.swap_remove(chosen);
-            match self.get(&peer, Purpose::Data).await {
+        while !peers.is_empty() || !attempts.is_empty() {
+            if !peers.is_empty() {
+                let chosen = self.random.below(peers.len() as u64) as usize;
+                let peer = peers.swap_remove(chosen);
+                attempts.push(async move { self.get(&peer, Purpose::Data).await });
+            }
+            let Ok(Some(result)) = timeout(NEXT_ATTEMPT_DELAY, attempts.next()).await else {
+                continue;
+            };
+            match result {
                 Ok(connection) => return Some(Ok(connection)),
                 // Fail fast like the Java clients: the other brokers would also reject the client,
                 // and this is the error to report. If the client has authenticated before, keep

@@ -1,5 +1,6 @@
 //! Fetches metadata. Only one refresh runs at a time.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::metadata::Scope;
 use super::{BoxedFuture, Cluster, MetadataImage, Node, Target};
 use crate::config::{ClientConfig, MetadataRecovery};
+use crate::connection::Connection;
 use crate::error::{ApiError, Error};
 use crate::topic_partition::TopicPartition;
 
@@ -173,13 +175,20 @@ impl Cluster {
         if ErrorCode::from_code(response.error_code) == ErrorCode::RebootstrapRequired {
             return Err(self.rebootstrap());
         }
-        ApiError::check(response.error_code, None)?;
-        if response.brokers.is_empty() {
-            // A broker that is starting may not have the cluster's metadata yet.
-            let message = Some("the broker does not have the cluster's metadata yet".to_owned());
-            return Err(ApiError { code: ErrorCode::LeaderNotAvailable, message }.into());
-        }
+        check_response(&response)?;
         Ok(response)
+    }
+
+    /// Fetches the IDs of the live brokers on `connection`, without updating the cache.
+    pub(super) async fn fetch_broker_ids(
+        &self,
+        connection: &Connection,
+    ) -> Result<BTreeSet<i32>, Error> {
+        let versions = <MetadataRequest as Message>::VERSIONS;
+        let build = |version| request(version, Topics::None);
+        let (response, _) = self.send_on(connection, &versions, &build, None).await?;
+        check_response(&response)?;
+        Ok(response.brokers.iter().map(|broker| broker.node_id).collect())
     }
 
     /// Fetches the list of controllers and converts it to a Metadata response (KIP-919).
@@ -342,8 +351,12 @@ impl Cluster {
             Topics::All => Scope::AllTopics,
             _ => Scope::SomeTopics,
         };
-        let mut image = MetadataImage::clone(&self.inner.image.read());
+        let previous = self.metadata();
+        let mut image = MetadataImage::clone(&previous);
         image.apply(response, scope);
+        for node_id in previous.nodes.keys().filter(|id| !image.nodes.contains_key(id)) {
+            self.inner.coordinators.remove_node(*node_id);
+        }
         let mut addresses: Vec<String> = image.nodes.values().map(Node::address).collect();
         addresses.extend(self.inner.config.bootstrap().iter().cloned());
         let image = Arc::new(image);
@@ -361,6 +374,16 @@ impl Cluster {
         *self.inner.image.write() = Arc::new(image);
         self.invalidate_metadata();
     }
+}
+
+fn check_response(response: &MetadataResponse) -> Result<(), ApiError> {
+    ApiError::check(response.error_code, None)?;
+    if response.brokers.is_empty() {
+        // A broker that is starting may not have the cluster's metadata yet.
+        let message = Some("the broker does not have the cluster's metadata yet".to_owned());
+        return Err(ApiError { code: ErrorCode::LeaderNotAvailable, message });
+    }
+    Ok(())
 }
 
 /// Ranks a response by recency. Leader epochs only increase, and a topic is assumed to exist if any

@@ -24,6 +24,9 @@ use crate::{coordinator, fetch, share_group, transaction};
 const CLUSTER_ID: &str = "simulated";
 pub const TOPIC_ID: Uuid = Uuid::from_bytes([7; 16]);
 
+/// Virtual time between checks whether a hung node has resumed.
+const HUNG_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 const RETRIABLE: [ErrorCode; 5] = [
     ErrorCode::NotLeaderOrFollower,
     ErrorCode::RequestTimedOut,
@@ -94,6 +97,9 @@ async fn respond_to_all(
             }
         };
         advance_time(delay(faults.delay)).await;
+        while simulated.state.lock().nodes[&node].is_hung {
+            advance_time(HUNG_POLL_INTERVAL).await;
+        }
         let is_dropped = is_closed.load(Ordering::Relaxed) && !faults.serves_closed_connections;
         if is_dropped || rng.chance_per_mille(faults.connection_loss) {
             return;
@@ -328,8 +334,9 @@ fn metadata(simulated: &SimulatedCluster, node: i32) -> MetadataResponse {
         topic.error_code = ErrorCode::UnknownTopicOrPartition.code();
         topic.partitions.clear();
     }
+    let unfenced = state.nodes.iter().filter(|(_, node)| !node.is_fenced());
     MetadataResponse {
-        brokers: state.nodes.keys().map(broker).collect(),
+        brokers: unfenced.map(|(id, _)| broker(id)).collect(),
         controller_id: 1,
         cluster_id: Some(CLUSTER_ID.to_owned()),
         topics: vec![topic],

@@ -124,8 +124,21 @@ pub enum ConnectOutcome {
 
 pub struct Node {
     pub is_up: bool,
+    /// The node accepts connections, but does not respond. It is fenced unless it is also up.
+    pub is_hung: bool,
     /// Number of crashes.
     pub crashes: watch::Sender<u64>,
+}
+
+impl Node {
+    pub fn is_fenced(&self) -> bool {
+        self.is_hung && !self.is_up
+    }
+
+    pub fn resume(&mut self) {
+        self.is_up = true;
+        self.is_hung = false;
+    }
 }
 
 pub struct ClusterState {
@@ -164,7 +177,7 @@ pub struct SimulatedCluster {
 
 impl SimulatedCluster {
     pub fn new(rng: SimRng, nodes: i32, partitions: usize, faults: FaultRates) -> SimulatedCluster {
-        let node = || Node { is_up: true, crashes: watch::channel(0).0 };
+        let node = || Node { is_up: true, is_hung: false, crashes: watch::channel(0).0 };
         let state = ClusterState {
             nodes: (1..=nodes).map(|id| (id, node())).collect(),
             partitions: (0..partitions).map(|_| Partition::default()).collect(),
@@ -195,9 +208,9 @@ impl SimulatedCluster {
         let state = self.state.lock();
         let digits = address.trim_start_matches('n').split(':').next();
         let node: i32 = digits.and_then(|id| id.parse().ok()).expect("an advertised address");
-        let is_up = state.nodes.get(&node).is_some_and(|node| node.is_up);
+        let accepts = state.nodes.get(&node).is_some_and(|node| node.is_up || node.is_hung);
         let delay = self.rng.millis(0, 3);
-        let result = if is_up && !self.rng.chance_per_mille(state.faults.connect_failure) {
+        let result = if accepts && !self.rng.chance_per_mille(state.faults.connect_failure) {
             ConnectOutcome::Accept(state.catch_all_node.unwrap_or(node))
         } else if self.rng.chance_per_mille(800) {
             ConnectOutcome::Refuse
@@ -250,10 +263,13 @@ impl SimulatedCluster {
             0..=1 => {
                 if let Some(node) = state.nodes.get_mut(&node) {
                     node.is_up = false;
-                    node.crashes.send_modify(|count| *count += 1);
+                    node.is_hung = rng.chance_per_mille(300);
+                    if !node.is_hung {
+                        node.crashes.send_modify(|count| *count += 1);
+                    }
                 }
             }
-            2..=4 => state.nodes.values_mut().for_each(|node| node.is_up = true),
+            2..=4 => state.nodes.values_mut().for_each(Node::resume),
             5 => state.partitions[at].leader = None,
             6 if kind == DataLoss::Retention => {
                 let partition = &mut state.partitions[at];
@@ -285,7 +301,7 @@ impl SimulatedCluster {
         state.max_delay = Duration::from_millis(1);
         state.batch_bytes_max = 1 << 20;
         state.nodes.values_mut().for_each(|node| {
-            node.is_up = true;
+            node.resume();
             // Closes connections that have stopped responding.
             node.crashes.send_modify(|count| *count += 1);
         });

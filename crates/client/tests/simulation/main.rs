@@ -15,6 +15,7 @@
 //! - `membership`, `custom_assignor`: custom group protocols; custom assignors
 //! - `record_stream`: the consumer's `recv` method and record stream
 //! - `read_replica`: fetching from a follower
+//! - `hung_broker`: a broker that stops responding without closing its connections
 //! - `isolated_leader`: a leader that does not know it has been replaced
 //! - `topic_policy`: per-topic offset reset policies
 //! - `connectivity`: brokers, topics and host names that appear late, disappear or move
@@ -27,6 +28,7 @@ mod coordinator;
 mod custom_assignor;
 mod fetch;
 mod group;
+mod hung_broker;
 mod isolated_leader;
 mod membership;
 mod network;
