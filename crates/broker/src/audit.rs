@@ -27,6 +27,7 @@ mod topic;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+pub use changes::Trigger;
 use commits::Committers;
 pub(crate) use commits::is_offset_reset;
 pub use delivery::TopicWriter;

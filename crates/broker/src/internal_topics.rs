@@ -13,6 +13,7 @@ use ottla_wire::messages::{CreateTopicsRequest, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 
 use crate::activity::{Activity, Changes, RequestedChanges};
+use crate::audit::Trigger;
 use crate::forward::{ControllerChannel, Requester};
 use crate::remote_metadata::MetadataTopicConfig;
 use crate::settings::Settings;
@@ -127,8 +128,8 @@ impl TopicCreator {
         let Some(audit) = self.activity.audit.get() else { return send(request).await };
         let image = self.image.load_full();
         let caller = requester.caller();
-        Box::pin(audit.forward_automatic(caller, request, CREATE_TOPICS_VERSION, &image, send))
-            .await
+        let version = CREATE_TOPICS_VERSION;
+        Box::pin(audit.forward(caller, Trigger::Automatic, request, version, &image, send)).await
     }
 
     /// Creates a topic if it does not exist.

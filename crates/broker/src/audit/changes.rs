@@ -19,6 +19,16 @@ use super::rejection::{NOT_RECORDED, rejection};
 use super::{Audit, has_credential, is_describe, operation};
 use crate::activity::required_controller_operation;
 
+/// The cause of a request to the controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trigger {
+    /// The client has asked for the change.
+    Explicit,
+    /// The client has used a topic that does not exist, and repeats that for as long as the creation
+    /// fails. The failures are folded and have a low priority, so that they cannot fill the spool.
+    Automatic,
+}
+
 /// A request whose outcome has not been recorded yet.
 pub(crate) struct PendingRequest<'a> {
     audit: &'a Audit,
@@ -31,8 +41,7 @@ pub(crate) struct PendingRequest<'a> {
     intent: Option<u64>,
     /// The node's count of retried requests when this request began.
     retries_before: u64,
-    /// Whether clients repeat the request by themselves for as long as it fails.
-    is_automatic: bool,
+    trigger: Trigger,
 }
 
 impl Audit {
@@ -44,6 +53,7 @@ impl Audit {
     pub async fn forward<F: Future<Output = Result<ResponseBody, ErrorCode>>>(
         &self,
         caller: Caller,
+        trigger: Trigger,
         request: RequestBody,
         version: i16,
         image: &MetadataImage,
@@ -54,25 +64,7 @@ impl Audit {
         }
         match self.begin(caller, &request, version, image).await {
             Ok(pending) => {
-                pending.finish_after(send_unless_protected(request, version, image, send)).await
-            }
-            Err(error) => rejection(&request, version, &error).ok_or(NOT_RECORDED),
-        }
-    }
-
-    /// Like [`Audit::forward`], for the automatic creation of topics. Its failures are folded and
-    /// have a low priority, so that clients' retries cannot fill the spool.
-    pub(crate) async fn forward_automatic<F: Future<Output = Result<ResponseBody, ErrorCode>>>(
-        &self,
-        caller: Caller,
-        request: RequestBody,
-        version: i16,
-        image: &MetadataImage,
-        send: impl FnOnce(RequestBody) -> F,
-    ) -> Result<ResponseBody, ErrorCode> {
-        match self.begin(caller, &request, version, image).await {
-            Ok(pending) => {
-                let pending = PendingRequest { is_automatic: true, ..pending };
+                let pending = PendingRequest { trigger, ..pending };
                 pending.finish_after(send_unless_protected(request, version, image, send)).await
             }
             Err(error) => rejection(&request, version, &error).ok_or(NOT_RECORDED),
@@ -113,7 +105,7 @@ impl Audit {
             description,
             intent: None,
             retries_before: self.retries(),
-            is_automatic: false,
+            trigger: Trigger::Explicit,
         };
         if category != Some(Category::Management) {
             return Ok(pending);
@@ -165,7 +157,7 @@ impl PendingRequest<'_> {
             }
         }
         let recorder = &self.audit.recorder;
-        if self.is_automatic {
+        if self.trigger == Trigger::Automatic {
             events.extract_if(.., has_failed).for_each(|event| recorder.record(event));
         }
         if self.category == Some(Category::Management) {

@@ -32,7 +32,7 @@ use crate::api::{
     BROKER_APIS, CONTROLLER_APIS, access, cluster, configs, forwarded, groups, is_api_enabled,
     records, shares, telemetry, transactions,
 };
-use crate::audit;
+use crate::audit::{self, Trigger};
 use crate::broker::Broker;
 use crate::metrics::requests::WorkTime;
 use crate::quotas::throttle_time_mut;
@@ -382,7 +382,8 @@ impl Call<'_> {
                 let send =
                     |request| send(request).map(|sent| sent.ok_or(ErrorCode::NetworkException));
                 let caller = self.context.caller();
-                Box::pin(audit.forward(caller, request, self.context.version, &image, send))
+                let version = self.context.version;
+                Box::pin(audit.forward(caller, Trigger::Explicit, request, version, &image, send))
                     .await
                     .ok()
             }

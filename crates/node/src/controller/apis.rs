@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::{Bytes, BytesMut};
 use ottla_audit::Caller;
-use ottla_broker::audit::{Audit, has_credential, send_unless_protected};
+use ottla_broker::audit::{Audit, Trigger, has_credential, send_unless_protected};
 use ottla_broker::metrics::jobs::job_failures;
 use ottla_broker::{
     AuthorizingController, Broker, Completion, Connection, ControllerChannel as _,
@@ -173,7 +173,7 @@ impl ControllerApis {
     ) -> Result<ResponseBody, ErrorCode> {
         let Some(audit) = &self.audit else { return send(request).await };
         let image = self.quorum.image();
-        Box::pin(audit.forward(caller(), request, version, &image, send)).await
+        Box::pin(audit.forward(caller(), Trigger::Explicit, request, version, &image, send)).await
     }
 
     fn versions(&self, api: ApiKey) -> std::ops::RangeInclusive<i16> {
