@@ -4,6 +4,9 @@
 //! The server has no audit settings. It announces each change to a broker, and the response shows
 //! whether the cluster audits and which failure policy it has. If no broker responds, the last
 //! known policy applies.
+//!
+//! Auditing is enabled only by restarting a broker, which closes its connections. A response that
+//! auditing is disabled therefore stays valid while its connection is open, and nothing is sent.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -12,10 +15,12 @@ use std::time::Duration;
 use ottla_audit::protocol::{AuditRequest, AuditResponse, PastEvent};
 use ottla_audit::{Auditor, BoxFuture, Event, NotRecorded, Reporter, Service, Ticket};
 use ottla_client::cluster::Topics;
+use ottla_client::connection::Connection;
+use ottla_client::wire::Message;
 use ottla_client::wire::additions::Addition as _;
 use ottla_client::wire::codec::RawTaggedField;
 use ottla_client::wire::messages::DescribeClusterRequest;
-use ottla_client::{ClientConfig, Cluster};
+use ottla_client::{ClientConfig, Cluster, Target};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -30,7 +35,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Backoff before queued events are sent again after no broker has responded.
 const REQUEUE_BACKOFF: Duration = Duration::from_secs(1);
 
-/// How long events other than changes are discarded after a broker has said that it does not audit.
+/// How long a response that auditing is disabled stays valid at most, because a machine that loses
+/// power does not close its connections. It is shorter than a reboot.
 const DISABLED_FOR: Duration = Duration::from_secs(10);
 
 /// Maximum number of events other than changes that wait to be sent.
@@ -55,8 +61,13 @@ pub fn auditor(service: Service, config: ClientConfig) -> Auditor {
     Auditor::new(service, Arc::new(ClusterReporter(shared)))
 }
 
-/// A broker's ID, and its response if it audits.
-type Answer = (i32, Option<AuditResponse>);
+/// The result of a request to one broker.
+struct Answer {
+    node_id: i32,
+    connection: Connection,
+    /// `None` if the broker does not audit.
+    response: Option<AuditResponse>,
+}
 
 struct ClusterReporter(Arc<Shared>);
 
@@ -77,29 +88,42 @@ struct State {
 }
 
 /// The cluster's state according to the last response.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 enum Auditing {
     #[default]
     Unknown,
     Disabled {
         at: Instant,
+        connection: Connection,
     },
     Enabled {
         rejects_unrecorded: bool,
     },
 }
 
+impl Auditing {
+    /// Returns true if a broker has said that it does not audit, and has not been restarted since.
+    fn is_still_disabled(&self) -> bool {
+        matches!(self, Self::Disabled { at, connection }
+            if at.elapsed() < DISABLED_FOR && !connection.is_closed())
+    }
+}
+
 impl Reporter for ClusterReporter {
     fn begin<'a>(&'a self, event: &'a Event) -> BoxFuture<'a, Result<Option<Ticket>, NotRecorded>> {
         Box::pin(async move {
+            if self.0.state.lock().auditing.is_still_disabled() {
+                return Ok(None);
+            }
             let error = match self.0.call(|_| AuditRequest::Begin(event.clone()).to_field()).await {
-                Ok((_, None)) => return Ok(None),
-                Ok((node_id, Some(AuditResponse { error: None, intent, .. }))) => {
-                    return Ok(Some(Ticket { node_id, intent }));
-                }
-                Ok((_, Some(AuditResponse { error: Some(error), .. }))) | Err(error) => error,
+                Ok(Answer { response: None, .. }) => return Ok(None),
+                Ok(Answer { node_id, response: Some(response), .. }) => match response.error {
+                    None => return Ok(Some(Ticket { node_id, intent: response.intent })),
+                    Some(error) => error,
+                },
+                Err(error) => error,
             };
-            let auditing = self.0.state.lock().auditing;
+            let auditing = self.0.state.lock().auditing.clone();
             match auditing {
                 Auditing::Enabled { rejects_unrecorded: true } => Err(NotRecorded(error)),
                 // The outcome may still reach a broker.
@@ -120,7 +144,7 @@ impl Reporter for ClusterReporter {
 
     fn record(&self, event: Event) {
         let mut state = self.0.state.lock();
-        if matches!(state.auditing, Auditing::Disabled { at } if at.elapsed() < DISABLED_FOR) {
+        if state.auditing.is_still_disabled() {
             return;
         }
         if state.queued.len() >= QUEUED_EVENTS_MAX {
@@ -176,18 +200,17 @@ impl Shared {
     /// Sends a request, and logs a failure if the cluster audits. Returns whether a broker responded.
     async fn report(&self, request: impl Fn(i32) -> RawTaggedField) -> bool {
         let (has_response, error) = match self.call(request).await {
-            Ok((_, response)) => (true, response.and_then(|response| response.error)),
+            Ok(answer) => (true, answer.response.and_then(|response| response.error)),
             Err(error) => (false, Some(error)),
         };
-        let auditing = self.state.lock().auditing;
-        if let (Some(error), Auditing::Enabled { .. }) = (error, auditing) {
+        let is_enabled = matches!(self.state.lock().auditing, Auditing::Enabled { .. });
+        if is_enabled && let Some(error) = error {
             tracing::error!(error, "cannot record an event in the cluster's audit log");
         }
         has_response
     }
 
-    /// Tries the brokers in turn, and returns the ID and the response of the first that responds.
-    /// A broker that does not audit responds with `None`.
+    /// Tries the brokers in turn, and returns the answer of the first that responds.
     async fn call(&self, request: impl Fn(i32) -> RawTaggedField) -> Result<Answer, String> {
         let connect = || Cluster::new(self.config.clone()).map_err(|error| error.to_string());
         let cluster = self.cluster.get_or_init(connect).as_ref().map_err(String::clone)?;
@@ -213,16 +236,18 @@ impl Shared {
                 }
             }
         };
-        let Ok(Some((node_id, response))) = timeout(TIMEOUT, attempts).await else {
+        let Ok(Some(answer)) = timeout(TIMEOUT, attempts).await else {
             return Err(format!("no broker responded: {last_error}"));
         };
         let mut state = self.state.lock();
-        state.broker = Some(node_id);
-        state.auditing = match &response {
+        state.broker = Some(answer.node_id);
+        state.auditing = match &answer.response {
             Some(response) => Auditing::Enabled { rejects_unrecorded: response.rejects_unrecorded },
-            None => Auditing::Disabled { at: Instant::now() },
+            None => {
+                Auditing::Disabled { at: Instant::now(), connection: answer.connection.clone() }
+            }
         };
-        Ok((node_id, response))
+        Ok(answer)
     }
 
     /// Asks each known broker at most once. If the cluster has audited before, a broker that does
@@ -235,7 +260,7 @@ impl Shared {
     ) -> Option<Answer> {
         let (preferred, auditing) = {
             let state = self.state.lock();
-            (state.broker, state.auditing)
+            (state.broker, state.auditing.clone())
         };
         let wait_max = match auditing {
             Auditing::Disabled { .. } => DISABLED_ATTEMPT_TIMEOUT,
@@ -246,10 +271,12 @@ impl Shared {
         let mut last_resort = None;
         for node_id in brokers {
             match timeout(wait_max, call_broker(cluster, node_id, request(node_id))).await {
-                Ok(Ok(None)) if matches!(auditing, Auditing::Enabled { .. }) => {
-                    last_resort = Some((node_id, None));
+                Ok(Ok(answer @ Answer { response: None, .. }))
+                    if matches!(auditing, Auditing::Enabled { .. }) =>
+                {
+                    last_resort = Some(answer);
                 }
-                Ok(Ok(response)) => return Some((node_id, response)),
+                Ok(Ok(answer)) => return Some(answer),
                 Ok(Err(error)) => *last_error = error.to_string(),
                 Err(_) => *last_error = format!("broker {node_id} timed out"),
             }
@@ -262,17 +289,20 @@ async fn call_broker(
     cluster: &Cluster,
     node_id: i32,
     field: RawTaggedField,
-) -> Result<Option<AuditResponse>, ottla_client::Error> {
+) -> Result<Answer, ottla_client::Error> {
+    let connection = cluster.connection(&Target::Node(node_id)).await?;
+    let versions = <DescribeClusterRequest as Message>::VERSIONS;
+    let version =
+        connection.versions().newest::<DescribeClusterRequest>(connection.address(), &versions);
+    // Brokers before Apache Kafka 2.8 do not have DescribeCluster.
+    let Ok(version) = version else { return Ok(Answer { node_id, connection, response: None }) };
     let request = DescribeClusterRequest {
         unknown_tagged_fields: vec![field],
         ..DescribeClusterRequest::default()
     };
-    match cluster.call(node_id, &request).await {
-        Ok(response) => Ok(AuditResponse::find(&response.unknown_tagged_fields).ok().flatten()),
-        // Brokers before Apache Kafka 2.8 do not have DescribeCluster.
-        Err(error) if error.code() == Some(ottla_client::ErrorCode::UnsupportedVersion) => Ok(None),
-        Err(error) => Err(error),
-    }
+    let described = connection.call(&request, version, cluster.config().request_timeout).await?;
+    let response = AuditResponse::find(&described.unknown_tagged_fields).ok().flatten();
+    Ok(Answer { node_id, connection, response })
 }
 
 impl fmt::Debug for ClusterReporter {

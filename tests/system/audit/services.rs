@@ -139,11 +139,36 @@ fn standalone_server_reports_to_another_broker_while_its_broker_hangs() {
 
     cluster.signal(hanging, Signal::STOP);
     brokers.remove(hanging as usize - 1);
-    // A malformed change is recorded too, and does not wait for the leader of the registry's topic.
-    let (status, body) = registry.request("PUT", "/config/after", "{").expect("a response");
-    assert!((400..500).contains(&status), "{status} {body}");
-    let event = await_request(&brokers, "update_config", "after", FAILURE);
+    registry.request_ok("POST", "/subjects/after/versions", SCHEMA);
+    let event = await_request(&brokers, "register_schema", "after", SUCCESS);
     assert_ne!(event["unmapped"]["node_id"], hanging);
+}
+
+#[test]
+fn standalone_server_announces_no_changes_until_a_restart_enables_auditing() {
+    const CHANGES: u64 = 40;
+    let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
+    let metrics = at_port(&setup, 9464);
+    let mut setup = setup.set("ottla.http.listener", metrics);
+    let node = setup.start();
+    let settings = format!("kafkastore.bootstrap.servers={}\n", setup.address());
+    let mut registry =
+        Service::registry(&setup.directory().join("registry"), at_port(&setup, 8081), &settings);
+    registry.start();
+    for index in 0..CHANGES {
+        registry.request_ok("POST", &format!("/subjects/before-{index}/versions"), SCHEMA);
+    }
+    // Changes are announced in DescribeCluster requests, which the registry also sends at startup.
+    let (_, page) = request(metrics, "GET", "/metrics", "").expect("a response");
+    let name = "kafka_network_requests_total{request=\"DescribeCluster\"} ";
+    let count = page.lines().find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok());
+    assert!(count.is_some_and(|count| count < CHANGES / 2), "{count:?}");
+
+    node.kill();
+    setup.change(ENABLE, true);
+    let _node = setup.start();
+    registry.request_ok("POST", "/subjects/after/versions", SCHEMA);
+    await_request(&[setup.address().into()], "register_schema", "after", SUCCESS);
 }
 
 #[test]
