@@ -38,6 +38,7 @@
 //! - `kept`: state written by the last release
 //! - `life`: all components together, through a long series of failures and changes
 //! - `schemas`: registries that crash, hang and lose their brokers
+//! - `hung_broker`: changes in a registry and a SQL server while a broker hangs
 //! - `schema_validation`: brokers that validate produced records against a registry
 //! - `sql_queries`: results of generated and handwritten SQL queries, with several partitions
 //! - `permissions`: ACLs; `group_acls`: ACLs for the groups in OAuth tokens
@@ -87,6 +88,7 @@ mod full_disk;
 mod group_acls;
 mod harness;
 mod hostile;
+mod hung_broker;
 mod kept;
 mod kerberos;
 mod life;

@@ -8,16 +8,12 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_replicas::ReplicaManager;
 use ottla_wire::api::Request;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-
-/// Response timeout. The other broker may have to wait for its followers.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum number of parts per request.
 const PARTS_MAX: usize = 1_000;
@@ -146,24 +142,13 @@ impl<R: BatchedRequest> RequestBatcher<R> {
         purpose: &'static str,
         request: &R::Request,
     ) -> Option<ResponseOf<R>> {
-        let api = R::Request::API_KEY.name();
-        let connection =
-            match self.partitions.broker_connections()?.shared_for(broker, purpose).await {
-                Ok(connection) => connection,
-                Err(error) => {
-                    tracing::debug!(broker = broker.0, api, %error, "cannot reach another broker");
-                    return None;
-                }
-            };
-        let response = match connection.newest_version::<R::Request>(&R::VERSIONS) {
-            Ok(version) => connection.call(request, version, RESPONSE_TIMEOUT).await,
-            Err(error) => Err(error),
-        };
-        response
-            .map_err(
-                |error| tracing::debug!(broker = broker.0, api, %error, "another broker is not responding"),
-            )
-            .ok()
+        let connections = self.partitions.broker_connections()?;
+        let result = connections.call(broker, purpose, request, &R::VERSIONS).await;
+        if let Err(error) = &result {
+            let api = R::Request::API_KEY.name();
+            tracing::debug!(broker = broker.0, api, %error, "a request to another broker failed");
+        }
+        result.ok()
     }
 }
 

@@ -21,7 +21,6 @@ use crate::broker::Broker;
 
 /// Maximum time that a fetch waits for events.
 const FETCH_WAIT: Duration = Duration::from_secs(1);
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const PARTITION_BYTES_MAX: i32 = 256 << 10;
 const FETCH_BYTES_MAX: i32 = 16 << 20;
 
@@ -182,14 +181,10 @@ impl<'a> LeaderClient<'a> {
             .broker_connections()
             .filter(|_| self.id.is_valid())
             .ok_or(ErrorCode::LeaderNotAvailable)?;
-        let failed = |error: &dyn std::fmt::Display| {
+        connections.call(self.id, purpose, request, &versions).await.map_err(|error| {
             tracing::debug!(broker = self.id.0, %error, "a leader of {METADATA_TOPIC} is not responding");
             ErrorCode::NetworkException
-        };
-        let connection =
-            connections.shared_for(self.id, purpose).await.map_err(|error| failed(&error))?;
-        let version = connection.newest_version::<R>(&versions).map_err(|error| failed(&error))?;
-        connection.call(request, version, RESPONSE_TIMEOUT).await.map_err(|error| failed(&error))
+        })
     }
 }
 

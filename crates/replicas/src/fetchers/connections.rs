@@ -2,17 +2,24 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
 use ottla_ids::NodeId;
+use ottla_wire::api::Request;
 use parking_lot::Mutex;
 
 use crate::cluster::Cluster;
 
 /// Timeout for connecting to a broker and for its first response.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout for a response on a shared connection. The broker may have to wait for its followers.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a request that is unanswered checks whether its broker has been fenced.
+const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The inter-broker listener.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +45,8 @@ pub struct BrokerConnections {
 pub enum BrokerConnectionError {
     #[error("the metadata has no address for broker {broker} on listener {listener}")]
     NoAddress { broker: NodeId, listener: String },
+    #[error("broker {broker} does not respond, and has been fenced")]
+    Fenced { broker: NodeId },
     #[error(transparent)]
     Connection(#[from] Error),
 }
@@ -69,20 +78,53 @@ impl BrokerConnections {
         self.open_to(&self.address_of(broker)?, client_id).await
     }
 
-    /// Returns the shared connection for requests that complete quickly.
+    /// Sends a request on the shared connection for `purpose`, with the newest of `versions` that
+    /// the broker supports. A broker responds to the requests on a connection in order, so requests
+    /// that may wait for replication need a separate connection.
     ///
     /// # Errors
-    /// The same as for [`BrokerConnections::open`].
-    pub async fn shared(&self, broker: NodeId) -> Result<Connection, BrokerConnectionError> {
-        self.shared_for(broker, "").await
+    /// Fails if the broker has no address, is unreachable or does not respond in time. A broker that
+    /// hangs is awaited only until it is fenced, because its partitions have other leaders by then.
+    pub async fn call<R: Request>(
+        &self,
+        broker: NodeId,
+        purpose: &'static str,
+        request: &R,
+        versions: &RangeInclusive<i16>,
+    ) -> Result<R::Response, BrokerConnectionError> {
+        let call = async {
+            let connection = self.shared(broker, purpose).await?;
+            let version = connection.newest_version::<R>(versions)?;
+            Ok(connection.call(request, version, RESPONSE_TIMEOUT).await?)
+        };
+        tokio::select! {
+            biased;
+            result = call => result,
+            error = self.close_when_fenced(broker, purpose) => Err(error),
+        }
     }
 
-    /// Returns the shared connection for `purpose`. A broker responds to the requests on a
-    /// connection in order, so requests that may wait for replication need a separate connection.
-    ///
-    /// # Errors
-    /// The same as for [`BrokerConnections::open`].
-    pub async fn shared_for(
+    /// Waits until the broker is fenced or unregistered, and then closes the shared connection.
+    async fn close_when_fenced(
+        &self,
+        broker: NodeId,
+        purpose: &'static str,
+    ) -> BrokerConnectionError {
+        loop {
+            tokio::time::sleep(FENCING_CHECK_INTERVAL).await;
+            if self.cluster.image().broker(broker).is_none_or(|known| known.fenced) {
+                break;
+            }
+        }
+        let error = BrokerConnectionError::Fenced { broker };
+        if let Some((_, connection)) = self.shared.lock().remove(&(broker, purpose)) {
+            connection.close(error.clone());
+        }
+        error
+    }
+
+    /// Returns the shared connection for `purpose`, and opens it if necessary.
+    pub(super) async fn shared(
         &self,
         broker: NodeId,
         purpose: &'static str,

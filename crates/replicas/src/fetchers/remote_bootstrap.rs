@@ -79,7 +79,7 @@ impl RemoteBootstrap {
         let connection = self
             .shared
             .connections
-            .shared_for(self.leader, "remote storage")
+            .shared(self.leader, "remote storage")
             .await
             .map_err(|error| Error::Leader(error.to_string()))?;
         let leader = LeaderEndpoint {

@@ -1,7 +1,6 @@
 //! Looks up partition end offsets from local or remote leaders.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_log::Isolation;
@@ -12,8 +11,8 @@ use ottla_wire::{ErrorCode, TopicPartition};
 
 use crate::broker::Broker;
 
-/// Timeout for a request to another broker.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Name of the connections used for these requests.
+const CONNECTION: &str = "end offsets";
 /// The replica ID that identifies an ordinary client.
 const CONSUMER_REPLICA_ID: i32 = -1;
 
@@ -91,9 +90,8 @@ async fn list_remote_offsets(
         topics: topics.collect(),
         ..ListOffsetsRequest::default()
     };
-    let connection = broker.replicas.broker_connections()?.shared(leader).await.ok()?;
-    let version = connection.newest_version::<ListOffsetsRequest>(&(0..=i16::MAX)).ok()?;
-    let response = connection.call(&request, version, RESPONSE_TIMEOUT).await.ok()?;
+    let connections = broker.replicas.broker_connections()?;
+    let response = connections.call(leader, CONNECTION, &request, &(0..=i16::MAX)).await.ok()?;
     let ends = response.topics.into_iter().flat_map(|topic| {
         let name = topic.name;
         topic.partitions.into_iter().map(move |partition| {
