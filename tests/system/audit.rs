@@ -5,7 +5,9 @@
 //! - `protection`: attempts to change the topic or to forge events
 //! - `outages`: controller failover, controller-only nodes and an offline topic
 //! - `services`: the schema registry, Connect, SQL and the console
+//! - `enabling`: a standalone server whose brokers do not audit yet, or not all
 
+mod enabling;
 mod events;
 mod outages;
 mod protection;

@@ -18,9 +18,9 @@ use crate::harness::service::{Service, request};
 use crate::harness::wait::until_true;
 use crate::workers::worker;
 
-const SCHEMA: &str = r#"{"schema":"{\"type\":\"string\",\"doc\":\"opensesame\"}"}"#;
+pub(super) const SCHEMA: &str = r#"{"schema":"{\"type\":\"string\",\"doc\":\"opensesame\"}"}"#;
 
-fn at_port(setup: &Setup, port: u16) -> SocketAddrV4 {
+pub(super) fn at_port(setup: &Setup, port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(*setup.address().ip(), port)
 }
 
@@ -145,33 +145,6 @@ fn standalone_server_reports_to_another_broker_while_its_broker_hangs() {
 }
 
 #[test]
-fn standalone_server_announces_no_changes_until_a_restart_enables_auditing() {
-    const CHANGES: u64 = 40;
-    let setup = Setup::new().set("group.initial.rebalance.delay.ms", 0);
-    let metrics = at_port(&setup, 9464);
-    let mut setup = setup.set("ottla.http.listener", metrics);
-    let node = setup.start();
-    let settings = format!("kafkastore.bootstrap.servers={}\n", setup.address());
-    let mut registry =
-        Service::registry(&setup.directory().join("registry"), at_port(&setup, 8081), &settings);
-    registry.start();
-    for index in 0..CHANGES {
-        registry.request_ok("POST", &format!("/subjects/before-{index}/versions"), SCHEMA);
-    }
-    // Changes are announced in DescribeCluster requests, which the registry also sends at startup.
-    let (_, page) = request(metrics, "GET", "/metrics", "").expect("a response");
-    let name = "kafka_network_requests_total{request=\"DescribeCluster\"} ";
-    let count = page.lines().find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok());
-    assert!(count.is_some_and(|count| count < CHANGES / 2), "{count:?}");
-
-    node.kill();
-    setup.change(ENABLE, true);
-    let _node = setup.start();
-    registry.request_ok("POST", "/subjects/after/versions", SCHEMA);
-    await_request(&[setup.address().into()], "register_schema", "after", SUCCESS);
-}
-
-#[test]
 fn standalone_server_keeps_a_failed_login_until_a_broker_returns() {
     let setup = Setup::new().set(ENABLE, true);
     let node = setup.start();
@@ -212,27 +185,48 @@ fn standalone_server_keeps_a_failed_login_until_a_broker_returns() {
     assert!(login["time"].as_i64().is_some_and(|time| time < restarted_at_ms), "{login}");
 }
 
-#[test]
-fn standalone_console_reports_logins_and_denials_with_its_own_credentials() {
-    let (setup, open) = super::secured();
-    let setup = setup.set("ottla.audit.reporters", "User:bob");
-    let _node = setup.start();
+/// Starts a standalone console that reports as `bob`.
+fn start_console(setup: &Setup, password: &str) -> Process {
     let file = setup.directory().join("console.properties");
-    let settings = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
-                    ottla.console.audit.sasl.mechanism=PLAIN\nottla.console.audit.sasl.jaas.config=\
-                    org.apache.kafka.common.security.plain.PlainLoginModule required \
-                    username=\"bob\" password=\"secret\";\n";
+    let settings = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
+         ottla.console.audit.sasl.mechanism=PLAIN\nottla.console.audit.sasl.jaas.config=\
+         org.apache.kafka.common.security.plain.PlainLoginModule required \
+         username=\"bob\" password=\"{password}\";\n"
+    );
     fs::write(&file, settings).expect("the write succeeds");
     let mut console =
         Process::new("console", &setup.directory().join("console"), setup.program.clone());
     let arguments = format!(
         "console --bootstrap-server {} --listener {} --command-config {}",
         setup.address(),
-        address(&setup),
+        address(setup),
         file.display()
     );
     console.arguments = arguments.split(' ').map(str::to_owned).collect();
     console.start(|process| process.output().contains("serves the console"));
+    console
+}
+
+#[test]
+fn standalone_console_logs_that_its_own_password_is_wrong() {
+    let (setup, _) = super::secured();
+    let _node = setup.start();
+    let console = start_console(&setup, "wrong");
+    Browser::logged_in(address(&setup), "alice");
+    until_true("the console logs the failure", || {
+        let output = console.output();
+        output.contains("cannot log in to report")
+            && output.contains("Invalid username or password")
+    });
+}
+
+#[test]
+fn standalone_console_reports_logins_and_denials_with_its_own_credentials() {
+    let (setup, open) = super::secured();
+    let setup = setup.set("ottla.audit.reporters", "User:bob");
+    let _node = setup.start();
+    let _console = start_console(&setup, "secret");
 
     Browser::new(address(&setup)).log_in("alice", "opensesame");
     Browser::logged_in(address(&setup), "alice").post("/topics", "create", &[("name", "x")]);
