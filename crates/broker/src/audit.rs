@@ -148,6 +148,7 @@ impl Requester<'_> {
         Caller {
             principal: self.principal.to_owned(),
             address: self.host.rsplit('/').next().and_then(|address| address.parse().ok()),
+            port: self.port,
             client_id: self.client_id.to_owned(),
             ..Caller::default()
         }

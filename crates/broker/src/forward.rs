@@ -21,6 +21,8 @@ pub struct Requester<'a> {
     pub groups: &'a Groups,
     /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub host: &'a str,
+    /// The client's port, which an Envelope does not carry.
+    pub port: Option<u16>,
     /// Whether the client authenticated with a delegation token.
     pub is_delegated: bool,
     /// Empty if the client did not send one.
@@ -35,6 +37,7 @@ impl Requester<'static> {
         principal: "User:ANONYMOUS",
         groups: Groups::NONE,
         host: "/127.0.0.1",
+        port: None,
         is_delegated: false,
         client_id: "",
         is_node: true,

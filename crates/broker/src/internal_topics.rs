@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
+use ottla_audit::Caller;
 pub(crate) use ottla_coordinator_runtime::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::topic_rules::names_topic_rule;
@@ -14,7 +15,7 @@ use ottla_wire::{ApiKey, ErrorCode};
 
 use crate::activity::{Activity, Changes, RequestedChanges};
 use crate::audit::Trigger;
-use crate::forward::{ControllerChannel, Requester};
+use crate::forward::{ControllerChannel, ControllerFuture, Requester};
 use crate::remote_metadata::MetadataTopicConfig;
 use crate::settings::Settings;
 
@@ -87,25 +88,19 @@ impl TopicCreator {
         requester: Requester<'_>,
     ) -> RuleViolations {
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-        let mut request =
+        let request =
             CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
-        let is_for_internal_topics = names.iter().all(|name| is_internal(name));
-        if requester.is_node && is_for_internal_topics {
-            // A remote controller would otherwise record each attempt as a client's change.
-            let credential = self.activity.audit.get().and_then(|audit| audit.credential_field());
-            request.unknown_tagged_fields.extend(credential);
-        }
         let body = RequestBody::CreateTopics(Box::new(request));
-        let is_own = requester.is_node || is_for_internal_topics;
-        let result = if is_own {
-            self.controller.send(body, CREATE_TOPICS_VERSION, requester).await
+        let is_for_internal_topics = names.iter().all(|name| is_internal(name));
+        let result = if is_for_internal_topics {
+            self.send(body, requester).await
         } else {
-            self.send_for_client(body, requester).await
+            self.send_audited(body, requester).await
         };
         let violations = result.as_ref().map(rule_violations).unwrap_or_default();
         match result {
             Err(code) => tracing::warn!(?names, ?code, "cannot create topics"),
-            Ok(_) if is_own => {}
+            Ok(_) if requester.is_node || is_for_internal_topics => {}
             Ok(response) => {
                 let changes = Changes::from_response(
                     ApiKey::Metadata,
@@ -118,18 +113,27 @@ impl TopicCreator {
         violations
     }
 
-    /// Sends a CreateTopics request on a client's behalf, and records it in the audit log.
-    pub(crate) async fn send_for_client(
+    /// Sends a CreateTopics request, and records it in the audit log.
+    pub(crate) async fn send_audited(
         &self,
         request: RequestBody,
         requester: Requester<'_>,
     ) -> Result<ResponseBody, ErrorCode> {
-        let send = |request| self.controller.send(request, CREATE_TOPICS_VERSION, requester);
+        let send = |request| self.send(request, requester);
         let Some(audit) = self.activity.audit.get() else { return send(request).await };
         let image = self.image.load_full();
-        let caller = requester.caller();
+        let caller = if requester.is_node { Caller::default() } else { requester.caller() };
         let version = CREATE_TOPICS_VERSION;
         Box::pin(audit.forward(caller, Trigger::Automatic, request, version, &image, send)).await
+    }
+
+    fn send(&self, mut body: RequestBody, requester: Requester<'_>) -> ControllerFuture<'_> {
+        if let (true, RequestBody::CreateTopics(request)) = (requester.is_node, &mut body) {
+            // A remote controller would otherwise record each attempt as a client's change.
+            let credential = self.activity.audit.get().and_then(|audit| audit.credential_field());
+            request.unknown_tagged_fields.extend(credential);
+        }
+        self.controller.send(body, CREATE_TOPICS_VERSION, requester)
     }
 
     /// Creates a topic if it does not exist.

@@ -53,7 +53,7 @@ impl StreamsTopics {
             let request =
                 CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
             let body = RequestBody::CreateTopics(Box::new(request));
-            let response = creator.send_for_client(body, context.requester()).await;
+            let response = creator.send_audited(body, context.requester()).await;
             attempts.complete(&names, &response, clock.now_ms().saturating_add(retention_ms));
         });
     }

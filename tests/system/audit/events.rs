@@ -163,6 +163,29 @@ fn no_change_is_missing_after_kills() {
 }
 
 #[test]
+fn automatically_created_topics_are_recorded() {
+    let setup = Setup::new()
+        .set(ENABLE, true)
+        .set("errors.deadletterqueue.auto.create.topics.enable", true);
+    let node = setup.start();
+    let brokers = [node.address];
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let run = |subcommand, arguments: &str| {
+        let arguments: Vec<&str> = arguments.split(' ').collect();
+        tools.run(subcommand, &arguments).expect("the tool succeeds");
+    };
+    run("producer-perf-test", "--topic jobs --num-records 1 --record-size 1 --throughput -1");
+    let created = await_request(&brokers, "create_topics", "jobs", SUCCESS);
+    assert!(created["src_endpoint"]["port"].is_u64(), "{created}");
+
+    let configs = "share.auto.offset.reset=earliest,errors.deadletterqueue.topic.name=dlq.jobs";
+    run("configs", &format!("--alter --group workers --add-config {configs}"));
+    run("console-share-consumer", "--topic jobs --group workers --reject --max-messages 1");
+    let created = await_request(&brokers, "create_topics", "dlq.jobs", SUCCESS);
+    assert!(created["actor"]["user"]["uid"].as_str().is_none_or(str::is_empty), "{created}");
+}
+
+#[test]
 fn node_without_auditing_has_no_topic_and_no_spool() {
     let setup = Setup::new();
     let node = setup.start();

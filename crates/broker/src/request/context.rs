@@ -55,6 +55,7 @@ impl Connection {
             principal: self.principal.as_str(),
             groups: &self.groups,
             host: &self.host,
+            port: Some(self.peer_port),
             is_delegated: self.is_delegated,
             client_id,
             is_node: false,

@@ -56,6 +56,7 @@ impl Sender {
             principal: self.principal.as_str(),
             groups: &self.groups,
             host: &self.host,
+            port: None,
             is_delegated: self.is_delegated,
             client_id: &self.client_id,
             is_node: false,
