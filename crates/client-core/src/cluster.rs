@@ -244,7 +244,11 @@ impl Cluster {
                 (self.coordinator(target).await?, Purpose::Coordination)
             }
         };
-        let peer = self.peer(&node);
+        self.connect_to(&node, purpose).await
+    }
+
+    async fn connect_to(&self, node: &Node, purpose: Purpose) -> Result<Connection, Error> {
+        let peer = self.peer(node);
         let watch = self.watch(node.id);
         let connecting = self.inner.pool.get(&peer, purpose);
         let result = match &watch {
@@ -299,8 +303,8 @@ impl Cluster {
     pub fn invalidate_on_error(&self, target: &Target, error: &Error) {
         match target {
             Target::Group(_) | Target::Transaction(_) => self.inner.coordinators.remove(target),
-            Target::Any => {}
-            Target::Node(_) | Target::Controller | Target::Leader(_) => {
+            Target::Any if !self.inner.config.asks_controllers() => {}
+            Target::Any | Target::Node(_) | Target::Controller | Target::Leader(_) => {
                 if error.is_retriable() {
                     self.invalidate_metadata();
                 }
@@ -349,7 +353,11 @@ impl Cluster {
         if let Some(connection) = self.inner.pool.least_loaded(&known) {
             return Ok(connection);
         }
-        let result = self.inner.pool.first_reachable(known).await;
+        let result = match image.nodes.values().next() {
+            // No second attempt can overtake this one, so it needs a watch.
+            Some(only) if known.len() == 1 => Some(self.connect_to(only, Purpose::Data).await),
+            _ => self.inner.pool.first_reachable(known, Purpose::Data).await,
+        };
         match result {
             Some(Ok(connection)) => Ok(connection),
             Some(Err(error))
@@ -368,7 +376,7 @@ impl Cluster {
             self.check_resolve_timeout(&addresses).await?;
         }
         let peers = addresses.into_iter().map(Peer::bootstrap).collect();
-        let result = self.inner.pool.first_reachable(peers).await;
+        let result = self.inner.pool.first_reachable(peers, Purpose::Data).await;
         result.unwrap_or(Err(Error::Closed))
     }
 

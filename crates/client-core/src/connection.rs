@@ -169,11 +169,7 @@ impl Connection {
         timeout: Duration,
     ) -> Result<R::Response, Error> {
         let timer = self.timer(R::API_KEY);
-        let response = tokio::select! {
-            biased;
-            response = self.inner.call(request, version, timeout) => response?,
-            error = self.close_on_removal() => return Err(error),
-        };
+        let response = self.unless_removed(self.inner.call(request, version, timeout)).await?;
         timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
     }
@@ -185,7 +181,7 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<Pending<R::Response>, Error> {
-        let response = self.inner.start(request, version).await?;
+        let response = self.unless_removed(self.inner.start(request, version)).await?;
         Ok(Pending { response, timer: self.timer(R::API_KEY), connection: self.clone() })
     }
 
@@ -197,7 +193,7 @@ impl Connection {
         version: i16,
     ) -> Result<(), Error> {
         self.timer(R::API_KEY);
-        Ok(self.inner.start_unanswered(request, version).await?)
+        self.unless_removed(self.inner.start_unanswered(request, version)).await
     }
 
     /// The former name of [`Self::send_without_response`].
@@ -210,12 +206,20 @@ impl Connection {
         self.send_without_response(request, version).await
     }
 
-    /// Waits until the cluster has removed the broker, and then closes the connection.
-    async fn close_on_removal(&self) -> Error {
-        let Some(watch) = &self.watch else { return std::future::pending().await };
-        let error = watch.removal(self.address()).await;
-        self.close(error.clone());
-        error
+    /// Awaits `operation`. If the cluster removes the broker first, closes the connection instead.
+    async fn unless_removed<T>(
+        &self,
+        operation: impl Future<Output = Result<T, ottla_connection::Error>>,
+    ) -> Result<T, Error> {
+        let Some(watch) = &self.watch else { return Ok(operation.await?) };
+        tokio::select! {
+            biased;
+            result = operation => Ok(result?),
+            error = watch.removal(self.address()) => {
+                self.close(error.clone());
+                Err(error)
+            }
+        }
     }
 
     /// Counts a request and starts timing it, if a broker subscribes to metrics.
@@ -242,11 +246,7 @@ pub struct Pending<T> {
 impl<T> Pending<T> {
     /// Waits for the response. Closes the connection if `timeout` expires.
     pub async fn response(self, timeout: Duration) -> Result<T, Error> {
-        let response = tokio::select! {
-            biased;
-            response = self.response.response(timeout) => response?,
-            error = self.connection.close_on_removal() => return Err(error),
-        };
+        let response = self.connection.unless_removed(self.response.response(timeout)).await?;
         self.timer.into_iter().for_each(RequestTimer::finish);
         Ok(response)
     }

@@ -44,7 +44,7 @@ const PHRASES: [(&str, &str); 10] = [
 const PACKAGES: [&str; 5] = ["java.", "javax.", "joptsimple.", "org.apache.", "com.fasterxml."];
 
 /// Lowercase phrases that a reason must contain, and the hint to show. The first matching row wins.
-const HINTS: [(&[&str], &str); 9] = [
+const HINTS: [(&[&str], &str); 10] = [
     (
         &["could not connect"],
         "check that a broker is running there, or specify another with --bootstrap-server",
@@ -59,6 +59,7 @@ const HINTS: [(&[&str], &str); 9] = [
     ),
     (&["authorization failed"], "`ottla acls --list` shows the permissions"),
     (&["not authorized"], "`ottla acls --list` shows the permissions"),
+    (&["no longer part of the cluster"], "`ottla status` shows the state of the brokers"),
     (&["connection to", "was closed"], "a listener with TLS or SASL needs --command-config FILE"),
     (&["group", "not found"], "`ottla groups --list` lists the groups"),
     (&["topic", "does not exist"], "`ottla topics --list` lists the topics"),

@@ -60,13 +60,13 @@ impl Cluster {
         if let Some(node) = self.inner.coordinators.get(target) {
             return Ok(node);
         }
-        if self.metadata().nodes.is_empty() {
-            // The client needs another broker to ask if the coordinator hangs.
-            self.refresh_once(Topics::None).await?;
-        }
         let (response, version) =
             self.send_to_any(&|version| build_request(version, key_type, key)).await?;
         let node = parse_response(response, version, key)?;
+        if !self.metadata().nodes.contains_key(&node.id) {
+            // The client detects that a broker hangs only if it is in the metadata.
+            self.refresh_once(Topics::None).await?;
+        }
         self.inner.coordinators.insert(target, node.clone());
         Ok(node)
     }

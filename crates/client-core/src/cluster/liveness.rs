@@ -5,15 +5,15 @@
 //! While a request is slow, the client therefore asks another broker whether that broker is still
 //! part of the cluster. If it is not, the request fails with a retriable error.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use ottla_wire::messages::MetadataResponse;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::pool::Peer;
-use super::{Cluster, Inner};
+use super::pool::{Peer, Purpose};
+use super::{Cluster, Inner, Topics, target};
 use crate::error::Error;
 
 /// How long a request waits before each check.
@@ -26,7 +26,8 @@ const RESULT_MAX_AGE: Duration = Duration::from_secs(1);
 
 /// The result of a check.
 pub(super) struct LiveBrokers {
-    ids: BTreeSet<i32>,
+    /// The response has no topics.
+    response: MetadataResponse,
     requested_at: Instant,
 }
 
@@ -43,7 +44,7 @@ impl BrokerWatch {
     pub(crate) async fn removal(&self, address: &str) -> Error {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if self.is_removed().await {
+            if self.is_removed(address).await {
                 let detail = format!(
                     "broker {} does not respond, and is no longer part of the cluster",
                     self.node_id
@@ -53,10 +54,10 @@ impl BrokerWatch {
         }
     }
 
-    fn is_removed(&self) -> BoxFuture<'_, bool> {
+    fn is_removed<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let Some(inner) = self.cluster.upgrade() else { return false };
-            Cluster { inner }.is_removed(self.node_id).await
+            Cluster { inner }.is_removed(self.node_id, address).await
         })
     }
 }
@@ -71,31 +72,48 @@ impl Cluster {
             .then(|| BrokerWatch { cluster: Arc::downgrade(&self.inner), node_id })
     }
 
-    async fn is_removed(&self, node_id: i32) -> bool {
+    async fn is_removed(&self, node_id: i32, address: &str) -> bool {
         let mut live = self.inner.live_brokers.lock().await;
         if live.as_ref().is_none_or(|live| live.requested_at.elapsed() >= RESULT_MAX_AGE) {
             let requested_at = Instant::now();
-            let ids = timeout(CHECK_TIMEOUT, self.fetch_broker_ids_except_from(node_id)).await;
-            *live = ids.ok().flatten().map(|ids| LiveBrokers { ids, requested_at });
+            let response = timeout(CHECK_TIMEOUT, self.ask_other_broker(address)).await;
+            *live = response.ok().flatten().map(|response| LiveBrokers { response, requested_at });
         }
-        let is_removed = live.as_ref().is_some_and(|live| !live.ids.contains(&node_id));
-        if is_removed {
-            self.invalidate_metadata();
+        let Some(LiveBrokers { response, .. }) = &*live else { return false };
+        if response.brokers.iter().any(|broker| broker.node_id == node_id) {
+            return false;
         }
-        is_removed
+        // The next refresh must not wait for the removed broker too.
+        self.apply_metadata(response.clone(), Topics::None);
+        self.invalidate_metadata();
+        true
     }
 
-    /// Asks a broker other than `node_id` for the IDs of the live brokers. This bypasses the
-    /// metadata cache, because the slow request may itself be a refresh.
-    async fn fetch_broker_ids_except_from(&self, node_id: i32) -> Option<BTreeSet<i32>> {
-        let image = self.metadata();
-        let others = image.nodes.values().filter(|node| node.id != node_id);
-        let others: Vec<Peer> = others.map(|node| self.peer(node)).collect();
+    /// Fetches the list of brokers from a broker that is not at `address`. This is not a refresh,
+    /// because the slow request may itself be the refresh that others wait for.
+    async fn ask_other_broker(&self, address: &str) -> Option<MetadataResponse> {
         let pool = &self.inner.pool;
+        let others = self.other_peers(address).await?;
         let connection = match pool.least_loaded(&others) {
             Some(connection) if connection.in_flight() == 0 => connection,
-            _ => pool.first_reachable(others).await?.ok()?,
+            _ => pool.first_reachable(others, Purpose::Spare).await?.ok()?,
         };
-        self.fetch_broker_ids(&connection).await.ok()
+        let response = self.fetch_brokers(&connection).await.ok()?;
+        (response.cluster_id == self.metadata().cluster_id).then_some(response)
+    }
+
+    async fn other_peers(&self, address: &str) -> Option<Vec<Peer>> {
+        let image = self.metadata();
+        let config = &self.inner.config;
+        // Other brokers may have returned since the last refresh. A single bootstrap server is most
+        // likely the only broker under another name.
+        let mut peers: Vec<Peer> = if image.nodes.len() == 1 && config.bootstrap().len() > 1 {
+            let addresses = target::bootstrap_addresses(config, &self.inner.pool).await.ok()?;
+            addresses.into_iter().map(Peer::bootstrap).collect()
+        } else {
+            image.nodes.values().map(|node| self.peer(node)).collect()
+        };
+        peers.retain(|peer| peer.address != address);
+        Some(peers)
     }
 }

@@ -30,6 +30,8 @@ pub(super) enum Purpose {
     Data,
     /// Groups and transactions.
     Coordination,
+    /// Checks whether another broker is still in the cluster, if all connections are busy.
+    Spare,
 }
 
 /// A broker to connect to.
@@ -177,14 +179,15 @@ impl Pool {
     }
 
     /// Returns the open connection to any of `peers` with the fewest in-flight requests, preferring
-    /// unthrottled connections. A coordination connection qualifies only if it is idle, because a
-    /// JoinGroup request can block it for minutes.
+    /// unthrottled connections. A connection that is not for data qualifies only if it is idle,
+    /// because a JoinGroup request can block it for minutes.
     pub(super) fn least_loaded(&self, peers: &[Peer]) -> Option<Connection> {
         let slots = self.slots.lock();
         let open = |peer: &Peer, purpose| slots.get(&(peer.address.clone(), purpose))?.usable();
         let data = peers.iter().filter_map(|peer| open(peer, Purpose::Data));
         let groups = peers.iter().filter_map(|peer| open(peer, Purpose::Coordination));
-        data.chain(groups.filter(|connection| connection.in_flight() == 0))
+        let spare = peers.iter().filter_map(|peer| open(peer, Purpose::Spare));
+        data.chain(groups.chain(spare).filter(|connection| connection.in_flight() == 0))
             .min_by_key(|connection| (connection.is_throttled(), connection.in_flight()))
     }
 
@@ -203,6 +206,7 @@ impl Pool {
     pub(super) async fn first_reachable(
         &self,
         mut peers: Vec<Peer>,
+        purpose: Purpose,
     ) -> Option<Result<Connection, Error>> {
         let mut attempts = FuturesUnordered::new();
         let mut last = None;
@@ -210,7 +214,7 @@ impl Pool {
             if !peers.is_empty() {
                 let chosen = self.random.below(peers.len() as u64) as usize;
                 let peer = peers.swap_remove(chosen);
-                attempts.push(async move { self.get(&peer, Purpose::Data).await });
+                attempts.push(async move { self.get(&peer, purpose).await });
             }
             let Ok(Some(result)) = timeout(NEXT_ATTEMPT_DELAY, attempts.next()).await else {
                 continue;

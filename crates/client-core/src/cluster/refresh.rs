@@ -1,6 +1,5 @@
 //! Fetches metadata. Only one refresh runs at a time.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use ottla_wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_wire::messages::metadata_response::MetadataResponseBroker;
 use ottla_wire::messages::{DescribeClusterRequest, MetadataRequest, MetadataResponse};
 use ottla_wire::{ErrorCode, Message, Uuid};
+use parking_lot::RwLockUpgradableReadGuard;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -179,16 +179,18 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Fetches the IDs of the live brokers on `connection`, without updating the cache.
-    pub(super) async fn fetch_broker_ids(
+    /// Fetches the list of brokers on `connection`, without updating the cache. The caller must
+    /// limit the wait, because a request timeout would close a connection that others use.
+    pub(super) async fn fetch_brokers(
         &self,
         connection: &Connection,
-    ) -> Result<BTreeSet<i32>, Error> {
+    ) -> Result<MetadataResponse, Error> {
         let versions = <MetadataRequest as Message>::VERSIONS;
         let build = |version| request(version, Topics::None);
-        let (response, _) = self.send_on(connection, &versions, &build, None).await?;
+        let (response, _) =
+            self.send_on(connection, &versions, &build, Some(Duration::MAX)).await?;
         check_response(&response)?;
-        Ok(response.brokers.iter().map(|broker| broker.node_id).collect())
+        Ok(response)
     }
 
     /// Fetches the list of controllers and converts it to a Metadata response (KIP-919).
@@ -346,12 +348,16 @@ impl Cluster {
         newest
     }
 
-    fn apply_metadata(&self, response: MetadataResponse, topics: Topics<'_>) -> Arc<MetadataImage> {
+    pub(super) fn apply_metadata(
+        &self,
+        response: MetadataResponse,
+        topics: Topics<'_>,
+    ) -> Arc<MetadataImage> {
         let scope = match topics {
             Topics::All => Scope::AllTopics,
             _ => Scope::SomeTopics,
         };
-        let previous = self.metadata();
+        let previous = self.inner.image.upgradable_read();
         let mut image = MetadataImage::clone(&previous);
         image.apply(response, scope);
         for node_id in previous.nodes.keys().filter(|id| !image.nodes.contains_key(id)) {
@@ -360,7 +366,7 @@ impl Cluster {
         let mut addresses: Vec<String> = image.nodes.values().map(Node::address).collect();
         addresses.extend(self.inner.config.bootstrap().iter().cloned());
         let image = Arc::new(image);
-        *self.inner.image.write() = Arc::clone(&image);
+        *RwLockUpgradableReadGuard::upgrade(previous) = Arc::clone(&image);
         *self.inner.fetched_at.lock() = Some(Instant::now());
         self.inner.pool.retain(&addresses);
         image

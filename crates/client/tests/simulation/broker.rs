@@ -58,6 +58,7 @@ async fn serve_requests(simulated: &SimulatedCluster, node: i32, stream: DuplexS
     let read = async {
         let requests_in = requests_in;
         while let Ok(length) = incoming.read_i32().await {
+            wait_while_hung(simulated, node).await;
             let mut bytes =
                 vec![0; usize::try_from(length).expect("the client sends a valid length")];
             if incoming.read_exact(&mut bytes).await.is_err() {
@@ -73,6 +74,12 @@ async fn serve_requests(simulated: &SimulatedCluster, node: i32, stream: DuplexS
         biased;
         () = read => {}
         () = respond_to_all(simulated, node, requests, outgoing, &is_closed) => {}
+    }
+}
+
+async fn wait_while_hung(simulated: &SimulatedCluster, node: i32) {
+    while simulated.state.lock().nodes[&node].is_hung {
+        advance_time(HUNG_POLL_INTERVAL).await;
     }
 }
 
@@ -97,9 +104,7 @@ async fn respond_to_all(
             }
         };
         advance_time(delay(faults.delay)).await;
-        while simulated.state.lock().nodes[&node].is_hung {
-            advance_time(HUNG_POLL_INTERVAL).await;
-        }
+        wait_while_hung(simulated, node).await;
         let is_dropped = is_closed.load(Ordering::Relaxed) && !faults.serves_closed_connections;
         if is_dropped || rng.chance_per_mille(faults.connection_loss) {
             return;
@@ -404,9 +409,12 @@ fn write(
 ) -> (ErrorCode, i64) {
     let rng = &simulated.rng;
     let faults = state.faults;
-    let bytes_max = state.batch_bytes_max;
+    // A single-record batch can't be split, so it is accepted.
+    let is_too_large = batch.bytes().len() > state.batch_bytes_max && batch.count > 1;
     let partition = &mut state.partitions[index as usize];
-    if let Some(violation) = partition.check_sequences(batch) {
+    // The parts of an oversized batch reuse its sequence numbers, and a broker that resumes can
+    // receive the batch after its parts.
+    if !is_too_large && let Some(violation) = partition.check_sequences(batch) {
         state.violations.push(format!("partition {index}: {violation}"));
     }
     if partition.leader != Some(node) {
@@ -415,12 +423,8 @@ fn write(
     if rng.chance_per_mille(faults.retriable_error) {
         return (rng.pick(&RETRIABLE), -1);
     }
-    if batch.bytes().len() > bytes_max {
-        // A single-record batch can't be split, so it is accepted.
-        if batch.count > 1 {
-            partition.forget_sequences(batch);
-            return (ErrorCode::MessageTooLarge, -1);
-        }
+    if is_too_large {
+        return (ErrorCode::MessageTooLarge, -1);
     }
     if rng.chance_per_mille(faults.fatal_error) {
         return (ErrorCode::InvalidRecord, -1);

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use ottla_client::cluster::Topics;
 use ottla_client::consumer::{Consumer, ConsumerConfig, OffsetReset};
-use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
-use ottla_client::{ClientConfig, Error, TopicPartition};
+use ottla_client::producer::{Acks, Producer, ProducerConfig, ProducerRecord};
+use ottla_client::{ClientConfig, Error, Target, TopicPartition};
+use ottla_wire::messages::{FetchRequest, HeartbeatRequest};
 use tokio::time::Instant;
 
 use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time};
@@ -78,6 +79,39 @@ fn producer_moves_to_the_new_leader() {
     });
 }
 
+/// Fills the connection to the leader with requests that get no response, and returns the result of
+/// the last one.
+async fn fill_connection(simulated: &Arc<SimulatedCluster>, retries: u32) -> Result<(), Error> {
+    let mut config =
+        ProducerConfig { acks: Acks::None, idempotence: false, ..ProducerConfig::new("n2:9092") };
+    config.client.retries = retries;
+    let producer = Producer::with_cluster(connect(simulated, &config.client), config);
+    simulated.state.lock().batch_bytes_max = usize::MAX;
+    set_hung(simulated, false);
+    deliver(&producer).await?;
+    set_hung(simulated, true);
+    for _ in 0..4 {
+        producer.send(ProducerRecord::new(TOPIC, vec![0; 500_000])).await?.await?;
+    }
+    Ok(())
+}
+
+#[test]
+fn producer_without_acknowledgements_moves_to_the_new_leader() {
+    with_three_brokers(async |simulated| {
+        let sending = fill_connection(simulated, u32::MAX);
+        during_failover(simulated, sending).await.expect("the records are sent");
+    });
+}
+
+#[test]
+fn write_without_acknowledgement_times_out() {
+    with_three_brokers(async |simulated| {
+        let error = fill_connection(simulated, 0).await.expect_err("the broker does not read");
+        assert!(matches!(error, Error::RequestTimeout { .. }), "{error}");
+    });
+}
+
 #[test]
 fn consumer_moves_to_the_new_leader() {
     with_three_brokers(async |simulated| {
@@ -127,6 +161,51 @@ fn metadata_request_moves_to_another_broker() {
         cluster.refresh(Topics::None).await.expect("metadata");
         let image = during_failover(simulated, cluster.refresh(Topics::All)).await;
         assert!(!image.expect("metadata").nodes.contains_key(&HUNG));
+    });
+}
+
+#[test]
+fn coordinator_that_joined_after_the_last_refresh_is_left() {
+    with_three_brokers(async |simulated| {
+        let cluster = connect(simulated, &ClientConfig::new("n2:9092"));
+        set_hung(simulated, true);
+        fence(simulated);
+        cluster.refresh(Topics::None).await.expect("metadata");
+        simulated.recover();
+        simulated.state.lock().coordinator = HUNG;
+        let (group, request) = (Target::Group("g".to_owned()), HeartbeatRequest::default());
+        cluster.send(&group, &request).await.expect("a response");
+        during_failover(simulated, cluster.send(&group, &request)).await.expect("a response");
+    });
+}
+
+#[test]
+fn bootstrap_servers_are_asked_if_no_other_broker_is_known() {
+    with_three_brokers(async |simulated| {
+        let cluster = connect(simulated, &ClientConfig::new(BOOTSTRAP));
+        for (id, node) in &mut simulated.state.lock().nodes {
+            (node.is_up, node.is_hung) = (*id == HUNG, *id != HUNG);
+        }
+        let image = cluster.refresh(Topics::None).await.expect("metadata");
+        assert_eq!(image.nodes.len(), 1);
+        simulated.recover();
+        during_failover(simulated, cluster.refresh(Topics::None)).await.expect("metadata");
+    });
+}
+
+#[test]
+fn long_polls_neither_delay_the_check_nor_suffer_from_it() {
+    with_three_brokers(async |simulated| {
+        let cluster = connect(simulated, &ClientConfig::new(BOOTSTRAP));
+        cluster.refresh(Topics::None).await.expect("metadata");
+        let request = FetchRequest { max_wait_ms: 60_000, ..FetchRequest::default() };
+        let poll = async |node_id| {
+            let (target, timeout) = (Target::Node(node_id), Some(Duration::from_secs(90)));
+            cluster.attempt(&target, &(4..=9), &|_| request.clone(), timeout).await
+        };
+        let (hung, second, third) =
+            tokio::join!(during_failover(simulated, poll(HUNG)), poll(2), poll(3));
+        assert!(hung.is_err() && second.is_ok() && third.is_ok());
     });
 }
 

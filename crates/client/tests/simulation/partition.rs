@@ -104,14 +104,6 @@ impl Partition {
         })
     }
 
-    /// Forgets an oversized batch, since the client splits it and resends the parts with the same
-    /// sequence numbers.
-    pub fn forget_sequences(&mut self, batch: &BatchView<'_>) {
-        if let Some(Sequences { producer_id, epoch, first, .. }) = sequences(batch) {
-            self.arrived.remove(&(producer_id, epoch, first));
-        }
-    }
-
     /// Changes or removes the read replica. The former replica either rejects fetches or keeps
     /// serving its stale log.
     pub fn move_read_replica(&mut self, to: Option<i32>, keeps_serving: bool) {
