@@ -174,7 +174,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("consumer", &["wire", "java", "client-core"]),
     ("client", &["client-core", "producer", "consumer"]),
     ("state-topic", &["client"]),
-    ("audit-client", &["audit", "client"]),
+    ("audit-client", &["audit", "time", "client"]),
     ("registry-client", &["text-files", "registry", "security", "tls", "http-client"]),
     (
         "registry-server",
