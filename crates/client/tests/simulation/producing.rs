@@ -57,6 +57,8 @@ impl ProducerScenario {
         };
         config.client.request_timeout = rng.millis(100, 3000);
         config.client.connect_timeout = rng.millis(50, 2000);
+        // The simulated network never repeats a connection attempt that it has dropped.
+        config.client.connect_timeout_max = RECOVERY_TIMEOUT / 3;
         config.client.retry_backoff = rng.millis(0, 100);
         config.client.retry_backoff_max = rng.millis(100, 1000);
         config.client.metadata_max_age = rng.millis(100, 10_000);
