@@ -186,7 +186,7 @@ impl Connection {
     }
 
     /// Sends a request that gets no response (Produce with `acks=0`), and returns once it has been
-    /// written.
+    /// written. There is no timeout, because a broker throttles such requests by not reading them.
     pub async fn send_without_response<R: Request>(
         &self,
         request: &R,

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client_core::connection::{Connection, Pending};
+use ottla_client_core::connection::Pending;
 use ottla_client_core::{Cluster, Error, Target, TopicPartition};
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_wire::messages::produce_response::PartitionProduceResponse;
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
-use ottla_wire::{ApiKey, Message, Records, Uuid};
+use ottla_wire::{Message, Records, Uuid};
 use tokio::sync::mpsc;
 
 use super::batch::SealedBatch;
@@ -132,33 +132,12 @@ async fn send_request(
         .versions()
         .newest::<ProduceRequest>(connection.address(), &versions)
         .map_err(RequestError::unsent)?;
-    let timeout = cluster.config().request_timeout;
-    let request = request(job, acks, version, timeout);
+    let request = request(job, acks, version, cluster.config().request_timeout);
     if acks == Acks::None {
-        write(&connection, &request, version, timeout).await.map_err(RequestError::sent)?;
+        connection.send_without_response(&request, version).await.map_err(RequestError::sent)?;
         return Ok(None);
     }
     connection.start(&request, version).await.map(Some).map_err(RequestError::unsent)
-}
-
-/// Sends a request that gets no response. Closes the connection if the broker does not read it in
-/// time.
-async fn write(
-    connection: &Connection,
-    request: &ProduceRequest,
-    version: i16,
-    timeout: Duration,
-) -> Result<(), Error> {
-    let written = tokio::time::timeout(timeout, connection.send_without_response(request, version));
-    written.await.unwrap_or_else(|_| {
-        let error = Error::RequestTimeout {
-            api: ApiKey::Produce.name(),
-            address: connection.address().to_owned(),
-            timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-        };
-        connection.close(error.clone());
-        Err(error)
-    })
 }
 
 fn request(job: &ProduceJob, acks: Acks, version: i16, timeout: Duration) -> ProduceRequest {

@@ -3,7 +3,8 @@
 //! A broker that hangs or loses power does not close its connections. The controller fences it and
 //! moves its partitions within seconds, but each request to it would wait for `request.timeout.ms`.
 //! While a request is slow, the client therefore asks another broker whether that broker is still
-//! part of the cluster. If it is not, the request fails with a retriable error.
+//! part of the cluster. If it is not, and does not respond on another connection either, the
+//! request fails with a retriable error.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -20,6 +21,8 @@ use crate::error::Error;
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for a check, because the other broker may hang too.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a broker has to show that it responds, after another broker has not listed it.
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long requests share the result of a check. It is shorter than [`CHECK_INTERVAL`], so that
 /// the result is newer than the request.
 const RESULT_MAX_AGE: Duration = Duration::from_secs(1);
@@ -73,20 +76,34 @@ impl Cluster {
     }
 
     async fn is_removed(&self, node_id: i32, address: &str) -> bool {
+        let Some(response) = self.live_brokers(address).await else { return false };
+        let is_listed = response.brokers.iter().any(|broker| broker.node_id == node_id);
+        // The other broker may be the one that is isolated, and have stale metadata.
+        if is_listed || self.responds(address).await {
+            return false;
+        }
+        // The next refresh must not wait for the removed broker too.
+        self.apply_metadata(response, Topics::None);
+        self.invalidate_metadata();
+        true
+    }
+
+    /// Returns a recent list of brokers, if a broker other than the one at `address` provides it.
+    async fn live_brokers(&self, address: &str) -> Option<MetadataResponse> {
         let mut live = self.inner.live_brokers.lock().await;
         if live.as_ref().is_none_or(|live| live.requested_at.elapsed() >= RESULT_MAX_AGE) {
             let requested_at = Instant::now();
             let response = timeout(CHECK_TIMEOUT, self.ask_other_broker(address)).await;
             *live = response.ok().flatten().map(|response| LiveBrokers { response, requested_at });
         }
-        let Some(LiveBrokers { response, .. }) = &*live else { return false };
-        if response.brokers.iter().any(|broker| broker.node_id == node_id) {
-            return false;
-        }
-        // The next refresh must not wait for the removed broker too.
-        self.apply_metadata(response.clone(), Topics::None);
-        self.invalidate_metadata();
-        true
+        live.as_ref().map(|live| live.response.clone())
+    }
+
+    async fn responds(&self, address: &str) -> bool {
+        let peer = Peer::bootstrap(address.to_owned());
+        let connecting = timeout(PING_TIMEOUT, self.inner.pool.get(&peer, Purpose::Spare));
+        let Ok(Ok(connection)) = connecting.await else { return false };
+        self.fetch_brokers(&connection, PING_TIMEOUT).await.is_ok()
     }
 
     /// Fetches the list of brokers from a broker that is not at `address`. This is not a refresh,
@@ -98,7 +115,8 @@ impl Cluster {
             Some(connection) if connection.in_flight() == 0 => connection,
             _ => pool.first_reachable(others, Purpose::Spare).await?.ok()?,
         };
-        let response = self.fetch_brokers(&connection).await.ok()?;
+        // The caller limits the wait. A request timeout would close a connection that others use.
+        let response = self.fetch_brokers(&connection, Duration::MAX).await.ok()?;
         (response.cluster_id == self.metadata().cluster_id).then_some(response)
     }
 

@@ -30,7 +30,7 @@ pub(super) enum Purpose {
     Data,
     /// Groups and transactions.
     Coordination,
-    /// Checks whether another broker is still in the cluster, if all connections are busy.
+    /// Checks on a slow broker, which must not wait behind other requests.
     Spare,
 }
 

@@ -179,16 +179,15 @@ impl Cluster {
         Ok(response)
     }
 
-    /// Fetches the list of brokers on `connection`, without updating the cache. The caller must
-    /// limit the wait, because a request timeout would close a connection that others use.
+    /// Fetches the list of brokers on `connection`, without updating the cache.
     pub(super) async fn fetch_brokers(
         &self,
         connection: &Connection,
+        timeout: Duration,
     ) -> Result<MetadataResponse, Error> {
         let versions = <MetadataRequest as Message>::VERSIONS;
         let build = |version| request(version, Topics::None);
-        let (response, _) =
-            self.send_on(connection, &versions, &build, Some(Duration::MAX)).await?;
+        let (response, _) = self.send_on(connection, &versions, &build, Some(timeout)).await?;
         check_response(&response)?;
         Ok(response)
     }

@@ -339,9 +339,11 @@ fn metadata(simulated: &SimulatedCluster, node: i32) -> MetadataResponse {
         topic.error_code = ErrorCode::UnknownTopicOrPartition.code();
         topic.partitions.clear();
     }
-    let unfenced = state.nodes.iter().filter(|(_, node)| !node.is_fenced());
+    let is_listed = |id: &&i32| {
+        !state.nodes[*id].is_fenced() && (**id == node || state.unlisted_node != Some(**id))
+    };
     MetadataResponse {
-        brokers: unfenced.map(|(id, _)| broker(id)).collect(),
+        brokers: state.nodes.keys().filter(is_listed).map(broker).collect(),
         controller_id: 1,
         cluster_id: Some(CLUSTER_ID.to_owned()),
         topics: vec![topic],

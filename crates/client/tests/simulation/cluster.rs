@@ -166,6 +166,8 @@ pub struct ClusterState {
     pub omits_offsets: bool,
     /// Brokers whose metadata does not contain the topic yet.
     pub stale_brokers: BTreeSet<i32>,
+    /// A healthy node that is missing from the metadata of the other brokers.
+    pub unlisted_node: Option<i32>,
     /// The node that accepts all connections, whatever their address.
     pub catch_all_node: Option<i32>,
 }
@@ -197,6 +199,7 @@ impl SimulatedCluster {
             has_no_metadata: false,
             omits_offsets: false,
             stale_brokers: BTreeSet::new(),
+            unlisted_node: None,
             catch_all_node: None,
         };
         let simulated = SimulatedCluster { rng, state: Mutex::new(state) };

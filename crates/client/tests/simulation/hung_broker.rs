@@ -105,10 +105,27 @@ fn producer_without_acknowledgements_moves_to_the_new_leader() {
 }
 
 #[test]
-fn write_without_acknowledgement_times_out() {
+fn writes_without_acknowledgements_wait_for_a_broker_that_throttles_them() {
     with_three_brokers(async |simulated| {
-        let error = fill_connection(simulated, 0).await.expect_err("the broker does not read");
-        assert!(matches!(error, Error::RequestTimeout { .. }), "{error}");
+        let resume = async {
+            advance_time(Duration::from_secs(100)).await;
+            set_hung(simulated, false);
+        };
+        let (sent, ()) = tokio::join!(fill_connection(simulated, 0), resume);
+        sent.expect("the records are sent on one connection");
+    });
+}
+
+#[test]
+fn broker_that_responds_is_kept_although_another_does_not_list_it() {
+    with_three_brokers(async |simulated| {
+        let cluster = connect(simulated, &ClientConfig::new(BOOTSTRAP));
+        cluster.refresh(Topics::None).await.expect("metadata");
+        simulated.state.lock().unlisted_node = Some(2);
+        let request = FetchRequest { max_wait_ms: 20_000, ..FetchRequest::default() };
+        let result = cluster.attempt(&Target::Node(2), &(4..=9), &|_| request.clone(), None).await;
+        result.expect("the long poll completes");
+        assert!(cluster.metadata().nodes.contains_key(&2));
     });
 }
 
