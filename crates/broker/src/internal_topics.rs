@@ -128,7 +128,9 @@ impl TopicCreator {
     }
 
     fn send(&self, mut body: RequestBody, requester: Requester<'_>) -> ControllerFuture<'_> {
-        if let (true, RequestBody::CreateTopics(request)) = (requester.is_node, &mut body) {
+        if requester.is_node
+            && let RequestBody::CreateTopics(request) = &mut body
+        {
             // A remote controller would otherwise record each attempt as a client's change.
             let credential = self.activity.audit.get().and_then(|audit| audit.credential_field());
             request.unknown_tagged_fields.extend(credential);

@@ -190,7 +190,8 @@ fn coordinator_that_joined_after_the_last_refresh_is_left() {
         cluster.refresh(Topics::None).await.expect("metadata");
         simulated.recover();
         simulated.state.lock().coordinator = HUNG;
-        let (group, request) = (Target::Group("g".to_owned()), HeartbeatRequest::default());
+        let group = Target::Group("g".to_owned());
+        let request = HeartbeatRequest::default();
         cluster.send(&group, &request).await.expect("a response");
         during_failover(simulated, cluster.send(&group, &request)).await.expect("a response");
     });
@@ -201,7 +202,8 @@ fn bootstrap_servers_are_asked_if_no_other_broker_is_known() {
     with_three_brokers(async |simulated| {
         let cluster = connect(simulated, &ClientConfig::new(BOOTSTRAP));
         for (id, node) in &mut simulated.state.lock().nodes {
-            (node.is_up, node.is_hung) = (*id == HUNG, *id != HUNG);
+            node.is_up = *id == HUNG;
+            node.is_hung = *id != HUNG;
         }
         let image = cluster.refresh(Topics::None).await.expect("metadata");
         assert_eq!(image.nodes.len(), 1);
@@ -217,7 +219,8 @@ fn long_polls_neither_delay_the_check_nor_suffer_from_it() {
         cluster.refresh(Topics::None).await.expect("metadata");
         let request = FetchRequest { max_wait_ms: 60_000, ..FetchRequest::default() };
         let poll = async |node_id| {
-            let (target, timeout) = (Target::Node(node_id), Some(Duration::from_secs(90)));
+            let target = Target::Node(node_id);
+            let timeout = Some(Duration::from_secs(90));
             cluster.attempt(&target, &(4..=9), &|_| request.clone(), timeout).await
         };
         let (hung, second, third) =
