@@ -1,9 +1,9 @@
 //! The client's view of a cluster: bootstrapping, metadata, request routing and retries.
 //!
 //! Connections are opened on first use. Each broker gets one connection for data and another for
-//! coordination, because brokers respond in order and a long poll must not delay a heartbeat. This
-//! module interprets only the requests that routing needs: Metadata, FindCoordinator and
-//! ApiVersions.
+//! coordination, because brokers respond in order and a long poll must not delay a heartbeat. A
+//! third is opened only to check on a slow broker. This module interprets only the requests that
+//! routing needs: Metadata, FindCoordinator and ApiVersions.
 //!
 //! # Layout
 //! - `metadata`: a snapshot of brokers, topics and partitions (no I/O)
