@@ -1,19 +1,15 @@
-//! The system test harness: node processes, clients, load generators and wait helpers.
+//! Clients, clusters and load generators for the system tests, on top of the `harness` crate.
 
 pub mod client;
 pub mod cluster;
 pub mod differences;
 pub mod disk;
 pub mod load;
-pub mod logs;
-pub mod node;
 pub mod private_network;
 pub mod probe;
-pub mod process;
-pub mod random;
 pub mod records;
 pub mod separate_roles;
-pub mod service;
 pub mod suspended_thread;
 pub mod tools;
-pub mod wait;
+
+pub use harness::{node, process, random, service, wait};

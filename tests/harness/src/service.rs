@@ -10,8 +10,8 @@ use hyper::Request;
 use ottla_registry_client::http::exchange;
 use tokio::runtime;
 
-use crate::harness::process::Process;
-use crate::harness::wait::until;
+use crate::process::Process;
+use crate::wait::until;
 
 /// Request timeout.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,7 +49,7 @@ impl Service {
         address: SocketAddrV4,
         settings: &str,
     ) -> Service {
-        let mut process = Process::new(subcommand, directory, super::node::program());
+        let mut process = Process::new(subcommand, directory, crate::node::program());
         process.arguments = vec![subcommand.to_owned(), format!("{subcommand}.properties")];
         Service { process, ready, address, settings: settings.to_owned() }
     }
@@ -84,7 +84,7 @@ impl Service {
     /// # Errors
     /// Fails if the server rejects a statement or does not respond.
     pub fn run(&self, statements: &str) -> Result<String, String> {
-        let mut command = Command::new(super::node::program());
+        let mut command = Command::new(crate::node::program());
         command.args(["sql", &format!("http://{}", self.address), "-o", "csv", "-e", statements]);
         let output = command.output().expect("the SQL shell starts");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

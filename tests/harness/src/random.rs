@@ -7,6 +7,12 @@ pub struct Random {
     state: u64,
 }
 
+impl Default for Random {
+    fn default() -> Random {
+        Random::new()
+    }
+}
+
 impl Random {
     /// Creates a generator from `OTTLA_TEST_SEED` or the fixed default. The seed is printed, so a
     /// failing test shows it.
@@ -21,6 +27,7 @@ impl Random {
         Random { seed, state: seed }
     }
 
+    #[expect(clippy::should_implement_trait, reason = "the sequence never ends")]
     pub fn next(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.state ^ (self.state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -6,8 +6,8 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::logs;
-use crate::harness::wait::until;
+use crate::logs;
+use crate::wait::until;
 
 /// Number of trailing output lines that a failed test prints, in addition to warnings.
 const LAST_LINES: usize = 40;
@@ -58,7 +58,8 @@ impl Process {
         command.args(&self.arguments).envs(self.environment.iter().cloned());
         let output =
             File::create(self.directory.join("output")).expect("the directory is writable");
-        command.current_dir(&self.directory).stdin(Stdio::null());
+        // A program that exits when its input closes, as the test cluster does, ends with the test.
+        command.current_dir(&self.directory).stdin(Stdio::piped());
         command.stdout(output.try_clone().expect("a descriptor")).stderr(output);
         self.child = Some(command.spawn().expect("sh can be started"));
     }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::harness::logs;
-use crate::harness::wait::{until, until_true};
+use crate::logs;
+use crate::wait::{until, until_true};
 
 /// A node's startup options. The data, host and port stay the same across restarts.
 pub struct Setup {
@@ -56,8 +56,19 @@ pub fn durability() -> String {
 
 /// Returns the program under test: `OTTLA_TEST_PROGRAM`, or this build's binary.
 pub fn program() -> PathBuf {
-    let chosen = std::env::var_os("OTTLA_TEST_PROGRAM");
-    chosen.map_or_else(|| env!("CARGO_BIN_EXE_ottla").into(), PathBuf::from)
+    if let Some(chosen) = std::env::var_os("OTTLA_TEST_PROGRAM") {
+        return chosen.into();
+    }
+    // Cargo builds the binary for the tests of `ottla-cli`, and puts those tests in `deps`, a
+    // directory next to the binary.
+    let test = std::env::current_exe().expect("the test has a path");
+    test.ancestors().nth(2).expect("the test is in a target directory").join("ottla")
+}
+
+impl Default for Setup {
+    fn default() -> Setup {
+        Setup::new()
+    }
 }
 
 impl Setup {
