@@ -6,6 +6,7 @@ use ottla_http_server::confluent::{NO_LIMITS, NO_NAMES, guard};
 use ottla_settings::Kind::{Boolean, Class, Double, Int, List, Long, Short, String as Text};
 use ottla_settings::{Key, Rule, Value};
 use ottla_sql::expression::Settings;
+use ottla_sql::formats::AVRO_LEGACY_BYTES;
 use ottla_sql::plan::{REPARTITION_WINDOWS, TABLE_FIRST};
 
 const TUNING: &str = "it tunes ksqlDB's own server";
@@ -245,6 +246,12 @@ pub static QUERY_KEYS: &[Key] = &[
         "An error inside an array, a map or a struct makes that element null, not the column.",
     )
     .or("true"),
+    Key::new(
+        AVRO_LEGACY_BYTES,
+        Boolean,
+        "New streams and tables read and write top-level Avro bytes with a length prefix, as releases before 0.3.0 did.",
+    )
+    .or("false"),
     Key::new(
         TABLE_FIRST,
         Boolean,

@@ -382,14 +382,9 @@ impl Server {
                     last.query = Some(query.id.clone());
                     let message = Some(error.message);
                     let partitioning = PartitioningCheck::default();
-                    self.start_query(
-                        state,
-                        query,
-                        message,
-                        &command.statement,
-                        partitioning,
-                        starts_queries,
-                    );
+                    let text = &command.statement;
+                    let running = new_query(state, query, message, text, partitioning, plan);
+                    self.start_query(state, &running, starts_queries);
                 }
                 Vec::new()
             }
@@ -466,7 +461,8 @@ impl Server {
                 let error = cause.or(error.map(|error| error.message));
                 let topics = metastore.engine.mispartitioned_topics(&id);
                 let partitioning = PartitioningCheck::new(topics, &command.properties);
-                self.start_query(state, *query, error, &parsed.text, partitioning, starts_queries);
+                let running = new_query(state, *query, error, &parsed.text, partitioning, plan);
+                self.start_query(state, &running, starts_queries);
                 let message = match &parsed.statement {
                     Statement::Create(_) => message,
                     _ => format!("Created query with ID {id}"),
@@ -505,31 +501,12 @@ impl Server {
         })
     }
 
-    fn start_query(
-        &self,
-        state: &ServiceState,
-        query: PersistentQuery,
-        error: Option<String>,
-        statement: &str,
-        partitioning: PartitioningCheck,
-        starts: bool,
-    ) {
-        // During replay, `state` is separate from the server's current state.
-        let metastore = state.metastore();
-        let backoff = ["ksql.query.retry.backoff.initial.ms", "ksql.query.retry.backoff.max.ms"];
-        let backoff = backoff.map(|key| keys::millis(&metastore.engine.settings, key)).into();
-        let id = query.id.clone();
-        let statement = format!("{};", statement.trim_end_matches(';'));
-        let running = match error {
-            None => QueryHandle::new(query, statement, backoff, partitioning),
-            Some(error) => {
-                tracing::warn!(query = id, error, "query cannot run");
-                QueryHandle::placeholder(query, statement, error)
-            }
-        };
+    /// Adds a query in place of any query with the same ID, and starts it if `starts` is true.
+    fn start_query(&self, state: &ServiceState, running: &Arc<QueryHandle>, starts: bool) {
+        let id = running.query.id.clone();
         let terminating =
             state.terminating.lock().remove(&id).and_then(|terminating| terminating.upgrade());
-        let replaced = state.queries.lock().insert(id, Arc::clone(&running));
+        let replaced = state.queries.lock().insert(id, Arc::clone(running));
         if let Some(replaced) = &replaced {
             replaced.stop();
         }
@@ -551,6 +528,34 @@ impl Server {
         };
         Ok(image.topics.values().map(|topic| (topic.name.to_string(), size(topic))).collect())
     }
+}
+
+/// Creates the handle of a query, or a placeholder if `error` prevents the query from running.
+fn new_query(
+    state: &ServiceState,
+    query: PersistentQuery,
+    error: Option<String>,
+    statement: &str,
+    partitioning: PartitioningCheck,
+    plan: &StatementPlan,
+) -> Arc<QueryHandle> {
+    // During replay, `state` is separate from the server's current state.
+    let metastore = state.metastore();
+    let backoff = ["ksql.query.retry.backoff.initial.ms", "ksql.query.retry.backoff.max.ms"];
+    let backoff = backoff.map(|key| keys::millis(&metastore.engine.settings, key)).into();
+    let id = query.id.clone();
+    let statement = format!("{};", statement.trim_end_matches(';'));
+    let running = match error {
+        None => QueryHandle::new(query, statement, backoff, partitioning),
+        Some(error) => {
+            tracing::warn!(query = id, error, "query cannot run");
+            QueryHandle::placeholder(query, statement, error)
+        }
+    };
+    if plan.query.as_ref().is_some_and(|query| query.is_paused) {
+        running.pause();
+    }
+    running
 }
 
 /// Applies a command's settings and topic sizes to an engine.

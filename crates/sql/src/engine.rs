@@ -123,6 +123,8 @@ pub enum StatementOutcome {
 /// The information about a persistent query that other statements need.
 #[derive(Clone, Debug)]
 pub struct RunningQuery {
+    /// The query's group ID.
+    pub application_id: String,
     /// Streams and tables that the query reads.
     pub reads: Vec<String>,
     /// Stream or table that the query writes to.
@@ -159,6 +161,10 @@ pub struct Engine {
     variables: HashMap<String, String>,
     /// The next query number.
     next_query_number: usize,
+    /// Position of the next statement in the command topic, if statements are stored.
+    command_offset: Option<usize>,
+    /// The application ID that the stored plan assigns to the next query.
+    planned_application_id: Option<String>,
     /// Numbers that the stored plan assigns to the next query's state stores and internal topics.
     node_numbers: BTreeMap<String, u32>,
     /// State layout of each query that was built, by query ID.
@@ -197,6 +203,8 @@ impl Engine {
             zone: UTC.to_owned(),
             variables: HashMap::new(),
             next_query_number: 0,
+            command_offset: None,
+            planned_application_id: None,
             node_numbers: BTreeMap::new(),
             layouts: BTreeMap::new(),
             is_replaying: false,

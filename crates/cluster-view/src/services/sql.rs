@@ -116,7 +116,10 @@ impl Query {
             cause: listed["cause"].as_str().map(str::to_owned).or(latest),
             sources: named(&described["sources"]),
             sinks: named(&described["sinks"]),
-            group: format!("_confluent-ksql-{service_id}query_{id}"),
+            // ksqlDB does not report the application ID.
+            group: described["applicationId"]
+                .as_str()
+                .map_or_else(|| format!("_confluent-ksql-{service_id}query_{id}"), str::to_owned),
             id,
             state,
             errors,

@@ -105,7 +105,11 @@ impl Server {
         *self.state.metastore.write() = state.metastore();
         *self.state.queries.lock() = queries;
         let mut terminated = std::mem::take(&mut *state.terminated.lock());
-        terminated.retain(|running| self.query(&running.query.id).is_none());
+        terminated.retain(|terminated| {
+            let application_id = terminated.query.config.application_id();
+            let successor = self.query(&terminated.query.id);
+            successor.is_none_or(|running| running.query.config.application_id() != application_id)
+        });
         if !terminated.is_empty() {
             let queries = Arc::clone(&self.state.queries);
             tokio::spawn(persistent::clean_up(self.admin.clone(), queries, terminated));

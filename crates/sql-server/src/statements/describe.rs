@@ -187,6 +187,7 @@ pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
     let state = running.state();
     object([
         ("id", text(id)),
+        ("applicationId", text(running.query.config.application_id())),
         ("statementText", text(&running.statement)),
         (
             "windowType",

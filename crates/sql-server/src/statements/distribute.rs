@@ -65,7 +65,7 @@ pub(super) async fn build_command(
     let mut engine = server.metastore().engine.clone();
     engine.topics = dry_run_engine.topics.clone();
     if server.log.is_some() {
-        engine.number_queries_from(usize::try_from(after).unwrap_or(usize::MAX));
+        engine.set_command_offset(usize::try_from(after).unwrap_or(usize::MAX));
     }
     session.apply_to(&mut engine);
     let mut plan = StatementPlan::default();
@@ -104,6 +104,10 @@ pub(super) async fn build_command(
                 plan = plan_statement(engine, parsed).await?;
             }
         }
+    }
+    if let Some(query) = &mut plan.query {
+        query.is_paused =
+            server.query(&query.id).is_some_and(|replaced| replaced.state() == "PAUSED");
     }
     Ok(Command {
         id: command_id(command),

@@ -7,7 +7,7 @@ use super::{Engine, PlanVersion, StatementOutcome, TopicSize};
 use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::Layout;
-use crate::formats::{Format, FormatKind, SCHEMA_ID, avro, registered, support};
+use crate::formats::{AVRO_LEGACY_BYTES, Format, FormatKind, SCHEMA_ID, avro, registered, support};
 use crate::parser::syntax::{Constraint, CreateSource, SourceKind};
 use crate::schemas::OUTAGE;
 use crate::time::Pattern;
@@ -153,7 +153,7 @@ impl Engine {
                 create.name
             );
         }
-        let format = TopicFormat {
+        let mut format = TopicFormat {
             topic,
             is_key_unwrapped: is_key_unwrapped(&key),
             key,
@@ -161,6 +161,7 @@ impl Engine {
             is_value_unwrapped,
             window,
         };
+        self.select_bytes_encoding(&create.name, &mut format);
         let timestamp = with_clause.timestamp();
         self.check_source(&columns, &format, timestamp.as_ref())?;
         Ok(Source {
@@ -174,6 +175,27 @@ impl Engine {
             partitions: partitions.unwrap_or(size.partitions),
             replicas: replicas.unwrap_or(size.replicas),
         })
+    }
+
+    /// Selects the encoding of top-level Avro `bytes` for the stream or table `name`. The encodings
+    /// cannot be told apart, so a replacement keeps its predecessor's, and a new source gets the
+    /// old one if the setting or another source on its topic requires that.
+    pub(super) fn select_bytes_encoding(&self, name: &str, format: &mut TopicFormat) {
+        let sources = &self.catalog.sources;
+        let sharing = || sources.values().find(|source| source.format.topic == format.topic);
+        let is_requested =
+            self.setting(AVRO_LEGACY_BYTES).is_some_and(|on| on.eq_ignore_ascii_case("true"));
+        let is_legacy = |source: &Arc<Source>| {
+            source.format.key.has_legacy_bytes() || source.format.value.has_legacy_bytes()
+        };
+        let uses_legacy_bytes = match sources.get(name) {
+            Some(replaced) => is_legacy(replaced),
+            None => is_requested || sharing().is_some_and(is_legacy),
+        };
+        if uses_legacy_bytes {
+            format.key.use_legacy_bytes();
+            format.value.use_legacy_bytes();
+        }
     }
 
     /// Returns the size of a topic that exists or that was just created for another stream or

@@ -1,7 +1,6 @@
 //! Planning and replay. A statement is planned once, and every execution then follows the stored
 //! plan.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_streams_core::{StreamsConfig, Topology};
@@ -50,6 +49,13 @@ impl Engine {
         self.next_query_number = number;
     }
 
+    /// Sets the position of the next statement in the command topic. No other accepted statement
+    /// has this position, so it makes the query's generated ID and application ID unique.
+    pub fn set_command_offset(&mut self, offset: usize) {
+        self.next_query_number = offset;
+        self.command_offset = Some(offset);
+    }
+
     /// Executes a statement and returns the decisions that planning made.
     ///
     /// This registers schemas. The queries that it builds are not meant to be run; use
@@ -87,7 +93,14 @@ impl Engine {
             let layout = self.layouts.get(&query.id);
             let numbers = layout.map(|layout| layout.node_numbers.clone()).unwrap_or_default();
             plan.version = layout.map_or(self.version, |layout| layout.version);
-            plan.query = Some(QueryPlan { id: query.id, reads, writes, node_numbers: numbers });
+            plan.query = Some(QueryPlan {
+                application_id: Some(query.config.application_id().to_owned()),
+                id: query.id,
+                is_paused: false,
+                reads,
+                writes,
+                node_numbers: numbers,
+            });
             plan.schemas = recording.schemas();
         }
         Ok(plan)
@@ -107,7 +120,9 @@ impl Engine {
         let plan = self.in_zone(UTC, |engine| engine.plan(parsed));
         self.version = PlanVersion::LATEST;
         self.is_replaying = false;
-        plan.unwrap_or_else(|error| Err(PlanError { error, outage: None }))
+        let mut plan = plan.unwrap_or_else(|error| Err(PlanError { error, outage: None }))?;
+        plan.keep_legacy_bytes();
+        Ok(plan)
     }
 
     /// Returns a provisional plan for a statement that cannot be planned yet. The plan has only
@@ -138,7 +153,7 @@ impl Engine {
             id,
             reads,
             writes,
-            node_numbers: BTreeMap::new(),
+            ..QueryPlan::default()
         });
         StatementPlan { query, ..StatementPlan::with_settings(&self.settings) }
     }
@@ -162,12 +177,15 @@ impl Engine {
         plan.apply_settings(&mut self.settings);
         self.node_numbers =
             plan.query.as_ref().map(|query| query.node_numbers.clone()).unwrap_or_default();
+        self.planned_application_id =
+            plan.query.as_ref().and_then(|query| query.application_id.clone());
         self.is_replaying = true;
         self.version = plan.version;
         let executed = self.execute_planned(parsed, plan);
         self.version = PlanVersion::LATEST;
         self.is_replaying = false;
         self.node_numbers.clear();
+        self.planned_application_id = None;
         self.schemas = inner;
         self.settings = settings;
         executed
@@ -283,7 +301,10 @@ impl Engine {
 
     /// Registers a query with an empty topology, so that other statements still see the query.
     fn register_placeholder(&mut self, plan: &QueryPlan, error: &Error) -> PersistentQuery {
+        let application_id =
+            plan.application_id.clone().unwrap_or_else(|| self.application_id(&plan.id));
         let running = RunningQuery {
+            application_id: application_id.clone(),
             reads: plan.reads.clone(),
             writes: plan.writes.clone(),
             explanation: format!("The query cannot run: {error}"),
@@ -295,13 +316,13 @@ impl Engine {
             self.catalog.sources.get(name).map(|source| source.format.topic.clone())
         };
         let config = self.new_application(&plan.id).map(|(_, config)| config);
-        let name = self.application_id(&plan.id);
+        let minimal = || StreamsConfig::new([("application.id", &application_id[..])]);
         PersistentQuery {
             id: plan.id.clone(),
             source_topics: plan.reads.iter().filter_map(topic).collect(),
             sink_topic: topic(&plan.writes).unwrap_or_default(),
             topology: Topology::new(),
-            config: config.unwrap_or_else(|_| StreamsConfig::new([("application.id", &name[..])])),
+            config: config.unwrap_or_else(|_| minimal()),
         }
     }
 }

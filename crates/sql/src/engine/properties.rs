@@ -8,7 +8,9 @@ use crate::catalog::{KeyWindow, TimestampColumn};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::expression::cast::parse_boolean;
-use crate::formats::{DELIMITER, FULL_SCHEMA_NAME, Format, FormatKind, NULLABLE, SCHEMA_ID};
+use crate::formats::{
+    DELIMITER, FULL_SCHEMA_NAME, Format, FormatKind, LEGACY_BYTES, NULLABLE, SCHEMA_ID,
+};
 use crate::parser::property;
 use crate::parser::query::parse_duration;
 use crate::parser::syntax::Properties;
@@ -119,6 +121,7 @@ impl<'p> WithClause<'p> {
             _ => BTreeMap::new(),
         };
         properties.remove(SCHEMA_ID);
+        properties.remove(LEGACY_BYTES);
         let mut add = |property: &str, name: &str| {
             if let Some(text) = self.string(&format!("{part}_{name}")) {
                 properties.insert(

@@ -148,6 +148,7 @@ impl Engine {
         let topology = streams.build().map_err(to_error)?;
         builder.install_gates(&topology, &mut config).map_err(to_error)?;
         let running = RunningQuery {
+            application_id: config.application_id().to_owned(),
             reads: vec![name.clone()],
             writes: name.clone(),
             explanation: format!(

@@ -115,7 +115,7 @@ impl Engine {
         let prefix = self.setting("ksql.output.topic.name.prefix").unwrap_or_default();
         let topic =
             with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
-        let format = TopicFormat {
+        let mut format = TopicFormat {
             topic,
             is_key_unwrapped: is_key_unwrapped(&key),
             key,
@@ -123,6 +123,7 @@ impl Engine {
             is_value_unwrapped,
             window: planned.rows.window,
         };
+        self.select_bytes_encoding(&create.name, &mut format);
         let timestamp = with_clause.timestamp();
         if planned.has_nested_state && value_is_flat(&format) {
             refuse!(
@@ -152,9 +153,25 @@ impl Engine {
 
     /// Returns a query's application ID, which is its group ID and the name prefix of its state
     /// stores and internal topics.
+    ///
+    /// A replacement keeps its predecessor's. Otherwise, it includes the command's offset, so that a
+    /// query never finds the offsets or topics of a terminated query with the same `QUERY_ID`.
     pub fn application_id(&self, id: &str) -> String {
         let service = self.setting("ksql.service.id").unwrap_or("default_");
-        format!("_confluent-ksql-{service}query_{id}")
+        let derived = format!("_confluent-ksql-{service}query_{id}");
+        if self.is_replaying {
+            return self.planned_application_id.clone().unwrap_or(derived);
+        }
+        if let Some(replaced) = self.running.get(id) {
+            return replaced.application_id.clone();
+        }
+        match self.command_offset {
+            // A generated ID already ends with the offset. No `QUERY_ID` contains lowercase letters.
+            Some(offset) if !id.ends_with(&format!("_{offset}")) => {
+                format!("{derived}_at_{offset}")
+            }
+            _ => derived,
+        }
     }
 
     /// Returns the builder and configuration for a query's Streams application.
@@ -213,8 +230,14 @@ impl Engine {
             SourceKind::Table => Some(Materialization::for_result(planned, sink, &self.schemas)?),
             SourceKind::Stream => None,
         };
-        let running =
-            RunningQuery { reads, writes: sink.name.clone(), explanation, materialization };
+        let application_id = config.application_id().to_owned();
+        let running = RunningQuery {
+            application_id,
+            reads,
+            writes: sink.name.clone(),
+            explanation,
+            materialization,
+        };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);
         let shape = QueryShape::new(planned, &self.functions);

@@ -55,9 +55,13 @@ pub struct StatementPlan {
 /// The planning decisions for a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryPlan {
-    /// Query ID, such as `CTAS_COUNTS_7`. It is part of the names of the group, state stores and
-    /// internal topics.
+    /// Query ID, such as `CTAS_COUNTS_7`.
     pub id: String,
+    /// The query's group ID, which is also the name prefix of its state stores and internal topics.
+    /// `None` in plans from earlier releases, which derive it from the query ID.
+    pub application_id: Option<String>,
+    /// Whether the query starts paused, because it replaces a paused query.
+    pub is_paused: bool,
     /// Streams and tables that the query reads.
     pub reads: Vec<String>,
     /// Stream or table that the query writes to.
@@ -106,6 +110,14 @@ impl StatementPlan {
         let relevant = settings.iter().filter(|(key, _)| affects_planning(key));
         let settings = relevant.map(|(key, value)| (key.clone(), value.clone())).collect();
         Self { settings, ..Self::default() }
+    }
+
+    /// Makes the stream or table keep the encoding that earlier releases used for Avro `bytes`.
+    pub(super) fn keep_legacy_bytes(&mut self) {
+        if let Some(source) = &mut self.source {
+            source.format.key.use_legacy_bytes();
+            source.format.value.use_legacy_bytes();
+        }
     }
 
     /// Replaces the current values of the plan's settings with the planned values.

@@ -108,6 +108,10 @@ pub const DELIMITER: &str = "delimiter";
 pub const SCHEMA_ID: &str = "schemaId";
 /// Format property: how Protobuf represents nulls, either `OPTIONAL` or `WRAPPER`.
 pub const NULLABLE: &str = "nullableRepresentation";
+/// Format property: top-level Avro `bytes` have a length prefix, as in releases before 0.3.0.
+pub(crate) const LEGACY_BYTES: &str = "legacyBytes";
+/// The setting that gives new streams and tables the [`Format::has_legacy_bytes`] encoding.
+pub const AVRO_LEGACY_BYTES: &str = "ksql.avro.legacy.bytes";
 
 /// A format with its properties.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,6 +132,18 @@ impl Format {
     /// Returns the value of a property.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties.get(name).map(String::as_str)
+    }
+
+    /// Returns true if top-level Avro `bytes` have a length prefix, unlike in Confluent's format.
+    pub fn has_legacy_bytes(&self) -> bool {
+        self.properties.contains_key(LEGACY_BYTES)
+    }
+
+    /// Selects the length prefix for top-level Avro `bytes`. Other formats are unaffected.
+    pub fn use_legacy_bytes(&mut self) {
+        if self.kind == FormatKind::Avro {
+            self.properties.insert(LEGACY_BYTES.to_owned(), "true".to_owned());
+        }
     }
 
     /// Rejects unsupported properties and invalid property values.

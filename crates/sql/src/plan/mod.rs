@@ -52,11 +52,13 @@ pub enum PlanVersion {
     /// Every join and aggregation checks the partitioning of its inputs. A Protobuf `oneof` is one column,
     /// `PARTITION BY NULL` has the key format `NONE`, and `*` includes only the last join's synthetic key.
     V2 = 2,
+    /// A query's application ID is stored in its plan, and top-level Avro `bytes` have no length prefix.
+    V3 = 3,
 }
 
 impl PlanVersion {
     /// The version used for new statements.
-    pub const LATEST: Self = Self::V2;
+    pub const LATEST: Self = Self::V3;
 }
 
 /// The output of a plan step.

@@ -121,7 +121,7 @@ impl Setup {
         let mut planner = self.engine.clone();
         let plan = match version {
             PlanVersion::V1 => planner.plan_legacy(&parsed),
-            PlanVersion::V2 => planner.plan(&parsed),
+            PlanVersion::V2 | PlanVersion::V3 => planner.plan(&parsed),
         };
         query(self.engine.execute_plan(&parsed, &plan.expect(select)).expect(select))
     }

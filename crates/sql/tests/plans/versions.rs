@@ -81,3 +81,61 @@ fn oneof_is_one_column_in_new_streams_and_both_forms_are_read_and_written() {
         assert_eq!(driver.read_output("S")[0].value, Some(r#"{"WHO":"c"}"#.into()));
     }
 }
+
+/// Plans a statement as the command at `offset`, executes the stored plan, and returns the outcome.
+fn run_at(engine: &mut Engine, offset: usize, statement: &str) -> ExecutedPlan {
+    let mut planner = engine.clone();
+    planner.set_command_offset(offset);
+    execute_plan(engine, &plan(&mut planner, &[statement])[0])
+}
+
+const NAMED_INSERT: &str = "INSERT INTO users WITH (QUERY_ID='copy') SELECT * FROM clicks;";
+
+fn application_id(executed: ExecutedPlan) -> String {
+    query(executed).config.application_id().replace("_confluent-ksql-default_query_", "")
+}
+
+#[test]
+fn reused_query_id_gets_a_new_application_id() {
+    let mut engine = with_streams();
+    assert_eq!(application_id(run_at(&mut engine, 3, NAMED_INSERT)), "COPY_at_3");
+    assert_eq!(application_id(run_at(&mut engine, 4, NAMED_INSERT)), "COPY_at_3", "a replacement");
+    run_at(&mut engine, 5, "TERMINATE copy;");
+    assert_eq!(application_id(run_at(&mut engine, 6, NAMED_INSERT)), "COPY_at_6");
+    let generated = "CREATE STREAM r AS SELECT * FROM users;";
+    assert_eq!(application_id(run_at(&mut engine, 7, generated)), "CSAS_R_7");
+}
+
+#[test]
+fn query_from_an_earlier_release_keeps_its_application_id() {
+    let mut engine = with_streams();
+    let stored =
+        r#"{"version":2,"query":{"id":"COPY","reads":["CLICKS"],"writes":"USERS","numbers":{}}}"#;
+    let stored = (NAMED_INSERT.to_owned(), stored.to_owned());
+    assert_eq!(application_id(execute_plan(&mut engine, &stored)), "COPY");
+    assert_eq!(application_id(run_at(&mut engine, 4, NAMED_INSERT)), "COPY");
+}
+
+#[test]
+fn sources_from_earlier_releases_keep_their_encoding_of_avro_bytes() {
+    let create = |name: &str, topic: &str| {
+        format!(
+            "CREATE OR REPLACE STREAM {name} (v BYTES) WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='AVRO', \
+             WRAP_SINGLE_VALUE=false, PARTITIONS=1);"
+        )
+    };
+    let mut engine = engine(Arc::new(MemorySchemas::default()));
+    let (statement, stored) = plan(&mut engine.clone(), &[&create("old", "users")]).remove(0);
+    execute_plan(&mut engine, &(statement, stored.replace(r#""version":3"#, r#""version":2"#)));
+    run_at(&mut engine, 1, &create("old", "users"));
+    run_at(&mut engine, 2, &create("same_topic", "users"));
+    run_at(&mut engine, 3, &create("new", "clicks"));
+    run_at(&mut engine, 4, "CREATE STREAM derived AS SELECT * FROM old;");
+    engine.settings.insert("ksql.avro.legacy.bytes".to_owned(), "true".to_owned());
+    run_at(&mut engine, 5, &create("requested", "orders"));
+    let is_legacy = |name| engine.catalog.sources[name].format.value.has_legacy_bytes();
+    assert_eq!(
+        ["OLD", "SAME_TOPIC", "NEW", "DERIVED", "REQUESTED"].map(is_legacy),
+        [true, true, false, false, true]
+    );
+}

@@ -78,6 +78,7 @@ impl StatementPlan {
         let version = match integer::<u32>(member(json, "version")?, "version")? {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
+            3 => PlanVersion::V3,
             other => {
                 let latest = PlanVersion::LATEST as u32;
                 return Err(format!(
@@ -85,7 +86,7 @@ impl StatementPlan {
                 ));
             }
         };
-        Ok(Self {
+        let mut plan = Self {
             version,
             settings: string_map(json.get("settings")),
             zone: json.get("zone").and_then(Json::as_str).unwrap_or(UTC).to_owned(),
@@ -93,13 +94,19 @@ impl StatementPlan {
             query: json.get("query").map(query_from_json).transpose()?,
             schemas: json.get("schemas").map(schemas_from_json).transpose()?.unwrap_or_default(),
             rejection: json.get("refusal").and_then(Json::as_str).map(str::to_owned),
-        })
+        };
+        if version < PlanVersion::V3 {
+            plan.keep_legacy_bytes();
+        }
+        Ok(plan)
     }
 }
 
 fn query_json(query: &QueryPlan) -> Json {
     object([
         ("id", text(&query.id)),
+        ("applicationId", Json::text_or_null(query.application_id.as_ref())),
+        ("isPaused", Json::Boolean(query.is_paused)),
         ("reads", list(&query.reads, text)),
         ("writes", text(&query.writes)),
         ("numbers", numbers(&query.node_numbers)),
@@ -109,6 +116,8 @@ fn query_json(query: &QueryPlan) -> Json {
 fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
     Ok(QueryPlan {
         id: string_member(json, "id")?,
+        application_id: json.get("applicationId").and_then(Json::as_str).map(str::to_owned),
+        is_paused: is_true(json, "isPaused"),
         reads: strings(json.get("reads")),
         writes: string_member(json, "writes")?,
         node_numbers: number_map(json.get("numbers"))?,
@@ -387,6 +396,8 @@ mod tests {
             source: Some(source),
             query: Some(QueryPlan {
                 id: "CST_CLICKS_3".to_owned(),
+                application_id: Some("query_CST_CLICKS_3".to_owned()),
+                is_paused: true,
                 reads: vec!["A".to_owned(), "B".to_owned()],
                 writes: "Clicks".to_owned(),
                 node_numbers: [("join-0".to_owned(), 12)].into(),
@@ -406,7 +417,7 @@ mod tests {
             let json = Json::parse_exact(plan.to_json().to_string()).expect("JSON");
             assert_eq!(StatementPlan::from_json(&json), Ok(plan));
         }
-        assert_eq!(StatementPlan::default().to_json().to_string(), r#"{"version":2}"#);
+        assert_eq!(StatementPlan::default().to_json().to_string(), r#"{"version":3}"#);
     }
 
     #[test]
@@ -418,9 +429,9 @@ mod tests {
             assert!(error.contains(unknown), "{error}");
         }
         // A newer version means that the plan's unknown fields must not be ignored.
-        let later = Json::parse_exact(r#"{"version":3,"source":{}}"#).expect("JSON");
+        let later = Json::parse_exact(r#"{"version":4,"source":{}}"#).expect("JSON");
         let error = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(error, "its version is 3, but the highest supported version is 2");
+        assert_eq!(error, "its version is 4, but the highest supported version is 3");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }
