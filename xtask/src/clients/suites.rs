@@ -122,6 +122,7 @@ fn system_tests() -> Vec<TestSuite> {
             .env("OTTLA_TEST_SEEDS", 12),
         TestSuite::tests("generated-sql", 3.0, "--test system sql_queries::generated")
             .env(ROUNDS, 200),
+        TestSuite::tests("restart-scenarios", 7.0, "--test scenarios").env(MINUTES, 5),
         TestSuite::tests("storage-combinations", 3.0, "--test system diskless::combinations")
             .env("OTTLA_TEST_STEPS", 30),
         TestSuite::tests("crash-seeds", 2.0, "--test system -- crash:: damage::"),
