@@ -67,6 +67,8 @@ pub(crate) struct Shared {
     pub(crate) in_flight: AtomicUsize,
     /// When the most recently received throttle time ends.
     pub(crate) throttled_until: Mutex<Option<Instant>>,
+    /// The sum of all throttle times received.
+    pub(crate) throttled_for: Mutex<Duration>,
     /// Set if the SASL session has a limited lifetime.
     renewal: OnceLock<Reauthenticator>,
     close_reason: OnceLock<Error>,
@@ -149,6 +151,7 @@ impl Connection {
             next_correlation_id: AtomicI32::new(0),
             in_flight: AtomicUsize::new(0),
             throttled_until: Mutex::new(None),
+            throttled_for: Mutex::default(),
             renewal: OnceLock::new(),
             close_reason: OnceLock::new(),
             close: Notify::new(),
@@ -268,7 +271,9 @@ impl Connection {
         Box::pin(async move {
             let (sender, receiver) = oneshot::channel();
             self.queue(api, version, body, ReplyTo::Response(sender)).await?;
-            Ok(InFlightRequest { api, version, receiver, connection: self.clone() })
+            let throttled_before = *self.shared.throttled_for.lock();
+            let connection = self.clone();
+            Ok(InFlightRequest { api, version, receiver, connection, throttled_before })
         })
     }
 

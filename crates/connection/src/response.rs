@@ -23,7 +23,8 @@ pub struct PendingResponse<T> {
 }
 
 impl<T> PendingResponse<T> {
-    /// Waits for the response. Closes the connection if `timeout` expires.
+    /// Waits for the response. Closes the connection if `timeout` expires. Time for which the peer
+    /// throttles the connection does not count.
     pub async fn response(self, timeout: Duration) -> Result<T, Error> {
         (self.decode)(self.in_flight.response(timeout).await?)
     }
@@ -36,25 +37,38 @@ pub(crate) struct InFlightRequest {
     pub(crate) version: i16,
     pub(crate) receiver: oneshot::Receiver<Bytes>,
     pub(crate) connection: Connection,
+    /// The connection's total throttle time when the request was queued.
+    pub(crate) throttled_before: Duration,
 }
 
 impl InFlightRequest {
     pub(crate) fn response(self, timeout: Duration) -> BoxedFuture<'static, RawResponse> {
         Box::pin(async move {
-            let InFlightRequest { api, version, receiver, connection } = self;
-            match tokio::time::timeout(timeout, receiver).await {
-                Ok(Ok(bytes)) => Ok(RawResponse { api, version, bytes, connection }),
-                Ok(Err(_)) => Err(connection.shared.reason()),
-                Err(_) => {
-                    let error = Error::RequestTimeout {
-                        api: api.name(),
-                        address: connection.address().to_owned(),
-                        timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-                    };
-                    connection.close_with(error.clone());
-                    Err(error)
+            let InFlightRequest { api, version, mut receiver, connection, throttled_before } = self;
+            let mut throttled_for = throttled_before;
+            let mut remaining = timeout;
+            loop {
+                match tokio::time::timeout(remaining, &mut receiver).await {
+                    Ok(Ok(bytes)) => return Ok(RawResponse { api, version, bytes, connection }),
+                    Ok(Err(_)) => return Err(connection.shared.reason()),
+                    // A broker does not read from a connection while it throttles it (KIP-219), so
+                    // each throttle time in an earlier response delays this request.
+                    Err(_) => {
+                        let total = *connection.shared.throttled_for.lock();
+                        remaining = total - std::mem::replace(&mut throttled_for, total);
+                    }
+                }
+                if remaining.is_zero() {
+                    break;
                 }
             }
+            let error = Error::RequestTimeout {
+                api: api.name(),
+                address: connection.address().to_owned(),
+                timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+            };
+            connection.close_with(error.clone());
+            Err(error)
         })
     }
 }
@@ -90,6 +104,7 @@ impl RawResponse {
 
     fn apply_throttle(&self, throttle_time: Duration) {
         if !throttle_time.is_zero() {
+            *self.connection.shared.throttled_for.lock() += throttle_time;
             *self.connection.shared.throttled_until.lock() = Some(Instant::now() + throttle_time);
         }
     }
