@@ -51,7 +51,9 @@ pub use delegation_tokens::{DelegationToken, NewDelegationToken};
 pub use describe_topics::{PartitionDescription, TopicDescription};
 pub use features::{FeatureMetadata, FeatureRange, FeatureUpdate, FeatureUpgrade};
 pub use group_description::{GroupDescription, GroupMember, MemberPartitions};
-pub use group_offsets::{CommittedOffset, OffsetAndMetadata, fetch_offsets, fetched_offsets};
+pub use group_offsets::{
+    CommittedOffset, OffsetAndMetadata, TopicOffset, fetch_offsets, fetched_offsets,
+};
 pub use groups::{GroupListing, GroupsFilter, MemberToRemove};
 pub use log_dirs::{LogDirDescription, ReplicaLog, ReplicaMove};
 pub use offsets::{IsolationLevel, OffsetSpec, ResolvedOffset};

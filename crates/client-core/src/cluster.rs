@@ -8,6 +8,8 @@
 //! # Layout
 //! - `metadata`: a snapshot of brokers, topics and partitions (no I/O)
 //! - `refresh`: fetching metadata and rebootstrapping
+//! - `ages`: when each topic's metadata was fetched (no I/O)
+//! - `topic_ids`: detecting offsets of a topic that was deleted and created again
 //! - `coordinators`: group and transaction coordinator lookup
 //! - `liveness`: failing the requests to a broker that the cluster has removed
 //! - `pool`: connections per broker, with reconnect backoff
@@ -15,6 +17,7 @@
 //! - `target`: request targets and bootstrap addresses
 //! - `telemetry`: pushing client metrics
 
+mod ages;
 mod coordinators;
 mod liveness;
 mod metadata;
@@ -23,6 +26,7 @@ mod refresh;
 mod retry;
 mod target;
 mod telemetry;
+mod topic_ids;
 
 pub(crate) use liveness::BrokerWatch;
 pub use metadata::{MetadataImage, Node, PartitionMetadata, TopicMetadata};
@@ -35,8 +39,8 @@ use std::fmt;
 use std::io;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use ottla_clock::{Clock, OsRandom, Random};
@@ -49,6 +53,8 @@ use tokio::time::Instant;
 use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, Tcp};
 use crate::error::{Error, ErrorKind};
+use crate::origins::Registry;
+use ages::Ages;
 use coordinators::Coordinators;
 use liveness::LiveBrokers;
 use pool::{Peer, Pool, Purpose};
@@ -56,6 +62,9 @@ use pool::{Peer, Pool, Purpose};
 /// A boxed future. It is compiled once in this crate instead of once per request type in every
 /// crate that awaits it.
 type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+
+/// The consumers on the real network. Each simulated network has its own.
+static CONSUMERS: LazyLock<Arc<Registry>> = LazyLock::new(Arc::default);
 
 /// A handle to a cluster. Cheap to clone; all clones share connections and metadata.
 #[derive(Clone)]
@@ -69,7 +78,7 @@ struct Inner {
     random: Arc<dyn Random>,
     pool: Pool,
     image: RwLock<Arc<MetadataImage>>,
-    fetched_at: Mutex<Option<Instant>>,
+    ages: Mutex<Ages>,
     /// When metadata fetches started failing.
     failing_since: Mutex<Option<Instant>>,
     /// When all bootstrap host names started failing to resolve.
@@ -79,6 +88,7 @@ struct Inner {
     queries_several: AtomicBool,
     coordinators: Coordinators,
     live_brokers: tokio::sync::Mutex<Option<LiveBrokers>>,
+    consumers: Arc<Registry>,
 }
 
 impl fmt::Debug for Cluster {
@@ -96,7 +106,7 @@ impl Cluster {
     pub fn new(config: ClientConfig) -> Result<Cluster, Error> {
         #[expect(clippy::disallowed_types, reason = "selects the real clock")]
         let clock = Arc::new(ottla_clock::SystemClock::new());
-        Self::in_world(config, clock, Arc::new(OsRandom), Arc::new(Tcp))
+        Self::with_parts(config, clock, Arc::new(OsRandom), Arc::new(Tcp), Arc::clone(&CONSUMERS))
     }
 
     /// Like [`new`](Self::new), but with a custom clock, random number source and network.
@@ -106,16 +116,27 @@ impl Cluster {
         random: Arc<dyn Random>,
         network: Arc<dyn Network>,
     ) -> Result<Cluster, Error> {
+        Self::with_parts(config, clock, random, network, Arc::default())
+    }
+
+    fn with_parts(
+        config: ClientConfig,
+        clock: Arc<dyn Clock>,
+        random: Arc<dyn Random>,
+        network: Arc<dyn Network>,
+        consumers: Arc<Registry>,
+    ) -> Result<Cluster, Error> {
         target::check_bootstrap(config.bootstrap())?;
         let config = Arc::new(config);
         Ok(Self {
             inner: Arc::new(Inner {
                 pool: Pool::new(Arc::clone(&config), Arc::clone(&random), network),
+                ages: Mutex::new(Ages::new(config.metadata_max_age)),
+                consumers,
                 config,
                 clock,
                 random,
                 image: RwLock::default(),
-                fetched_at: Mutex::default(),
                 failing_since: Mutex::default(),
                 unresolved_since: Mutex::default(),
                 refreshing: tokio::sync::Mutex::default(),
@@ -140,6 +161,10 @@ impl Cluster {
     /// Returns the random number source used for jitter and tie-breaking.
     pub fn random(&self) -> &Arc<dyn Random> {
         &self.inner.random
+    }
+
+    pub(crate) fn consumers(&self) -> &Registry {
+        &self.inner.consumers
     }
 
     /// Sends `request` to a node without retrying, using the highest version that both sides

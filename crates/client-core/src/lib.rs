@@ -8,6 +8,7 @@
 //! - `admin`: typed admin operations
 //! - `members`: member subscriptions and assignments, used by consumers and to describe groups
 //! - `metrics`: client metrics for brokers that request them
+//! - `origins`: the topic IDs of offsets that an application passes without one
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 #![warn(missing_docs)]
 
@@ -19,6 +20,8 @@ mod error;
 pub mod members;
 #[doc(hidden)]
 pub mod metrics;
+#[doc(hidden)]
+pub mod origins;
 mod topic_partition;
 
 pub use cluster::{Cluster, Target};

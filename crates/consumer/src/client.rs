@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_client_core::admin::{Admin, OffsetSpec, ResolvedOffset};
 use ottla_client_core::metrics::ClientKind;
+use ottla_client_core::origins::Registration;
 use ottla_client_core::{Cluster, Error, PerItem, TopicPartition};
 use ottla_wire::Uuid;
 use tokio::sync::mpsc;
@@ -15,11 +16,12 @@ use tokio::time::Instant;
 
 use super::commits::{Commit, Committer};
 use super::config::{ConsumerConfig, GroupProtocol, OffsetReset};
+use super::discontinuity::Discontinuity;
 use super::fetcher::{FetchOutcome, Fetcher};
 use super::group::{
     GroupMetadata, JoinResult, Membership, PartitionAssignor, consumer_protocol, leave,
 };
-use super::offsets::{FoundPositions, PositionFinder, TopicResets};
+use super::offsets::{FoundPosition, PositionFinder};
 use super::polling::MetadataRefresh;
 use super::positions::{Lookup, Position, Positions};
 use super::rebalance::ActiveSubscription;
@@ -35,7 +37,7 @@ pub(super) enum Event {
     /// A fetch request succeeded or failed.
     Fetched(FetchOutcome),
     /// A position lookup succeeded or failed.
-    PositionsFound(Result<FoundPositions, Error>),
+    PositionsFound(Result<Vec<FoundPosition>, Error>),
     /// A metadata request succeeded or failed.
     MetadataRefreshed(Result<(), Error>),
     /// The join attempt with this number succeeded or failed.
@@ -88,7 +90,8 @@ pub struct Consumer {
     pub(super) committer: Option<Committer>,
     /// A custom assignor that replaces the assignors in `config`.
     pub(super) assignor: Option<Arc<dyn PartitionAssignor>>,
-    topic_resets: Option<TopicResets>,
+    /// Lets transactional producers find the topic IDs of this consumer's offsets.
+    _registration: Option<Arc<Registration>>,
     pub(super) subscribed: Option<ActiveSubscription>,
     pub(super) events: mpsc::Receiver<Event>,
     pub(super) event_sender: mpsc::Sender<Event>,
@@ -137,15 +140,18 @@ impl Consumer {
             .as_ref()
             .map(|membership| Committer::new(cluster.clone(), Arc::clone(membership)));
         let auto_commit_at = Instant::now() + config.auto_commit.unwrap_or_default();
+        let positions = Positions::default();
+        let register =
+            |group_id| cluster.register_consumer(group_id, Arc::clone(&positions.origins));
         Self {
+            _registration: config.group_id.clone().map(register),
             fetcher: Fetcher::new(cluster.clone(), &config, event_sender.clone()),
             cluster,
             config,
-            positions: Positions::default(),
+            positions,
             membership,
             committer,
             assignor: None,
-            topic_resets: None,
             subscribed: None,
             events,
             event_sender,
@@ -192,7 +198,34 @@ impl Consumer {
         &mut self,
         policy: impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static,
     ) {
-        self.topic_resets = Some(Arc::new(policy));
+        self.fetcher.reset_policy.by_topic = Some(Arc::new(policy));
+    }
+
+    /// Makes a position that is out of range, or whose topic was deleted and created again,
+    /// continue at the start of the log. The offset reset policy, even `none`, then applies only to
+    /// partitions without an offset.
+    pub fn resume_lost_positions_at_log_start(&mut self) {
+        self.fetcher.reset_policy.resumes_at_log_start = true;
+    }
+
+    /// Returns the discontinuities found since the last call, oldest first. Each precedes all
+    /// records of its partition in the latest poll. They are also logged as warnings.
+    pub fn take_discontinuities(&mut self) -> Vec<Discontinuity> {
+        self.positions.take_discontinuities()
+    }
+
+    /// Stops logging discontinuities, for an application that [takes](Self::take_discontinuities)
+    /// and reports them itself.
+    pub fn disable_discontinuity_warnings(&mut self) {
+        self.positions.is_quiet = true;
+    }
+
+    /// Returns the ID of the topic that the partition's position is in. Directly after a poll, all
+    /// of the partition's records in that poll come from this topic. Returns `None` if there is no
+    /// position, or if the brokers have no topic IDs.
+    pub fn topic_id(&self, partition: &TopicPartition) -> Option<Uuid> {
+        let position = self.positions.get(partition)?.position.ok()?;
+        Some(position.topic_id).filter(|id| !id.is_zero())
     }
 
     /// The former name of [`Self::set_offset_reset_policy`].
@@ -239,11 +272,30 @@ impl Consumer {
 
     /// Sets the position of `partition`, so that the next poll reads from `offset`. Fails if the
     /// offset is negative or the partition is not assigned.
+    ///
+    /// If the offset belongs to a topic that this consumer has read and that was since deleted and
+    /// created again, the new topic is read from its beginning.
     pub fn seek(&mut self, partition: &TopicPartition, offset: i64) -> Result<(), Error> {
+        self.seek_in_topic(partition, Uuid::ZERO, offset)
+    }
+
+    /// Like [`seek`](Self::seek), for an offset in the topic with this ID. If the topic now has
+    /// another ID, the consumer reports [`Discontinuity::Recreated`] and reads the new topic from
+    /// its beginning. A zero ID is equivalent to `seek`.
+    pub fn seek_in_topic(
+        &mut self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        offset: i64,
+    ) -> Result<(), Error> {
         if offset < 0 {
             return Err(misuse("seek offset must not be a negative number".to_owned()));
         }
-        self.set_position(partition, Ok(Position { offset, leader_epoch: None }))
+        if topic_id.is_zero() {
+            let is_assigned = self.positions.seek_to_offset(partition, offset);
+            return if is_assigned { Ok(()) } else { Err(not_assigned(partition)) };
+        }
+        self.set_position(partition, Ok(Position::new(topic_id, offset)))
     }
 
     /// Sets the position to the first record of each partition.
@@ -395,8 +447,8 @@ impl Consumer {
         PositionFinder {
             cluster: self.cluster.clone(),
             group: self.config.group_id.clone(),
-            offset_reset: self.config.offset_reset,
-            topic_resets: self.topic_resets.clone(),
+            policy: self.fetcher.reset_policy.clone(),
+            origins: Arc::clone(&self.positions.origins),
             isolation: self.config.isolation,
         }
     }
@@ -433,6 +485,11 @@ impl Consumer {
     ) -> Result<Vec<(TopicPartition, ResolvedOffset)>, Error> {
         let admin = Admin::new(self.cluster.clone());
         let found: PerItem<_, _> = admin.list_offsets(&queries, self.config.isolation).await?;
+        for (key, found) in &found {
+            if let (Some(state), Ok(found)) = (self.positions.get_mut(key), found) {
+                state.listed_offset = Some(found.offset);
+            }
+        }
         found.into_iter().map(|(key, found)| Ok((key, found?))).collect()
     }
 }

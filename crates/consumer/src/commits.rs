@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use ottla_client_core::admin::{CommittedOffset, OffsetAndMetadata};
+use ottla_client_core::admin::{CommittedOffset, OffsetAndMetadata, TopicOffset};
 use ottla_client_core::{Cluster, Error, TopicPartition};
 use ottla_wire::ErrorCode;
 use tokio::sync::{mpsc, oneshot};
@@ -14,13 +14,13 @@ use tokio::time::Instant;
 
 use super::client::{Consumer, misuse};
 use super::group::{self, Membership};
-use super::positions::Position;
+use super::positions::{Position, Positions};
 
 /// Maximum number of queued commits. Further commits are rejected.
 const COMMITS_MAX: usize = 100;
 
 /// Offsets to commit, by partition.
-pub(super) type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
+pub(super) type Offsets = BTreeMap<TopicPartition, TopicOffset>;
 
 /// A future for an offset commit, which resolves when the coordinator responds. Dropping it does
 /// not cancel the commit.
@@ -57,8 +57,8 @@ impl Committer {
         let (sender, mut jobs) = mpsc::channel::<PendingCommit>(COMMITS_MAX);
         tokio::spawn(async move {
             while let Some(PendingCommit { offsets, waits_for_topics, done }) = jobs.recv().await {
-                let offsets: Vec<_> = offsets.into_iter().collect();
-                let result = group::commit(&cluster, &membership, &offsets, waits_for_topics).await;
+                let offsets = offsets.into_values().collect();
+                let result = group::commit(&cluster, &membership, offsets, waits_for_topics).await;
                 if let Err(error) = &result {
                     let group = membership.metadata().group_id;
                     tracing::warn!(%group, %error, "offset commit failed");
@@ -93,11 +93,14 @@ impl Consumer {
 
     /// Commits these offsets and waits for the result. Each should be the offset of the next record
     /// to read.
+    ///
+    /// No commit stores an offset for a topic that has replaced the one that the offset was read
+    /// from. Such offsets are left out with a warning.
     pub async fn commit_offsets(
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
     ) -> Result<(), Error> {
-        let commit = self.begin_commit(offsets.iter().cloned().collect(), true)?;
+        let commit = self.begin_commit(self.positions.identify(offsets.iter().cloned()), true)?;
         commit.await
     }
 
@@ -108,8 +111,18 @@ impl Consumer {
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
     ) -> Result<(), Error> {
-        let commit = self.begin_commit(offsets.iter().cloned().collect(), false)?;
+        let commit = self.begin_commit(self.positions.identify(offsets.iter().cloned()), false)?;
         commit.await
+    }
+
+    /// Like [`commit_existing`](Self::commit_existing), with explicit topic IDs.
+    pub async fn commit_topic_offsets(&mut self, offsets: &[TopicOffset]) -> Result<(), Error> {
+        self.commit_topic_offsets_later(offsets)?.await
+    }
+
+    /// Like [`commit_topic_offsets`](Self::commit_topic_offsets), but does not wait.
+    pub fn commit_topic_offsets_later(&mut self, offsets: &[TopicOffset]) -> Result<Commit, Error> {
+        self.begin_commit(self.positions.identify(offsets.iter().cloned()), false)
     }
 
     /// Commits the positions of all assigned partitions without waiting.
@@ -127,7 +140,7 @@ impl Consumer {
         &mut self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
     ) -> Result<Commit, Error> {
-        self.begin_commit(offsets.iter().cloned().collect(), true)
+        self.begin_commit(self.positions.identify(offsets.iter().cloned()), true)
     }
 
     /// Returns the group's committed offsets, with `None` for partitions that have none. Fails if
@@ -138,8 +151,29 @@ impl Consumer {
     ) -> Result<Vec<(TopicPartition, Option<CommittedOffset>)>, Error> {
         self.require_group()?;
         let mut committed = self.position_finder().committed(partitions).await?;
-        let keys = partitions.iter().cloned();
-        Ok(keys.map(|key| (key.clone(), committed.remove(&key).flatten())).collect())
+        let mut offset_of = |key| committed.remove(key).map(|(_, offset)| offset);
+        Ok(partitions.iter().map(|key| (key.clone(), offset_of(key))).collect())
+    }
+
+    /// Like [`committed`](Self::committed), with topic IDs. Leaves out partitions that have no
+    /// committed offset.
+    pub async fn committed_topic_offsets(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<TopicOffset>, Error> {
+        self.require_group()?;
+        let mut names: Vec<&str> = partitions.iter().map(|key| &*key.topic).collect();
+        names.sort_unstable();
+        names.dedup();
+        self.cluster.metadata_of(&names).await?;
+        let mut committed = self.position_finder().committed(partitions).await?;
+        let found = partitions.iter().filter_map(|key| committed.remove_entry(key));
+        let found = found.map(|(partition, (topic_id, committed))| {
+            let CommittedOffset { offset, leader_epoch, metadata } = committed;
+            let offset = OffsetAndMetadata { offset, leader_epoch, metadata };
+            TopicOffset { partition, topic_id, offset }
+        });
+        Ok(found.collect())
     }
 
     /// Starts an automatic commit if `auto.commit.interval.ms` has passed since the last one.
@@ -182,8 +216,9 @@ impl Consumer {
 
     fn begin_commit(&mut self, offsets: Offsets, waits_for_topics: bool) -> Result<Commit, Error> {
         self.require_group()?;
-        if let Some((key, offset)) = offsets.iter().find(|(_, offset)| offset.offset < 0) {
-            let detail = format!("Invalid negative offset {} for partition {key}", offset.offset);
+        if let Some((key, offset)) = offsets.iter().find(|(_, one)| one.offset.offset < 0) {
+            let detail =
+                format!("Invalid negative offset {} for partition {key}", offset.offset.offset);
             return Err(misuse(detail));
         }
         if offsets.is_empty() {
@@ -221,11 +256,27 @@ impl Consumer {
     }
 }
 
+impl Positions {
+    /// Prepares offsets from the application for a commit, by adding missing topic IDs.
+    pub(super) fn identify(
+        &self,
+        offsets: impl IntoIterator<Item = impl Into<TopicOffset>>,
+    ) -> Offsets {
+        let mut identified = Offsets::new();
+        for offset in offsets {
+            let mut offset = offset.into();
+            self.origins.identify(&mut offset);
+            identified.insert(offset.partition.clone(), offset);
+        }
+        identified
+    }
+}
+
 pub(super) fn as_offsets(consumed: Vec<(TopicPartition, Position)>) -> Offsets {
-    let offset = |position: Position| OffsetAndMetadata {
-        offset: position.offset,
-        leader_epoch: position.leader_epoch,
-        metadata: String::new(),
+    let entry = |(partition, position): (TopicPartition, Position)| {
+        let Position { offset, leader_epoch, topic_id } = position;
+        let offset = OffsetAndMetadata { offset, leader_epoch, metadata: String::new() };
+        (partition.clone(), TopicOffset { partition, topic_id, offset })
     };
-    consumed.into_iter().map(|(key, position)| (key, offset(position))).collect()
+    consumed.into_iter().map(entry).collect()
 }

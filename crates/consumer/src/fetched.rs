@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_client_core::{Error, TopicPartition};
+use ottla_wire::Uuid;
 use ottla_wire::records::{
     Batch, BatchError, Batches, CompressionType, EndTransactionMarker, Record, RecordHeader,
     RecordReader,
@@ -120,6 +121,10 @@ impl CompletedFetch {
         }
     }
 
+    pub(super) fn topic_id(&self) -> Uuid {
+        self.next.topic_id
+    }
+
     /// Returns whether the data begins with an incomplete batch.
     pub(super) fn is_truncated_at_start(&self) -> bool {
         let rest = self.batches.rest();
@@ -137,18 +142,19 @@ impl CompletedFetch {
         {
             let record = record?;
             budget.spend(batch, &record);
-            self.next = Position { offset: record.offset + 1, leader_epoch: leader_epoch(batch) };
+            self.next.offset = record.offset + 1;
+            self.next.leader_epoch = leader_epoch(batch);
             records.push(consumer_record(&self.partition, batch, record));
         }
         if reader.is_finished() {
-            self.next = position_after(batch);
+            self.next = position_after(batch, self.next.topic_id);
             self.current = None;
         }
         Ok(())
     }
 
     fn open(&mut self, batch: Batch) -> Result<(), Error> {
-        let after = position_after(&batch);
+        let after = position_after(&batch, self.next.topic_id);
         // The first batch may begin before the position and, after compaction, may even end before
         // it.
         if after.offset <= self.next.offset {
@@ -230,8 +236,8 @@ fn memory_size(record: &Record) -> usize {
     length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
 
-fn position_after(batch: &Batch) -> Position {
-    Position { offset: batch.next_offset(), leader_epoch: leader_epoch(batch) }
+fn position_after(batch: &Batch, topic_id: Uuid) -> Position {
+    Position { offset: batch.next_offset(), leader_epoch: leader_epoch(batch), topic_id }
 }
 
 fn leader_epoch(batch: &Batch) -> Option<i32> {
@@ -254,7 +260,7 @@ mod tests {
         aborted: &[(i64, i64)],
         committed: bool,
     ) -> CompletedFetch {
-        let position = Position { offset, leader_epoch: None };
+        let position = Position::new(Uuid::ZERO, offset);
         let options =
             ReadOptions { check_crcs: true, committed_only: committed, record_bytes_max: 2 << 20 };
         let key = TopicPartition::new("t", 0);

@@ -22,6 +22,7 @@ use super::Event;
 use super::config::{ConsumerConfig, OffsetReset};
 use super::fetch_request;
 use super::fetched::{CompletedFetch, PollBudget, ReadOptions};
+use super::offsets::ResetPolicy;
 use super::positions::{Lookup, Position, Positions};
 use super::record::ConsumerRecord;
 use super::session::{FetchSession, PartitionFetch};
@@ -65,6 +66,7 @@ pub(super) struct Fetcher {
     completed_fetches: VecDeque<CompletedFetch>,
     deferred_error: Option<DeferredError>,
     options: ReadOptions,
+    pub(super) reset_policy: ResetPolicy,
     /// The number of records returned since the last step, for metrics.
     taken: u64,
 }
@@ -88,6 +90,7 @@ impl Fetcher {
                 committed_only,
                 record_bytes_max: usize::MAX,
             },
+            reset_policy: ResetPolicy::new(config.offset_reset),
             taken: 0,
         }
     }
@@ -117,8 +120,7 @@ impl Fetcher {
             .map(|fetched| (&fetched.partition, fetched.version))
             .collect();
         for (key, state) in positions.iter() {
-            let topic_id = image.topic(&key.topic).map(|topic| topic.topic_id).unwrap_or_default();
-            let Some(position) = state.position_in(topic_id) else { continue };
+            let Some(position) = state.position_in(image.topic_id(&key.topic)) else { continue };
             let preferred = state.preferred_replica(now).filter(|id| is_online(&image, key, *id));
             let Some(node) = preferred.or_else(|| image.leader(key).ok().map(|node| node.id))
             else {
@@ -255,7 +257,7 @@ impl Fetcher {
                 // Records before the unreadable one are returned first. The error is kept, because another fetch could
                 // place this partition after a busy one again.
                 Err(error) if !records.is_empty() => {
-                    if let Some(position) = position_after_last(&fetched.partition, &records) {
+                    if let Some(position) = position_after_last(&fetched, &records) {
                         positions.advance(&fetched.partition, position);
                     }
                     self.deferred_error = Some(DeferredError {
@@ -306,7 +308,8 @@ impl Fetcher {
         let Some(state) = positions.get_mut(&key).filter(|state| state.version == version) else {
             return Ok(());
         };
-        let position = state.position.ok().filter(|position| position.offset == fetch.offset);
+        let position = state.position_in(fetch.topic_id);
+        let position = position.filter(|position| position.offset == fetch.offset);
         let Some(position) = position else { return Ok(()) };
         let mut code = ErrorCode::from_code(data.error_code);
         let has_diverged = data.diverging_epoch.end_offset >= 0;
@@ -316,24 +319,35 @@ impl Fetcher {
             state.needs_validation = true;
             state.resumes_at = Some(Instant::now() + config.client.retry_backoff);
         }
-        if code.is_error() {
+        if code.is_error() && code != ErrorCode::OffsetOutOfRange {
             return self.handle_partition_error(key, code, positions, config);
         }
-        // If the topic was recreated, discard the old topic's leader epoch now, even if the new
-        // topic stays empty.
-        let position = state.position_in(fetch.topic_id).unwrap_or(position);
-        state.position = Ok(position);
-        state.topic_id = Some(fetch.topic_id);
         state.epoch_rejected_since = None;
-        if has_diverged {
-            return handle_truncation(
-                key,
-                position,
-                data.diverging_epoch.end_offset,
-                positions,
-                config,
-            );
+        let is_recreated = positions.confirm(&key, position);
+        if is_recreated && self.reset_policy.for_lost(&key) == OffsetReset::None {
+            // The consumer fails as it would after a restart: the new topic has no committed offset.
+            positions.seek(&key, Err(Lookup::Reset(OffsetReset::None)));
+            return Ok(());
         }
+        if code.is_error() {
+            if self.reset_policy.is_manual() {
+                return Err(code.into());
+            }
+            let lookup = Lookup::OutOfRange(position);
+            positions.seek(&key, Err(lookup));
+            return Ok(());
+        }
+        if has_diverged {
+            if self.reset_policy.is_manual() {
+                return Err(Error::Truncated { partition: key, offset: position.offset });
+            }
+            // The log was truncated below the position, so resume at the end of the last common
+            // epoch (KIP-320).
+            let common = Position::new(position.topic_id, data.diverging_epoch.end_offset);
+            positions.seek(&key, Ok(common));
+            return Ok(());
+        }
+        let Some(state) = positions.get_mut(&key) else { return Ok(()) };
         if data.preferred_read_replica >= 0 {
             let now = Instant::now();
             let expires_at = now + config.client.metadata_max_age.min(LEASE_MAX);
@@ -344,7 +358,8 @@ impl Fetcher {
         let Some(bytes) = records.filter(|bytes| !bytes.is_empty()) else { return Ok(()) };
         let aborted = data.aborted_transactions.unwrap_or_default();
         let aborted = aborted.iter().map(|entry| (entry.producer_id, entry.first_offset)).collect();
-        let fetched = CompletedFetch::new(key, version, bytes, position, aborted, self.options);
+        let fetched =
+            CompletedFetch::new(key, state.version, bytes, position, aborted, self.options);
         if fetched.is_truncated_at_start() {
             return Err(Error::Unreadable {
                 partition: fetched.partition,
@@ -365,13 +380,6 @@ impl Fetcher {
         config: &ConsumerConfig,
     ) -> Result<(), Error> {
         match code {
-            ErrorCode::OffsetOutOfRange => match config.offset_reset {
-                OffsetReset::None => Err(code.into()),
-                _ => {
-                    positions.seek(&key, Err(Lookup::OutOfRange));
-                    Ok(())
-                }
-            },
             code if code.is_retriable() => {
                 self.cluster.invalidate_metadata();
                 if code == ErrorCode::UnknownLeaderEpoch {
@@ -448,7 +456,7 @@ fn partition_fetch(
     let leader_epoch =
         if known < 0 { known } else { known.max(position.leader_epoch.unwrap_or(-1)) };
     PartitionFetch {
-        topic_id: image.topic(&key.topic).map(|topic| topic.topic_id).unwrap_or_default(),
+        topic_id: image.topic_id(&key.topic),
         offset: position.offset,
         bytes_max,
         leader_epoch,
@@ -456,27 +464,16 @@ fn partition_fetch(
     }
 }
 
-fn position_after_last(key: &TopicPartition, records: &[ConsumerRecord]) -> Option<Position> {
+fn position_after_last(fetched: &CompletedFetch, records: &[ConsumerRecord]) -> Option<Position> {
+    let key = &fetched.partition;
     let is_in_partition =
         |record: &&ConsumerRecord| record.topic == key.topic && record.partition == key.partition;
     let last = records.iter().rfind(is_in_partition)?;
-    Some(Position { offset: last.offset + 1, leader_epoch: last.leader_epoch })
-}
-
-/// Handles log truncation below the position by resuming at the end of the last common epoch
-/// (KIP-320).
-fn handle_truncation(
-    key: TopicPartition,
-    position: Position,
-    end_offset: i64,
-    positions: &mut Positions,
-    config: &ConsumerConfig,
-) -> Result<(), Error> {
-    if config.offset_reset == OffsetReset::None {
-        return Err(Error::Truncated { partition: key, offset: position.offset });
-    }
-    positions.seek(&key, Ok(Position { offset: end_offset, leader_epoch: None }));
-    Ok(())
+    Some(Position {
+        offset: last.offset + 1,
+        leader_epoch: last.leader_epoch,
+        topic_id: fetched.topic_id(),
+    })
 }
 
 /// Returns the name of a topic in a response. Since version 13, responses carry only the topic ID.

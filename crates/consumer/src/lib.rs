@@ -8,7 +8,8 @@
 //! - `client`, `polling`, `stream`, `commits`: the public API, the poll loop, single-record
 //!   consumption and offset commits
 //! - `rebalance`: subscriptions and rebalances for both group protocols
-//! - `positions`, `offsets`: each partition's position, and initial position lookup
+//! - `positions`, `offsets`, `discontinuity`: each partition's position, its lookup, and reports
+//!   of lost positions
 //! - `fetcher`, `session`, `fetch_request`, `fetched`: fetch requests, fetch sessions and record
 //!   decoding
 //! - [`group`], `assignors`: group membership and client-side assignors
@@ -21,6 +22,7 @@ mod assignors;
 mod client;
 mod commits;
 mod config;
+mod discontinuity;
 mod fetch_request;
 mod fetched;
 mod fetcher;
@@ -38,6 +40,7 @@ pub use assignors::Assignor;
 pub use client::Consumer;
 pub use commits::Commit;
 pub use config::{ConsumerConfig, GroupProtocol, OffsetReset};
+pub use discontinuity::Discontinuity;
 pub use group::GroupMetadata;
 pub use rebalance::RebalanceListener;
 pub use record::ConsumerRecord;

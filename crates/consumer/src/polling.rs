@@ -2,14 +2,16 @@
 //! records.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client_core::cluster::{Backoff, Topics};
+use ottla_client_core::cluster::{Backoff, MetadataImage, Topics};
 use ottla_client_core::{ApiError, Error, TopicPartition};
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::client::{AbortOnDrop, Consumer, Event, not_assigned};
+use super::offsets::FoundPosition;
 use super::record::ConsumerRecord;
 
 /// Maximum time between checks for work that no event signals, such as refreshing stale metadata.
@@ -21,6 +23,8 @@ pub(super) struct MetadataRefresh {
     task: Option<AbortOnDrop>,
     attempts: u32,
     not_before: Option<Instant>,
+    /// The metadata that the subscription was last compared with.
+    followed: Option<Arc<MetadataImage>>,
 }
 
 impl Consumer {
@@ -140,12 +144,7 @@ impl Consumer {
                 self.position_task = None;
                 match result {
                     Ok(found) => {
-                        for (key, version, position) in found {
-                            let state = self.positions.get(&key);
-                            if state.is_some_and(|state| state.version == version) {
-                                self.positions.seek(&key, Ok(position));
-                            }
-                        }
+                        found.into_iter().for_each(|found| self.apply_lookup(found));
                         Ok(())
                     }
                     Err(error) => {
@@ -168,6 +167,17 @@ impl Consumer {
         }
     }
 
+    fn apply_lookup(&mut self, found: FoundPosition) {
+        let FoundPosition { partition, version, position, discontinuity } = found;
+        if self.positions.get(&partition).is_none_or(|state| state.version != version) {
+            return;
+        }
+        self.positions.confirm(&partition, position);
+        if let Some(discontinuity) = discontinuity {
+            self.positions.report(discontinuity);
+        }
+    }
+
     /// Refreshes the metadata if it is stale or lacks a required topic or leader.
     fn step_metadata(&mut self) {
         let required = self.required_topics();
@@ -180,7 +190,11 @@ impl Consumer {
         if has_required && unresolved.is_empty() {
             self.metadata_refresh.attempts = 0;
             self.metadata_refresh.not_before = None;
-            if self.cluster.is_fresh() {
+            let is_fresh = self.cluster.is_fresh_for(required.iter().map(String::as_str))
+                && (!is_pattern || self.cluster.is_fresh_for_all());
+            if is_fresh {
+                // Another user of the cluster may have refreshed the metadata.
+                self.follow_metadata();
                 return;
             }
         }
@@ -231,6 +245,15 @@ impl Consumer {
         }
         self.topics_changed(&image);
         Ok(())
+    }
+
+    /// Updates the subscription if the metadata has changed since the last call.
+    fn follow_metadata(&mut self) {
+        let image = self.cluster.metadata();
+        let followed = self.metadata_refresh.followed.replace(Arc::clone(&image));
+        if followed.is_none_or(|followed| !Arc::ptr_eq(&followed, &image)) {
+            self.topics_changed(&image);
+        }
     }
 
     /// Returns the topics to request metadata for.

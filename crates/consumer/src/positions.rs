@@ -1,16 +1,29 @@
 //! The position and fetch state of each assigned partition. Performs no I/O.
+//!
+//! A position includes its topic ID. If the metadata has another ID, the consumer fetches that
+//! topic from offset 0, but keeps the position until the topic's leader responds. Stale metadata
+//! alone therefore never moves a position.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client_core::TopicPartition;
+use ottla_client_core::origins::{OffsetOrigins, is_other_topic};
 use ottla_wire::Uuid;
 use tokio::time::Instant;
 
 use super::config::OffsetReset;
+use super::discontinuity::Discontinuity;
 
 /// How long to wait for a leader that recognizes a position's leader epoch.
 const EPOCH_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Maximum number of discontinuities to keep for the application. Older ones are only in the log.
+const DISCONTINUITIES_MAX: usize = 10_000;
+
+/// Maximum number of revoked partitions whose topic IDs are remembered.
+const REVOKED_ORIGINS_MAX: usize = 10_000;
 
 /// Offset of the next record to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +32,15 @@ pub(super) struct Position {
     /// The leader epoch of the last consumed record, which lets the broker report truncation
     /// (KIP-320).
     pub(super) leader_epoch: Option<i32>,
+    /// The topic that the offset belongs to. Zero if it is not known yet, or if the brokers have no
+    /// topic IDs.
+    pub(super) topic_id: Uuid,
+}
+
+impl Position {
+    pub(super) fn new(topic_id: Uuid, offset: i64) -> Self {
+        Self { offset, leader_epoch: None, topic_id }
+    }
 }
 
 /// How to look up a position that is not known yet.
@@ -28,8 +50,8 @@ pub(super) enum Lookup {
     Committed,
     /// A reset with the given policy.
     Reset(OffsetReset),
-    /// A reset with the configured policy, because the position is out of range.
-    OutOfRange,
+    /// A reset with the configured policy, because this position is out of range.
+    OutOfRange(Position),
 }
 
 /// The state of an assigned partition.
@@ -43,8 +65,11 @@ pub(super) struct PartitionState {
     /// The follower that the leader chose as the preferred read replica (KIP-392), and when its
     /// lease expires.
     preferred: Option<(i32, Instant)>,
-    /// The topic ID that the last response referred to.
-    pub(super) topic_id: Option<Uuid>,
+    /// The position under the previous topic ID. It is resumed if that ID returns, which happens if
+    /// an isolated broker still serves a deleted topic.
+    displaced: Option<Position>,
+    /// The offset that the application looked up since the last fetch. It is in the current topic.
+    pub(super) listed_offset: Option<i64>,
     /// When the leader first rejected the position's leader epoch as unknown.
     pub(super) epoch_rejected_since: Option<Instant>,
     /// The end of the backoff after a broker rejected the position.
@@ -62,12 +87,14 @@ impl PartitionState {
         self.preferred.filter(|(_, expires_at)| now < *expires_at).map(|(node, _)| node)
     }
 
-    /// Returns the position to fetch from, if known. Drops the leader epoch if the topic ID has
-    /// changed, because epochs restart when a topic is recreated.
+    /// Returns the position to fetch from in the topic with this ID, if known.
     pub(super) fn position_in(&self, topic_id: Uuid) -> Option<Position> {
         let position = self.position.ok()?;
-        let is_other = self.topic_id.is_some_and(|known| known != topic_id);
-        Some(if is_other { Position { leader_epoch: None, ..position } } else { position })
+        if is_other_topic(position.topic_id, topic_id) {
+            let displaced = self.displaced.filter(|displaced| displaced.topic_id == topic_id);
+            return Some(displaced.unwrap_or(Position::new(topic_id, 0)));
+        }
+        Some(if topic_id.is_zero() { position } else { Position { topic_id, ..position } })
     }
 
     /// Backs off to wait for a leader that recognizes the position's epoch. If none appears in
@@ -98,6 +125,10 @@ impl PartitionState {
 pub(super) struct Positions {
     partitions: BTreeMap<TopicPartition, PartitionState>,
     last_version: u64,
+    pub(super) origins: Arc<OffsetOrigins>,
+    discontinuities: VecDeque<Discontinuity>,
+    /// Whether the application logs the discontinuities instead.
+    pub(super) is_quiet: bool,
 }
 
 impl Positions {
@@ -106,17 +137,22 @@ impl Positions {
     pub(super) fn add(&mut self, partitions: &[TopicPartition], lookup: Lookup) {
         for partition in partitions {
             self.last_version += 1;
+            self.origins.record_assignment(partition);
             self.partitions.entry(partition.clone()).or_insert(PartitionState {
                 position: Err(lookup),
                 paused: false,
                 end: None,
                 preferred: None,
-                topic_id: None,
+                displaced: None,
+                listed_offset: None,
                 epoch_rejected_since: None,
                 resumes_at: None,
                 needs_validation: false,
                 version: self.last_version,
             });
+        }
+        if self.origins.partition_count() > self.partitions.len() + REVOKED_ORIGINS_MAX {
+            self.origins.retain(&self.partitions.keys().cloned().collect());
         }
     }
 
@@ -127,9 +163,10 @@ impl Positions {
         }
     }
 
-    /// Removes all other partitions.
+    /// Removes all other partitions, and forgets their topic IDs.
     pub(super) fn retain(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.partitions.retain(|known, _| partitions.contains(known));
+        self.origins.retain(partitions);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -164,8 +201,61 @@ impl Positions {
         state.version = self.last_version;
         state.position = position;
         state.preferred = None;
+        state.displaced = None;
         state.epoch_rejected_since = None;
         true
+    }
+
+    /// Like [`seek`](Self::seek), for an offset that the application gave without a topic ID.
+    pub(super) fn seek_to_offset(&mut self, partition: &TopicPartition, offset: i64) -> bool {
+        let Some(state) = self.partitions.get(partition) else { return false };
+        let is_for_current_topic = offset == 0
+            || state.listed_offset == Some(offset)
+            || matches!(state.position, Err(Lookup::Reset(_)));
+        let known = self.origins.topic_with(partition, offset);
+        let known = known.or(state.position.ok().map(|position| position.topic_id));
+        let topic_id = known.filter(|_| !is_for_current_topic).unwrap_or_default();
+        self.seek(partition, Ok(Position::new(topic_id, offset)))
+    }
+
+    /// Sets a position that a broker has supplied or accepted. Returns true if the position that it
+    /// replaces was in another topic.
+    pub(super) fn confirm(&mut self, partition: &TopicPartition, position: Position) -> bool {
+        let Some(state) = self.partitions.get_mut(partition) else { return false };
+        let new_id = position.topic_id;
+        state.listed_offset = None;
+        let displaced = match std::mem::replace(&mut state.position, Ok(position)) {
+            Ok(before) | Err(Lookup::OutOfRange(before)) => Some(before),
+            Err(_) => None,
+        };
+        let displaced = displaced.filter(|before| is_other_topic(before.topic_id, new_id));
+        if displaced.is_some() {
+            // Responses from the other topic may still be buffered or in flight.
+            self.last_version += 1;
+            state.version = self.last_version;
+            state.displaced = displaced;
+            state.end = None;
+        }
+        let recorded = self.origins.record(partition, new_id, position.offset);
+        if let Some(old_id) = displaced.map(|before| before.topic_id).or(recorded) {
+            self.report(Discontinuity::Recreated { partition: partition.clone(), old_id, new_id });
+        }
+        displaced.is_some()
+    }
+
+    /// Logs a discontinuity and keeps it for the application.
+    pub(super) fn report(&mut self, discontinuity: Discontinuity) {
+        if !self.is_quiet {
+            tracing::warn!(partition = %discontinuity.partition(), "{discontinuity}");
+        }
+        if self.discontinuities.len() == DISCONTINUITIES_MAX {
+            self.discontinuities.pop_front();
+        }
+        self.discontinuities.push_back(discontinuity);
+    }
+
+    pub(super) fn take_discontinuities(&mut self) -> Vec<Discontinuity> {
+        std::mem::take(&mut self.discontinuities).into()
     }
 
     /// Fetches the partition from its leader again.
@@ -179,6 +269,7 @@ impl Positions {
     pub(super) fn advance(&mut self, partition: &TopicPartition, position: Position) {
         if let Some(state) = self.partitions.get_mut(partition) {
             state.position = Ok(position);
+            self.origins.record(partition, position.topic_id, position.offset);
         }
     }
 
@@ -206,7 +297,7 @@ mod tests {
         let key = TopicPartition::new("t", 0);
         let mut positions = Positions::default();
         positions.add(std::slice::from_ref(&key), Lookup::Committed);
-        let at = |offset| Position { offset, leader_epoch: None };
+        let at = |offset| Position::new(Uuid::ZERO, offset);
         let version = |positions: &Positions| positions.get(&key).expect("assigned").version;
         let assigned = version(&positions);
         assert_eq!(positions.lookups(), vec![(key.clone(), Lookup::Committed, assigned)]);
@@ -218,5 +309,28 @@ mod tests {
         assert_eq!(positions.consumed(), vec![(key.clone(), at(9))]);
         positions.retain(&BTreeSet::new());
         assert!(!positions.seek(&key, Ok(at(1))), "removed from the assignment");
+    }
+
+    #[test]
+    fn another_topic_id_starts_at_zero_and_a_returning_id_resumes() {
+        let key = TopicPartition::new("t", 0);
+        let [old_id, new_id] = [1, 2].map(|byte| Uuid::from_bytes([byte; 16]));
+        let mut positions = Positions::default();
+        positions.add(std::slice::from_ref(&key), Lookup::Committed);
+        let old = Position { offset: 10, leader_epoch: Some(3), topic_id: old_id };
+        assert!(!positions.confirm(&key, old));
+        let state = |positions: &Positions| positions.get(&key).expect("assigned").clone();
+        assert_eq!(state(&positions).position_in(Uuid::ZERO), Some(old));
+        let start = Position::new(new_id, 0);
+        assert_eq!(state(&positions).position_in(new_id), Some(start));
+        assert_eq!(positions.take_discontinuities(), []);
+
+        assert!(positions.confirm(&key, start));
+        let recreated = Discontinuity::Recreated { partition: key.clone(), old_id, new_id };
+        assert_eq!(positions.take_discontinuities(), [recreated]);
+        assert_eq!(state(&positions).position_in(old_id), Some(old));
+
+        positions.seek_to_offset(&key, 7);
+        assert_eq!(state(&positions).position_in(new_id), Some(start), "7 was an old offset");
     }
 }

@@ -22,6 +22,9 @@ use super::record::{ProducerRecord, RecordRef};
 use super::sender::{Sender, Shared};
 use super::transactions::TransactionManager;
 
+/// How long a send waits to replace expired metadata before it uses that metadata anyway.
+const EXPIRED_METADATA_WAIT: Duration = Duration::from_secs(5);
+
 /// A caller blocked on memory resumes once there is room for this many batches, or for
 /// `buffer.memory` divided by [`WAIT_MEMORY_DIVISOR`], whichever is less.
 const WAIT_BATCHES: u32 = 32;
@@ -178,11 +181,19 @@ impl Producer {
         let mut image = self.shared.cluster.metadata();
         let mut partition = None;
         let mut memory = None;
+        let mut is_refreshed = false;
         loop {
             match self.add(&image, record, &content, &mut partition, &mut memory)? {
                 Attempt::Added(delivery) => return Ok(delivery),
                 Attempt::NeedsMetadata => {
                     image = self.metadata_for(record.topic, record.partition, until()).await?;
+                    is_refreshed = true;
+                }
+                // The age is checked only for a new batch, because that reads the clock anyway.
+                Attempt::NeedsMemory if !is_refreshed && self.needs_refresh(record.topic) => {
+                    image = self.refresh_expired(record.topic, until()).await;
+                    is_refreshed = true;
+                    partition = None;
                 }
                 Attempt::NeedsMemory => memory = Some(self.reserve(size, until()).await?),
             }
@@ -192,6 +203,9 @@ impl Producer {
     /// Returns a topic's partition count, waiting up to `max.block.ms` for metadata.
     pub async fn partitions_of(&self, topic: &str) -> Result<i32, Error> {
         let deadline = Instant::now() + self.shared.config.max_block;
+        if self.needs_refresh(topic) {
+            self.refresh_expired(topic, deadline).await;
+        }
         let image = self.metadata_for(topic, None, deadline).await?;
         Ok(partition_count(&image, topic))
     }
@@ -250,6 +264,30 @@ impl Producer {
             return Ok(());
         };
         Err(Error::record_too_large(size, &limit))
+    }
+
+    /// Returns whether a known topic's metadata is older than `metadata.max.age.ms` and the sender,
+    /// which refreshes only topics that have batches, will not refresh it.
+    fn needs_refresh(&self, topic: &str) -> bool {
+        let cluster = &self.shared.cluster;
+        cluster.has_expired(topic)
+            && cluster.metadata().topic(topic).is_some()
+            && !self.shared.accumulator.lock().partitions().any(|key| *key.topic == *topic)
+    }
+
+    /// Refreshes a topic's metadata. Falls back to the cached metadata, so that records can be
+    /// buffered while the cluster is unreachable.
+    async fn refresh_expired(&self, topic: &str, deadline: Instant) -> Arc<MetadataImage> {
+        let cluster = &self.shared.cluster;
+        let named = Topics::Named { names: &[topic], create: self.shared.config.create_topics };
+        let deadline = deadline.min(Instant::now() + EXPIRED_METADATA_WAIT);
+        if !matches!(
+            tokio::time::timeout_at(deadline, cluster.refresh_once(named)).await,
+            Ok(Ok(_))
+        ) {
+            tracing::debug!(topic, "metadata refresh failed; using the cached metadata");
+        }
+        cluster.metadata()
     }
 
     async fn metadata_for(

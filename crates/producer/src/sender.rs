@@ -196,7 +196,8 @@ impl Sender {
             .filter(|until| *until > clock)
             .min()
             .map(|until| millis(until.duration_since(shared.started)) + 1);
-        if !drained.leaderless.is_empty() || (!topics.is_empty() && !shared.cluster.is_fresh()) {
+        let is_fresh = || shared.cluster.is_fresh_for(topics.iter().map(|topic| &**topic));
+        if !drained.leaderless.is_empty() || (!topics.is_empty() && !is_fresh()) {
             self.refresh(topics, !drained.leaderless.is_empty());
         }
         if let Some(mut transactions) = transactions {
@@ -516,10 +517,10 @@ impl Sender {
         let events = self.event_sender.clone();
         let create = self.shared.config.create_topics;
         tokio::spawn(async move {
-            if after_wait && cluster.is_fresh() {
+            let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
+            if after_wait && cluster.is_fresh_for(names.iter().copied()) {
                 tokio::time::sleep(LEADER_WAIT).await;
             }
-            let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
             let named = Topics::Named { names: &names, create };
             if let Err(error) = cluster.refresh_once(named).await {
                 tracing::debug!(%error, "metadata refresh failed");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_client_core::admin::OffsetAndMetadata;
+use ottla_client_core::admin::{OffsetAndMetadata, TopicOffset};
 use ottla_client_core::members::GroupMetadata;
 use ottla_client_core::{Error, TopicPartition};
 use parking_lot::{Mutex, MutexGuard};
@@ -35,9 +35,23 @@ impl Producer {
     /// Commits a group's offsets as part of the transaction. `group` is the `group_metadata()` of
     /// the consumer that read the records. If that consumer has lost its partitions, the offsets
     /// are rejected. The consumer must not commit offsets itself (`enable.auto.commit=false`).
+    ///
+    /// Offsets of a topic that was deleted are left out, even if it was created again. The topic IDs
+    /// are those under which the group's consumer in this process read the records.
     pub async fn send_offsets_to_transaction(
         &self,
         offsets: &[(TopicPartition, OffsetAndMetadata)],
+        group: &GroupMetadata,
+    ) -> Result<(), Error> {
+        let offsets: Vec<_> = offsets.iter().cloned().map(TopicOffset::from).collect();
+        self.send_topic_offsets_to_transaction(&offsets, group).await
+    }
+
+    /// Like [`send_offsets_to_transaction`](Self::send_offsets_to_transaction), with explicit topic
+    /// IDs.
+    pub async fn send_topic_offsets_to_transaction(
+        &self,
+        offsets: &[TopicOffset],
         group: &GroupMetadata,
     ) -> Result<(), Error> {
         if group.generation > 0 && group.member_id.is_empty() {
@@ -51,7 +65,9 @@ impl Producer {
             drop(self.transactions()?);
             return Ok(());
         }
-        let call = self.transactions()?.send_offsets(offsets, group)?;
+        let mut offsets = offsets.to_vec();
+        self.shared.cluster.identify_offsets(&group.group_id, &mut offsets);
+        let call = self.transactions()?.send_offsets(&offsets, group)?;
         self.finish("SendOffsetsToTransaction", &call).await
     }
 

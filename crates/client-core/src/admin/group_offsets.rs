@@ -1,8 +1,8 @@
 //! Committed group offsets: OffsetFetch, OffsetCommit, OffsetDelete.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -16,10 +16,11 @@ use ottla_wire::messages::{
     OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest,
     OffsetFetchResponse,
 };
+use ottla_wire::{ErrorCode, Uuid};
 
 use super::Admin;
 use super::routing::{explain_lookup_error, in_order_of, is_coordinator_error};
-use crate::cluster::Target;
+use crate::cluster::{MetadataImage, Target};
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::{TopicPartition, by_topic};
 
@@ -43,6 +44,49 @@ pub struct OffsetAndMetadata {
     pub leader_epoch: Option<i32>,
     /// Metadata to store with the offset.
     pub metadata: String,
+}
+
+/// An offset with the ID of the topic that it belongs to. A topic that is deleted and created
+/// again keeps its name, but gets a new ID, and its offsets start over.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicOffset {
+    /// The topic name and partition index.
+    pub partition: TopicPartition,
+    /// The topic ID, or [`Uuid::ZERO`] if it is not known.
+    pub topic_id: Uuid,
+    /// The offset.
+    pub offset: OffsetAndMetadata,
+}
+
+/// Creates an offset whose topic ID is not known.
+impl From<(TopicPartition, OffsetAndMetadata)> for TopicOffset {
+    fn from((partition, offset): (TopicPartition, OffsetAndMetadata)) -> Self {
+        Self { partition, topic_id: Uuid::ZERO, offset }
+    }
+}
+
+impl TopicOffset {
+    /// Returns the topic's name and ID.
+    pub fn topic(&self) -> (Arc<str>, Uuid) {
+        (Arc::clone(&self.partition.topic), self.topic_id)
+    }
+
+    /// Groups offsets for a request. An offset without a topic ID gets the ID in `image`.
+    #[doc(hidden)]
+    pub fn by_topic<P>(
+        offsets: &[TopicOffset],
+        image: &MetadataImage,
+        partition: impl Fn(i32, &OffsetAndMetadata) -> P,
+    ) -> BTreeMap<(Arc<str>, Uuid), Vec<P>> {
+        let mut topics: BTreeMap<_, Vec<P>> = BTreeMap::new();
+        for offset in offsets {
+            let (name, id) = offset.topic();
+            let id = if id.is_zero() { image.topic_id(&name) } else { id };
+            let partition = partition(offset.partition.partition, &offset.offset);
+            topics.entry((name, id)).or_default().push(partition);
+        }
+        topics
+    }
 }
 
 /// The last version that uses topic names. Later versions use topic IDs, which deleted topics no

@@ -9,7 +9,7 @@ use ottla_wire::{ErrorCode, Message};
 use tokio::task::JoinSet;
 
 use super::Admin;
-use crate::cluster::{Cluster, Target, Topics};
+use crate::cluster::{Cluster, Target};
 use crate::error::{ApiError, Error, PerItem};
 use crate::topic_partition::TopicPartition;
 
@@ -215,11 +215,7 @@ impl Admin {
         let mut names: Vec<&str> = pending.keys().map(|key| &*key.topic).collect();
         names.sort_unstable();
         names.dedup();
-        let image = if self.cluster().is_fresh() {
-            self.cluster().metadata_of(&names).await?
-        } else {
-            self.cluster().refresh(Topics::Named { names: &names, create: false }).await?
-        };
+        let image = self.cluster().metadata_of(&names).await?;
         let mut groups: BTreeMap<i32, Vec<(TopicPartition, Q)>> = BTreeMap::new();
         let mut last_error = None;
         for (key, query) in pending {

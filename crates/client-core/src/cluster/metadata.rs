@@ -97,6 +97,11 @@ impl MetadataImage {
         self.topics.get(name)
     }
 
+    /// Returns a topic's ID, or zero if the topic is unknown or the brokers have no topic IDs.
+    pub fn topic_id(&self, name: &str) -> Uuid {
+        self.topic(name).map_or(Uuid::ZERO, |topic| topic.topic_id)
+    }
+
     /// Returns a partition's metadata, or `None` if the partition is unknown.
     pub fn partition(&self, topic: &str, partition: i32) -> Option<&PartitionMetadata> {
         let partitions = &self.topics.get(topic)?.partitions;

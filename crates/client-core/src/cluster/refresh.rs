@@ -66,7 +66,8 @@ impl Cluster {
     /// if necessary.
     pub async fn metadata_of(&self, topics: &[&str]) -> Result<Arc<MetadataImage>, Error> {
         let image = self.metadata();
-        if self.is_fresh() && topics.iter().all(|topic| image.topic(topic).is_some()) {
+        let is_known = topics.iter().all(|topic| image.topic(topic).is_some());
+        if is_known && self.is_fresh_for(topics.iter().copied()) {
             return Ok(image);
         }
         self.refresh(Topics::Named { names: topics, create: false }).await
@@ -250,7 +251,7 @@ impl Cluster {
 
     /// Marks the metadata as stale, so that the next lookup refreshes it.
     pub fn invalidate_metadata(&self) {
-        *self.inner.fetched_at.lock() = None;
+        self.inner.ages.lock().invalidate();
     }
 
     /// The former name of [`Self::invalidate_metadata`].
@@ -266,10 +267,28 @@ impl Cluster {
         self.invalidate_metadata();
     }
 
-    /// Returns true if metadata is younger than `metadata.max.age.ms` and was not marked as stale.
+    /// Returns true if the list of brokers is younger than `metadata.max.age.ms` and was not marked
+    /// as stale. Each topic has [its own age](Self::is_fresh_for).
     pub fn is_fresh(&self) -> bool {
-        let fetched_at = *self.inner.fetched_at.lock();
-        fetched_at.is_some_and(|at| at.elapsed() < self.inner.config.metadata_max_age)
+        self.inner.ages.lock().are_brokers_fresh(Instant::now())
+    }
+
+    /// Like [`is_fresh`](Self::is_fresh), but also for the metadata of each of `topics`.
+    pub fn is_fresh_for<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> bool {
+        let now = Instant::now();
+        let ages = self.inner.ages.lock();
+        ages.are_brokers_fresh(now)
+            && topics.into_iter().all(|topic| ages.is_topic_fresh(topic, now))
+    }
+
+    /// Like [`is_fresh`](Self::is_fresh), but for the list of all topics.
+    pub fn is_fresh_for_all(&self) -> bool {
+        self.inner.ages.lock().is_topic_list_fresh(Instant::now())
+    }
+
+    /// Returns true unless a topic's metadata was fetched within `metadata.max.age.ms`.
+    pub fn has_expired(&self, topic: &str) -> bool {
+        self.inner.ages.lock().has_expired(topic, Instant::now())
     }
 
     pub(super) async fn node(&self, id: i32) -> Result<Node, Error> {
@@ -292,7 +311,9 @@ impl Cluster {
     pub(super) async fn leader(&self, partition: &TopicPartition) -> Result<Node, Error> {
         let names = [&*partition.topic];
         let mut image = self.metadata();
-        if !self.is_fresh() || image.partition(&partition.topic, partition.partition).is_none() {
+        if !self.is_fresh_for(names)
+            || image.partition(&partition.topic, partition.partition).is_none()
+        {
             image = self.refresh_once(Topics::Named { names: &names, create: false }).await?;
         }
         let found = image.leader(partition);
@@ -310,7 +331,21 @@ impl Cluster {
         topics: Topics<'_>,
     ) -> Arc<MetadataImage> {
         let mut newest = self.apply_metadata(first, topics);
-        let mut extra_brokers: Vec<i32> = newest.nodes.keys().copied().collect();
+        let mut responses = self.query_several(&newest, topics).await;
+        responses.sort_by_cached_key(sum_of_epochs);
+        for response in responses {
+            newest = self.apply_metadata(response, topics);
+        }
+        newest
+    }
+
+    /// Fetches metadata from several of the brokers in `image`, without updating the cache.
+    pub(super) async fn query_several(
+        &self,
+        image: &MetadataImage,
+        topics: Topics<'_>,
+    ) -> Vec<MetadataResponse> {
+        let mut extra_brokers: Vec<i32> = image.nodes.keys().copied().collect();
         while extra_brokers.len() > EXTRA_BROKERS_MAX {
             let index = self.inner.random.below(extra_brokers.len() as u64);
             extra_brokers.swap_remove(usize::try_from(index).expect("the index fits in a usize"));
@@ -340,11 +375,7 @@ impl Cluster {
             }
         })
         .await;
-        responses.sort_by_cached_key(sum_of_epochs);
-        for response in responses {
-            newest = self.apply_metadata(response, topics);
-        }
-        newest
+        responses
     }
 
     pub(super) fn apply_metadata(
@@ -366,9 +397,23 @@ impl Cluster {
         addresses.extend(self.inner.config.bootstrap().iter().cloned());
         let image = Arc::new(image);
         *RwLockUpgradableReadGuard::upgrade(previous) = Arc::clone(&image);
-        *self.inner.fetched_at.lock() = Some(Instant::now());
+        self.record_age(topics, &image);
         self.inner.pool.retain(&addresses);
         image
+    }
+
+    fn record_age(&self, topics: Topics<'_>, image: &MetadataImage) {
+        let now = Instant::now();
+        let mut ages = self.inner.ages.lock();
+        match topics {
+            Topics::None => ages.record(std::iter::empty(), now),
+            Topics::Named { names, .. } => ages.record(names.iter().copied(), now),
+            Topics::WithIds(ids) => {
+                let found = image.topics.values().filter(|topic| ids.contains(&topic.topic_id));
+                ages.record(found.map(|topic| &*topic.name), now);
+            }
+            Topics::All => ages.record_all(now),
+        }
     }
 
     fn clear_nodes(&self) {
@@ -405,7 +450,7 @@ pub(super) fn not_for_controllers() -> Error {
     ApiError { code, message: Some(message.to_owned()) }.into()
 }
 
-fn request(version: i16, topics: Topics<'_>) -> MetadataRequest {
+pub(super) fn request(version: i16, topics: Topics<'_>) -> MetadataRequest {
     let (topics, create) = match topics {
         // Version 0 cannot request zero topics: an empty list means all topics.
         Topics::None => (Some(Vec::new()), false),

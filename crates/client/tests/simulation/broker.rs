@@ -121,6 +121,11 @@ async fn respond_to_all(
             // The client may have closed the connection while its request was served.
             let _ = outgoing.write_all(&response).await;
         }
+        // A broker does not read from a connection while it throttles it.
+        let throttle = simulated.state.lock().produce_throttle;
+        if !throttle.is_zero() && request.starts_with(&ApiKey::Produce.number().to_be_bytes()) {
+            advance_time(throttle).await;
+        }
     }
 }
 
@@ -331,7 +336,7 @@ fn metadata(simulated: &SimulatedCluster, node: i32) -> MetadataResponse {
     });
     let mut topic = MetadataResponseTopic {
         name: Some(TOPIC.to_owned()),
-        topic_id: TOPIC_ID,
+        topic_id: state.topic_id,
         partitions: partitions.collect(),
         ..MetadataResponseTopic::default()
     };
@@ -394,7 +399,8 @@ fn produce(
             ..TopicProduceResponse::default()
         });
     }
-    let throttle_time = if throttles { simulated.rng.millis(1, 300) } else { Duration::ZERO };
+    let throttle_time =
+        if throttles { simulated.rng.millis(1, 300) } else { state.produce_throttle };
     (request.acks != 0).then(|| ProduceResponse {
         responses,
         throttle_time_ms: throttle_time.as_millis() as i32,

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use ottla_clock::Random;
 use ottla_clock::SeededRandom;
+use ottla_wire::Uuid;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::broker::TOPIC_ID;
 use crate::fetch::Session;
 use crate::group::Group;
 use crate::partition::Partition;
@@ -170,6 +172,10 @@ pub struct ClusterState {
     pub unlisted_node: Option<i32>,
     /// The node that accepts all connections, whatever their address.
     pub catch_all_node: Option<i32>,
+    /// The topic ID in the metadata.
+    pub topic_id: Uuid,
+    /// How long a quota throttles a connection after each Produce request.
+    pub produce_throttle: Duration,
 }
 
 pub struct SimulatedCluster {
@@ -201,6 +207,8 @@ impl SimulatedCluster {
             stale_brokers: BTreeSet::new(),
             unlisted_node: None,
             catch_all_node: None,
+            topic_id: TOPIC_ID,
+            produce_throttle: Duration::ZERO,
         };
         let simulated = SimulatedCluster { rng, state: Mutex::new(state) };
         simulated.elect();

@@ -18,6 +18,8 @@
 //! - `hung_broker`: a broker that stops responding without closing its connections
 //! - `isolated_leader`: a leader that does not know it has been replaced
 //! - `topic_policy`: per-topic offset reset policies
+//! - `topic_changes`: topics that lose records, gain partitions or are created again
+//! - `throttling`: a producer with a quota
 //! - `connectivity`: brokers, topics and host names that appear late, disappear or move
 
 mod broker;
@@ -38,6 +40,8 @@ mod read_replica;
 mod record_stream;
 mod share_group;
 mod sharing;
+mod throttling;
+mod topic_changes;
 mod topic_policy;
 mod transacting;
 mod transaction;

@@ -1,62 +1,40 @@
 //! Sends OffsetCommit requests, both for group members and for consumers with manual assignment.
 
-use ottla_client_core::admin::OffsetAndMetadata;
-use ottla_client_core::cluster::{MetadataImage, Topics};
-use ottla_client_core::{ApiError, Cluster, Error, TopicPartition, by_topic};
+use ottla_client_core::admin::{OffsetAndMetadata, TopicOffset};
+use ottla_client_core::{ApiError, Cluster, Error, Target};
+use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use ottla_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
-use ottla_wire::{ErrorCode, Uuid};
 
 use super::heartbeat::rejoin_reason_of;
-use super::{Membership, RejoinReason};
+use super::{GroupMetadata, Membership, RejoinReason};
 use crate::config::GroupProtocol;
 
-/// The first version that uses topic IDs, which prevents committing offsets to a topic that was
-/// recreated with the same name. Used only if all topic IDs are known.
+/// The first version that uses topic IDs.
 const TOPIC_IDS_MIN_VERSION: i16 = 10;
 
 /// Commits offsets. Retriable errors are retried until `default.api.timeout.ms` has passed; missing topics are
-/// retriable only with `waits_for_topics`.
+/// retriable only with `waits_for_topics`. Offsets of a topic that was deleted and created again are
+/// left out.
 pub(crate) async fn commit(
     cluster: &Cluster,
     membership: &Membership,
-    offsets: &[(TopicPartition, OffsetAndMetadata)],
+    mut offsets: Vec<TopicOffset>,
     waits_for_topics: bool,
 ) -> Result<(), Error> {
-    if offsets.is_empty() {
-        return Ok(());
-    }
     let target = membership.target();
-    let mut topics: Vec<OffsetCommitRequestTopic> = by_topic(offsets.iter().cloned(), partition)
-        .into_iter()
-        .map(|(name, partitions)| OffsetCommitRequestTopic {
-            name,
-            partitions,
-            ..OffsetCommitRequestTopic::default()
-        })
-        .collect();
     let mut retry = cluster.retry("OffsetCommit");
-    loop {
+    while !offsets.is_empty() {
         // With the consumer protocol the member epoch may have changed since the last attempt.
         let metadata = membership.committer().ok_or(Error::CommitFailed)?;
-        let max_version = if fill_topic_ids(&mut topics, &cluster.metadata()) {
-            TOPIC_IDS_MIN_VERSION
-        } else {
-            TOPIC_IDS_MIN_VERSION - 1
-        };
-        let build = |version| OffsetCommitRequest {
-            group_id: metadata.group_id.clone(),
-            generation_id_or_member_epoch: metadata.generation,
-            member_id: metadata.member_id.clone(),
-            group_instance_id: metadata.instance_id.clone().filter(|_| version >= 7),
-            topics: topics.clone(),
-            ..OffsetCommitRequest::default()
-        };
-        let attempt = cluster.attempt(&target, &(2..=max_version), &build, None).await;
-        let checked = attempt.and_then(|(response, _)| check(&response));
-        let Err(error) = checked else { return Ok(()) };
+        let Err(error) = attempt(cluster, &target, &metadata, &offsets).await else { break };
+        if error.code() == Some(ErrorCode::UnknownTopicId)
+            && remove_replaced(cluster, &mut offsets).await
+        {
+            continue;
+        }
         let is_classic = membership.protocol == GroupProtocol::Classic;
         match rejoin_reason_of(&error) {
             Some(reason) if is_classic => {
@@ -83,14 +61,49 @@ pub(crate) async fn commit(
                     {
                         return Err(error);
                     }
-                    Some(ErrorCode::UnknownTopicOrPartition) => {}
-                    Some(ErrorCode::UnknownTopicId) => refresh_topic_ids(cluster, &topics).await,
+                    Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId) => {}
                     _ => cluster.invalidate_on_error(&target, &error),
                 }
                 retry.again(error).await?;
             }
         }
     }
+    Ok(())
+}
+
+async fn attempt(
+    cluster: &Cluster,
+    target: &Target,
+    metadata: &GroupMetadata,
+    offsets: &[TopicOffset],
+) -> Result<(), Error> {
+    let connection = cluster.connection(target).await?;
+    let topics = TopicOffset::by_topic(offsets, &cluster.metadata(), partition);
+    let ids: Vec<_> = topics.keys().cloned().collect();
+    let version = cluster
+        .version_for_offsets::<OffsetCommitRequest>(
+            &connection,
+            2..=TOPIC_IDS_MIN_VERSION,
+            TOPIC_IDS_MIN_VERSION,
+            &ids,
+        )
+        .await?;
+    let topics =
+        topics.into_iter().map(|((name, topic_id), partitions)| OffsetCommitRequestTopic {
+            name: name.to_string(),
+            topic_id,
+            partitions,
+            ..OffsetCommitRequestTopic::default()
+        });
+    let request = OffsetCommitRequest {
+        group_id: metadata.group_id.clone(),
+        generation_id_or_member_epoch: metadata.generation,
+        member_id: metadata.member_id.clone(),
+        group_instance_id: metadata.instance_id.clone().filter(|_| version >= 7),
+        topics: topics.collect(),
+        ..OffsetCommitRequest::default()
+    };
+    check(&connection.call(&request, version, cluster.config().request_timeout).await?)
 }
 
 fn check(response: &OffsetCommitResponse) -> Result<(), Error> {
@@ -99,28 +112,26 @@ fn check(response: &OffsetCommitResponse) -> Result<(), Error> {
     Ok(ApiError::check(rejected.map_or(0, |partition| partition.error_code), None)?)
 }
 
-/// Fills in topic IDs from the metadata and returns whether all of them are known.
-fn fill_topic_ids(topics: &mut [OffsetCommitRequestTopic], image: &MetadataImage) -> bool {
-    for topic in &mut *topics {
-        topic.topic_id = image.topic(&topic.name).map_or(Uuid::ZERO, |known| known.topic_id);
+/// Refreshes the metadata, and removes the offsets of topics that were deleted and created again.
+/// Returns whether there were any.
+async fn remove_replaced(cluster: &Cluster, offsets: &mut Vec<TopicOffset>) -> bool {
+    let mut topics: Vec<_> = offsets.iter().map(TopicOffset::topic).collect();
+    topics.dedup();
+    // If this fails, so does the next commit attempt.
+    let replaced = cluster.replaced_topics(&topics).await.unwrap_or_default();
+    for (topic, _) in &replaced {
+        tracing::warn!(%topic, "offsets of a deleted topic are not committed for the new topic of the same name");
     }
-    topics.iter().all(|topic| topic.topic_id != Uuid::ZERO)
+    offsets.retain(|offset| !replaced.contains(&offset.topic()));
+    !replaced.is_empty()
 }
 
-/// Requests metadata for unknown topic IDs. If that fails, so does the next commit attempt.
-async fn refresh_topic_ids(cluster: &Cluster, topics: &[OffsetCommitRequestTopic]) {
-    let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-    if let Err(error) = cluster.refresh_once(Topics::Named { names: &names, create: false }).await {
-        tracing::debug!(%error, "metadata request for topic ids failed");
-    }
-}
-
-fn partition(partition_index: i32, committed: OffsetAndMetadata) -> OffsetCommitRequestPartition {
+fn partition(partition_index: i32, committed: &OffsetAndMetadata) -> OffsetCommitRequestPartition {
     OffsetCommitRequestPartition {
         partition_index,
         committed_offset: committed.offset,
         committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
-        committed_metadata: Some(committed.metadata),
+        committed_metadata: Some(committed.metadata.clone()),
         ..OffsetCommitRequestPartition::default()
     }
 }

@@ -91,7 +91,7 @@ impl GroupJoin {
         let leader_id = response.leader;
         self.membership.mark_joined(member_id.clone(), response.generation_id);
         let metadata = self.membership.metadata();
-        let assignments = if leader_id == member_id && !response.skip_assignment {
+        let assignments = if leader_id == member_id {
             let members = response.members.into_iter().map(peer).collect();
             let heartbeats = Heartbeats {
                 cluster: self.cluster.clone(),
@@ -99,9 +99,15 @@ impl GroupJoin {
                 timing: self.timing,
                 poll_interval_max: None,
             };
+            let leading = async {
+                if response.skip_assignment {
+                    return handler.resume_leadership(members).await.map(|()| BTreeMap::new());
+                }
+                handler.assign(&protocol, &member_id, members).await
+            };
             tokio::select! {
                 biased;
-                assignments = handler.assign(&protocol, &member_id, members) => assignments?,
+                assignments = leading => assignments?,
                 // The heartbeats stop only if the member is no longer in the group.
                 () = heartbeats.run(|| {}) => return Err(match self.membership.rejoin_reason() {
                     Some(RejoinReason::Fenced) => ErrorCode::FencedInstanceId.into(),

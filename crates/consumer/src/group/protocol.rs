@@ -21,6 +21,13 @@ pub trait GroupProtocolHandler: Send {
         leader_id: &str,
         members: Vec<GroupPeer>,
     ) -> BoxFuture<'_, Result<BTreeMap<String, Bytes>, Error>>;
+
+    /// Called instead of [`assign`](Self::assign) if this member is a static leader that has
+    /// returned to a stable group, which keeps its assignment (KIP-814).
+    fn resume_leadership(&mut self, members: Vec<GroupPeer>) -> BoxFuture<'_, Result<(), Error>> {
+        let _ = members;
+        Box::pin(std::future::ready(Ok(())))
+    }
 }
 
 /// A group member, as seen by the leader.

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_client_core::cluster::Topics;
 use ottla_client_core::members::{self, Subscription};
-use ottla_client_core::{Cluster, Error, TopicPartition};
+use ottla_client_core::{ApiError, Cluster, Error, TopicPartition};
 use ottla_wire::ErrorCode;
+use ottla_wire::messages::DescribeGroupsRequest;
 
 use super::join::{GroupJoin, is_removal};
 use super::{
@@ -51,6 +52,8 @@ pub(crate) struct JoinResult {
     pub(crate) assigned: AssignedPartitions,
     /// The topics that this member assigned. Set only on the group leader.
     pub(crate) assigned_topics: Option<AssignedTopics>,
+    /// Whether partitions were added while this member, a static leader, was away.
+    pub(crate) has_unassigned: bool,
 }
 
 impl SubscribedJoin {
@@ -75,7 +78,8 @@ impl SubscribedJoin {
             timing: self.config.group_timing(),
             reason: None,
         };
-        let mut handler = SubscriptionHandler { join: self, assigned_topics: None };
+        let mut handler =
+            SubscriptionHandler { join: self, assigned_topics: None, has_unassigned: false };
         let joined = loop {
             match joining.join(&mut handler).await {
                 Err(error) if is_removal(&error) && handler.join.owned.is_empty() => {}
@@ -93,6 +97,7 @@ impl SubscribedJoin {
             metadata: joined.metadata,
             assigned: AssignedPartitions { partitions, user_data },
             assigned_topics: handler.assigned_topics,
+            has_unassigned: handler.has_unassigned,
         })
     }
 
@@ -112,11 +117,13 @@ struct SubscriptionHandler {
     join: SubscribedJoin,
     /// The topics that this member assigned as group leader.
     assigned_topics: Option<AssignedTopics>,
+    has_unassigned: bool,
 }
 
 impl GroupProtocolHandler for SubscriptionHandler {
     fn protocols(&mut self) -> Vec<(String, Bytes)> {
         self.assigned_topics = None;
+        self.has_unassigned = false;
         let join = &self.join;
         if let Some(assignor) = &join.assignor {
             let user_data = assignor.subscription_user_data(&join.topics);
@@ -159,9 +166,42 @@ impl GroupProtocolHandler for SubscriptionHandler {
             Ok(encoded.map(|(id, keys)| (id, members::encode_assignment(&keys))).collect())
         })
     }
+
+    fn resume_leadership(&mut self, members: Vec<GroupPeer>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let subscriptions =
+                members.iter().filter_map(|one| members::subscription(&one.metadata));
+            let topics = subscriptions.flat_map(|subscription| subscription.topics).collect();
+            self.assigned_topics = Some(self.metadata_of(&topics).await?);
+            let image = self.join.cluster.metadata();
+            match self.group_assignment().await {
+                Ok(assigned) => {
+                    let mut partitions = topics.iter().flat_map(|topic| image.partitions_of(topic));
+                    self.has_unassigned = partitions.any(|key| !assigned.contains(&key));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot check whether all partitions are assigned; rebalancing");
+                    self.has_unassigned = true;
+                }
+            }
+            Ok(())
+        })
+    }
 }
 
 impl SubscriptionHandler {
+    /// Fetches the partitions that are assigned to any member of the group.
+    async fn group_assignment(&self) -> Result<BTreeSet<TopicPartition>, Error> {
+        let membership = &self.join.membership;
+        let groups = vec![membership.metadata().group_id];
+        let request = DescribeGroupsRequest { groups, ..DescribeGroupsRequest::default() };
+        let response = self.join.cluster.send(&membership.target(), &request).await?;
+        let group = response.groups.first().ok_or(ErrorCode::UnknownServerError)?;
+        ApiError::check(group.error_code, None)?;
+        let assignments = group.members.iter().map(|member| &member.member_assignment);
+        Ok(assignments.filter_map(members::assignment).flatten().collect())
+    }
+
     async fn assign_with(
         &mut self,
         assignor: &dyn PartitionAssignor,

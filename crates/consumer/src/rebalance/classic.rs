@@ -10,7 +10,7 @@ use crate::assignors::Assignor;
 use crate::client::{AbortOnDrop, Consumer, Event};
 use crate::commits::as_offsets;
 use crate::group::{Heartbeats, JoinResult, RejoinReason, SubscribedJoin, is_removal};
-use crate::positions::{Lookup, Position};
+use crate::positions::Lookup;
 
 /// Difference between the owned partitions and a new assignment.
 #[derive(Debug, PartialEq, Eq)]
@@ -97,7 +97,9 @@ impl Consumer {
         let keeps = |key: &TopicPartition| is_cooperative && subscribed.is_subscribed(key);
         let (owned, revoked): (Vec<_>, Vec<_>) = assigned.iter().cloned().partition(keeps);
         if !revoked.is_empty() {
-            offsets.extend(subscribed.listener.revoked(&revoked));
+            offsets.extend(
+                self.positions.identify(subscribed.listener.revoked_with_topic_ids(&revoked)),
+            );
             self.positions.remove(&revoked);
         }
         if !assigned.is_empty() {
@@ -168,7 +170,7 @@ impl Consumer {
             AssignmentChange::between(&owned, assigned, |key| subscribed.is_subscribed(key));
         subscribed.generation = joined.metadata.generation;
         subscribed.assigned_topics = joined.assigned_topics;
-        subscribed.must_join |= change.must_rejoin;
+        subscribed.must_join |= change.must_rejoin || joined.has_unassigned;
         let heartbeats = Heartbeats {
             cluster: self.cluster.clone(),
             membership: Arc::clone(membership),
@@ -189,12 +191,13 @@ impl Consumer {
             if self.config.auto_commit.is_some() {
                 subscribed.pending_offsets.extend(as_offsets(gone));
             }
-            subscribed.pending_offsets.extend(subscribed.listener.revoked(&change.revoked));
+            let offsets = subscribed.listener.revoked_with_topic_ids(&change.revoked);
+            subscribed.pending_offsets.extend(self.positions.identify(offsets));
             self.positions.remove(&change.revoked);
         }
         self.positions.add(&change.added, Lookup::Committed);
         for (key, offset) in subscribed.listener.assigned(&change.added) {
-            self.positions.seek(&key, Ok(Position { offset, leader_epoch: None }));
+            self.positions.seek_to_offset(&key, offset);
         }
         // Topics may have changed while the leader computed the assignment.
         let image = self.cluster.metadata();

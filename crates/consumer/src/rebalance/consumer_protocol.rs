@@ -17,7 +17,7 @@ use crate::commits::{Offsets, as_offsets};
 use crate::group::consumer_protocol::{
     HeartbeatTask, MemberHandle, MembershipEnd, OwnedPartitions, Reconciliation,
 };
-use crate::positions::{Lookup, Position};
+use crate::positions::Lookup;
 
 /// Brings the owned partitions in line with the coordinator's target assignment.
 pub(crate) struct Reconciler {
@@ -108,7 +108,8 @@ impl Consumer {
             if self.config.auto_commit.is_some() {
                 offsets.extend(as_offsets(self.positions.consumed()));
             }
-            offsets.extend(subscribed.listener.revoked(&change.revoked));
+            let revoked = subscribed.listener.revoked_with_topic_ids(&change.revoked);
+            offsets.extend(self.positions.identify(revoked));
             self.positions.remove(&change.revoked);
         }
         let Some(commit) = self.submit(offsets) else {
@@ -149,7 +150,7 @@ impl Consumer {
         let is_first = !std::mem::replace(&mut reconciler.is_assigned, true);
         if is_first || !change.added.is_empty() || !change.revoked.is_empty() {
             for (key, offset) in subscribed.listener.assigned(&change.added) {
-                self.positions.seek(&key, Ok(Position { offset, leader_epoch: None }));
+                self.positions.seek_to_offset(&key, offset);
             }
         }
         reconciler.owned = change.owned;

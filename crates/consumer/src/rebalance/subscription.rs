@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_client_core::admin::OffsetAndMetadata;
+use ottla_client_core::admin::{OffsetAndMetadata, TopicOffset};
 use ottla_client_core::cluster::MetadataImage;
 use ottla_client_core::{Error, TopicPartition};
 
@@ -27,6 +27,12 @@ pub trait RebalanceListener: Send {
         _partitions: &[TopicPartition],
     ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
         Vec::new()
+    }
+
+    /// Like [`revoked`](Self::revoked), for offsets with explicit topic IDs. The consumer calls only
+    /// this method, whose default implementation calls `revoked`.
+    fn revoked_with_topic_ids(&mut self, partitions: &[TopicPartition]) -> Vec<TopicOffset> {
+        self.revoked(partitions).into_iter().map(TopicOffset::from).collect()
     }
 
     /// Called after partitions are lost. They may already belong to another member, so their
@@ -250,6 +256,7 @@ impl Consumer {
             // A failed commit is logged.
             let _ = commit.await;
         }
+        self.positions.retain(&BTreeSet::new());
         self.leave_group("the consumer unsubscribed from all topics").await;
     }
 
@@ -285,7 +292,9 @@ impl Consumer {
         let Some(subscribed) = &mut self.subscribed else { return Offsets::new() };
         let mut offsets = std::mem::take(&mut subscribed.pending_offsets);
         if !assigned.is_empty() {
-            offsets.extend(subscribed.listener.revoked(&assigned));
+            offsets.extend(
+                self.positions.identify(subscribed.listener.revoked_with_topic_ids(&assigned)),
+            );
         }
         offsets
     }

@@ -47,7 +47,7 @@ impl LeaderResolver {
                 None => is_complete = false,
             }
         }
-        if is_complete && shared.cluster.is_fresh() {
+        if is_complete && shared.cluster.is_fresh_for(member.topics.iter().map(String::as_str)) {
             self.attempts = 0;
             self.not_before = None;
         } else if !self.is_refreshing.load(Ordering::Acquire) && self.resumes_at().is_none() {

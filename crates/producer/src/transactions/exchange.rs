@@ -1,9 +1,10 @@
 //! Sends transactional requests: finds the coordinator, chooses the version, builds the message and
 //! interprets the response.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_client_core::admin::TopicOffset;
 use ottla_client_core::cluster::{Cluster, Target};
 use ottla_client_core::connection::{BrokerVersions, Connection};
 use ottla_client_core::{ApiError, Error, TopicPartition, by_topic};
@@ -213,51 +214,88 @@ impl Exchange<'_> {
     }
 
     async fn commit_offsets(&self, commit: &GroupOffsets) -> Result<CoordinatorResponse, Error> {
-        let image = self.cluster.metadata();
-        let topics = commit.offsets.iter().map(|(key, _)| &key.topic);
-        let ids: Option<BTreeMap<Arc<str>, Uuid>> = topics
-            .map(|topic| {
-                let id = image.topic(topic)?.topic_id;
-                (!id.is_zero()).then(|| (Arc::clone(topic), id))
-            })
-            .collect();
-        let max_version = match (self.outgoing.is_implicit, &ids) {
-            (false, _) => IMPLICIT_OFFSETS_MIN_VERSION - 1,
-            (true, None) => OFFSET_TOPIC_IDS_MIN_VERSION - 1,
-            (true, Some(_)) => i16::MAX,
+        let mut results = match self.send_offsets(commit).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicId) => {
+                let keys = commit.offsets.iter().map(|offset| offset.partition.clone());
+                keys.map(|key| (key, ErrorCode::UnknownTopicId)).collect()
+            }
+            results => results?,
         };
-        let ids = ids.unwrap_or_default();
-        let build = |version| self.offsets_message(commit, &ids, version);
-        let response = self.call(max_version, build).await?;
+        self.skip_deleted_topics(&commit.offsets, &mut results).await;
+        Ok(CoordinatorResponse::Partitions(results))
+    }
+
+    async fn send_offsets(
+        &self,
+        commit: &GroupOffsets,
+    ) -> Result<Vec<(TopicPartition, ErrorCode)>, Error> {
+        let image = self.cluster.metadata();
+        let topics =
+            TopicOffset::by_topic(&commit.offsets, &image, |partition_index, committed| {
+                TxnOffsetCommitRequestPartition {
+                    partition_index,
+                    committed_offset: committed.offset,
+                    committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
+                    committed_metadata: Some(committed.metadata.clone()),
+                    ..TxnOffsetCommitRequestPartition::default()
+                }
+            });
+        let ids: Vec<_> = topics.keys().cloned().collect();
+        let max_version =
+            if self.outgoing.is_implicit { i16::MAX } else { IMPLICIT_OFFSETS_MIN_VERSION - 1 };
+        let version = self
+            .cluster
+            .version_for_offsets::<TxnOffsetCommitRequest>(
+                self.connection,
+                0..=max_version,
+                OFFSET_TOPIC_IDS_MIN_VERSION,
+                &ids,
+            )
+            .await?;
+        let build = |version| self.offsets_message(commit, topics, version);
+        let response = self.call(version, build).await?;
         let mut results = Vec::new();
         for topic in response.topics {
-            let named = ids.iter().find(|(_, id)| topic.name.is_empty() && **id == topic.topic_id);
+            let named = ids.iter().find(|(_, id)| topic.name.is_empty() && *id == topic.topic_id);
             let name = named.map_or_else(|| topic.name.into(), |(name, _)| Arc::clone(name));
             results.extend(topic.partitions.into_iter().map(|result| {
                 let key = TopicPartition::new(Arc::clone(&name), result.partition_index);
                 (key, ErrorCode::from_code(result.error_code))
             }));
         }
-        self.skip_deleted_topics(&mut results).await;
-        Ok(CoordinatorResponse::Partitions(results))
+        Ok(results)
     }
 
     /// Treats offsets for deleted topics as committed. The group would not keep them anyway, and
     /// retrying would block the transaction.
-    async fn skip_deleted_topics(&self, results: &mut [(TopicPartition, ErrorCode)]) {
+    async fn skip_deleted_topics(
+        &self,
+        offsets: &[TopicOffset],
+        results: &mut [(TopicPartition, ErrorCode)],
+    ) {
         let is_unknown =
             |code| matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
-        let unknown = results.iter().filter(|(_, code)| is_unknown(*code));
-        let names: BTreeSet<Arc<str>> = unknown.map(|(key, _)| Arc::clone(&key.topic)).collect();
-        if names.is_empty() {
+        let mut unknown = Vec::new();
+        for (key, code) in results.iter_mut().filter(|(_, code)| is_unknown(*code)) {
+            let offset = offsets.iter().find(|offset| offset.partition == *key);
+            unknown.extend(offset.map(|offset| (offset, code)));
+        }
+        if unknown.is_empty() {
             return;
         }
-        let names: Vec<&str> = names.iter().map(|name| &**name).collect();
+        let mut topics: Vec<_> = unknown.iter().map(|(offset, _)| offset.topic()).collect();
+        topics.sort();
+        topics.dedup();
+        let Ok(replaced) = self.cluster.replaced_topics(&topics).await else { return };
+        let names: Vec<&str> = topics.iter().map(|(name, _)| &**name).collect();
         // Ask several brokers, because a single broker may just have stale metadata.
         let Ok(image) = self.cluster.metadata_from_several(&names).await else { return };
-        for (key, code) in results.iter_mut().filter(|(_, code)| is_unknown(*code)) {
-            if image.refused.get(&key.topic) == Some(&ErrorCode::UnknownTopicOrPartition) {
-                tracing::warn!(partition = %key, "the topic was deleted: its offset is not committed");
+        for (offset, code) in unknown {
+            let partition = &offset.partition;
+            if replaced.contains(&offset.topic())
+                || image.refused.get(&partition.topic) == Some(&ErrorCode::UnknownTopicOrPartition)
+            {
+                tracing::warn!(%partition, "the topic was deleted: its offset is not committed");
                 *code = ErrorCode::None;
             }
         }
@@ -266,23 +304,14 @@ impl Exchange<'_> {
     fn offsets_message(
         &self,
         commit: &GroupOffsets,
-        ids: &BTreeMap<Arc<str>, Uuid>,
+        topics: BTreeMap<(Arc<str>, Uuid), Vec<TxnOffsetCommitRequestPartition>>,
         version: i16,
     ) -> TxnOffsetCommitRequest {
         let (producer_id, producer_epoch) = self.identity();
-        let topics = by_topic(commit.offsets.iter().cloned(), |partition_index, committed| {
-            TxnOffsetCommitRequestPartition {
-                partition_index,
-                committed_offset: committed.offset,
-                committed_leader_epoch: committed.leader_epoch.unwrap_or(-1),
-                committed_metadata: Some(committed.metadata),
-                ..TxnOffsetCommitRequestPartition::default()
-            }
-        });
         let by_id = version >= OFFSET_TOPIC_IDS_MIN_VERSION;
-        let topic = |(name, partitions): (String, _)| TxnOffsetCommitRequestTopic {
-            topic_id: ids.get(&*name).copied().filter(|_| by_id).unwrap_or_default(),
-            name: if by_id { String::new() } else { name },
+        let topic = |((name, id), partitions): ((Arc<str>, Uuid), _)| TxnOffsetCommitRequestTopic {
+            topic_id: if by_id { id } else { Uuid::ZERO },
+            name: if by_id { String::new() } else { name.to_string() },
             partitions,
             ..TxnOffsetCommitRequestTopic::default()
         };

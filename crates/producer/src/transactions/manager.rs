@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client_core::admin::OffsetAndMetadata;
+use ottla_client_core::admin::TopicOffset;
 use ottla_client_core::members::GroupMetadata;
 use ottla_client_core::{ApiError, Error, TopicPartition};
 use ottla_wire::ErrorCode;
@@ -155,7 +155,7 @@ impl TransactionManager {
     /// `send_offsets_to_transaction`: queues a transactional offset commit.
     pub(crate) fn send_offsets(
         &mut self,
-        offsets: &[(TopicPartition, OffsetAndMetadata)],
+        offsets: &[TopicOffset],
         group: &GroupMetadata,
     ) -> Result<Arc<TransactionalCall>, Error> {
         self.check_no_call("sendOffsetsToTransaction")?;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client_core::admin::OffsetAndMetadata;
+use ottla_client_core::admin::TopicOffset;
 use ottla_client_core::members::GroupMetadata;
 use ottla_client_core::{Error, TopicPartition};
 use ottla_wire::ErrorCode;
@@ -31,7 +31,7 @@ pub(super) enum Request {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct GroupOffsets {
     pub(super) group: Arc<GroupMetadata>,
-    pub(super) offsets: Vec<(TopicPartition, OffsetAndMetadata)>,
+    pub(super) offsets: Vec<TopicOffset>,
 }
 
 impl Request {

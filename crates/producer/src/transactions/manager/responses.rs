@@ -124,7 +124,7 @@ impl TransactionManager {
         let mut last = None;
         for (key, code) in results {
             if !code.is_error() {
-                commit.offsets.retain(|(other, _)| *other != key);
+                commit.offsets.retain(|offset| offset.partition != key);
                 continue;
             }
             let request = Request::CommitOffsets { commit: commit.clone() };

@@ -2,6 +2,8 @@
 
 mod seeds;
 
+use ottla_client_core::admin::OffsetAndMetadata;
+
 use super::*;
 use crate::transactions::request::{CompletedRequest, CoordinatorResponse};
 
@@ -16,9 +18,9 @@ fn key(partition: i32) -> TopicPartition {
     TopicPartition::new("t", partition)
 }
 
-fn offsets() -> (Vec<(TopicPartition, OffsetAndMetadata)>, GroupMetadata) {
+fn offsets() -> (Vec<TopicOffset>, GroupMetadata) {
     let committed = OffsetAndMetadata { offset: 5, ..OffsetAndMetadata::default() };
-    (vec![(key(0), committed)], GroupMetadata::new("g"))
+    (vec![(key(0), committed).into()], GroupMetadata::new("g"))
 }
 
 /// A manager under test, with a coordinator at a given `transaction.version`.

@@ -48,7 +48,8 @@ impl Coordinator {
             Request::CommitOffsets { commit } => {
                 assert!(is_current && (self.has_offsets || self.version == 2));
                 self.has_offsets = true;
-                let results = commit.offsets.iter().map(|(key, _)| (key.clone(), ErrorCode::None));
+                let results =
+                    commit.offsets.iter().map(|offset| (offset.partition.clone(), ErrorCode::None));
                 Ok(CoordinatorResponse::Partitions(results.collect()))
             }
             Request::End { committed } => {
