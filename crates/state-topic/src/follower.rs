@@ -121,7 +121,7 @@ async fn follow(
             // poll and never see progress.
             () = waiting.notified() => Ok(Vec::new()),
         };
-        match topic.check_id(&consumer.cluster().metadata()) {
+        match topic.check_reader(&consumer) {
             Ok(()) => {}
             Err(error) if polled.as_ref().is_ok_and(|records| !records.is_empty()) => {
                 tracing::error!(%error, "stopped reading the service's state topic");

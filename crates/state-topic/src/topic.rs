@@ -134,7 +134,7 @@ impl StateTopic {
             if partitions.is_empty() {
                 return Err(ErrorCode::UnknownTopicOrPartition.into());
             }
-            let id = known.topic(name).map(|topic| topic.topic_id).unwrap_or_default();
+            let id = known.topic_id(name);
             Ok(Self {
                 name: name.to_owned(),
                 partitions,
@@ -151,7 +151,21 @@ impl StateTopic {
     /// # Errors
     /// Fails if the metadata has a different topic with this name.
     pub fn check_id(&self, image: &MetadataImage) -> Result<(), Error> {
-        let id = image.topic(&self.name).map(|topic| topic.topic_id).unwrap_or_default();
+        self.check(image.topic_id(&self.name))
+    }
+
+    /// Checks that a [reader](Self::reader)'s positions, and so its latest records, are in this
+    /// topic, and that its metadata has no other.
+    ///
+    /// # Errors
+    /// Fails if the reader has found a different topic with this name.
+    pub fn check_reader(&self, reader: &Consumer) -> Result<(), Error> {
+        let mut ids = self.partitions.iter().filter_map(|partition| reader.topic_id(partition));
+        ids.try_for_each(|id| self.check(id))?;
+        self.check_id(&reader.cluster().metadata())
+    }
+
+    fn check(&self, id: Uuid) -> Result<(), Error> {
         if id == self.id || id.is_zero() || self.id.is_zero() {
             return Ok(());
         }

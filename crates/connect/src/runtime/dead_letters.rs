@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{
-    Admin, Cluster, ConsumerRecord, ErrorCode, Producer, ProducerRecord, RecordHeader,
+    Admin, Cluster, ConsumerRecord, ErrorCode, Producer, ProducerRecord, RecordHeader, Uuid,
 };
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
@@ -89,6 +89,7 @@ impl DeadLetterQueue {
     pub fn dead_letter_record(
         &self,
         record: &ConsumerRecord,
+        topic_id: Option<Uuid>,
         failure: &RecordFailure<'_>,
     ) -> ProducerRecord {
         let mut headers = record.headers.clone();
@@ -105,7 +106,8 @@ impl DeadLetterQueue {
                 ("exception.message", failure.error.message.clone()),
                 ("exception.stacktrace", failure.error.trace()),
             ];
-            headers.extend(context.map(|(name, value)| RecordHeader {
+            let topic_id = topic_id.map(|id| ("topic.id", id.to_string()));
+            headers.extend(context.into_iter().chain(topic_id).map(|(name, value)| RecordHeader {
                 key: format!("{HEADER}{name}").into(),
                 value: Some(value.into()),
             }));

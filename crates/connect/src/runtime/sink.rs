@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::OffsetAndMetadata;
-use ottla_client::cluster::MetadataImage;
+use ottla_client::admin::{OffsetAndMetadata, TopicOffset};
+use ottla_client::consumer::{Discontinuity, OffsetReset};
 use ottla_client::{Consumer, ConsumerRecord, RebalanceListener, TopicPartition, Uuid};
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::record::ConnectRecord;
@@ -36,7 +36,7 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct Delivery {
     /// Offsets that are ready to be committed.
-    offsets: BTreeMap<TopicPartition, i64>,
+    offsets: BTreeMap<TopicPartition, TopicOffset>,
     /// Partitions revoked since the last check, including any that were assigned again.
     revoked: BTreeSet<TopicPartition>,
 }
@@ -46,19 +46,11 @@ type Delivered = Arc<Mutex<Delivery>>;
 /// Commits the delivered offsets before partitions move to another task.
 struct CommitOnRevoke(Delivered);
 
-fn committable(offset: i64) -> OffsetAndMetadata {
-    OffsetAndMetadata { offset, ..OffsetAndMetadata::default() }
-}
-
 impl RebalanceListener for CommitOnRevoke {
-    fn revoked(
-        &mut self,
-        partitions: &[TopicPartition],
-    ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
+    fn revoked_with_topic_ids(&mut self, partitions: &[TopicPartition]) -> Vec<TopicOffset> {
         let mut delivered = self.0.lock();
         delivered.revoked.extend(partitions.iter().cloned());
-        let offsets = partitions.iter().filter_map(|key| delivered.offsets.remove_entry(key));
-        offsets.map(|(key, offset)| (key, committable(offset))).collect()
+        partitions.iter().filter_map(|key| delivered.offsets.remove(key)).collect()
     }
 
     fn lost(&mut self, partitions: &[TopicPartition]) {
@@ -85,46 +77,14 @@ struct SinkRunner {
     reached: BTreeMap<TopicPartition, i64>,
     /// Partitions that the sink knows about.
     assigned: BTreeSet<TopicPartition>,
-    /// `revoked` holds the offsets after all records that the sink has accepted; `committable` holds the
+    /// `accepted` holds the offsets after all records that the sink has accepted; `committable` holds the
     /// offsets that it has reported as committable.
     accepted: SinkOffsets,
     committable: SinkOffsets,
-    topics: SeenTopics,
+    /// The topic that each partition's records and offsets above come from.
+    topic_ids: BTreeMap<TopicPartition, Uuid>,
     committed_at: Instant,
     ticked_at: Instant,
-}
-
-/// The IDs of the assigned topics, as of the last metadata check.
-#[derive(Default)]
-struct SeenTopics {
-    image: Arc<MetadataImage>,
-    assigned: Vec<TopicPartition>,
-    ids: BTreeMap<Arc<str>, Uuid>,
-}
-
-impl SeenTopics {
-    /// Returns the partitions whose topic has been deleted and recreated since the last check.
-    fn recreated_partitions(
-        &mut self,
-        image: Arc<MetadataImage>,
-        assigned: Vec<TopicPartition>,
-    ) -> Vec<TopicPartition> {
-        if Arc::ptr_eq(&image, &self.image) && assigned == self.assigned {
-            return Vec::new();
-        }
-        let id = |key: &TopicPartition| {
-            let id = image.topic(&key.topic)?.topic_id;
-            (!id.is_zero()).then(|| (Arc::clone(&key.topic), id))
-        };
-        let ids: BTreeMap<Arc<str>, Uuid> = assigned.iter().filter_map(id).collect();
-        let is_new = |key: &&TopicPartition| {
-            let known = self.ids.get(&key.topic).zip(ids.get(&key.topic));
-            known.is_some_and(|(before, now)| before != now)
-        };
-        let recreated: Vec<TopicPartition> = assigned.iter().filter(is_new).cloned().collect();
-        *self = SeenTopics { image, assigned, ids };
-        recreated
-    }
 }
 
 /// Runs a sink task until it is told to stop.
@@ -145,7 +105,11 @@ pub async fn run(
     let stages = Stages::new(&context, &config)?;
     let dead_letters = DeadLetterQueue::open(&context.config, &config, &id).await?;
     let delivered = Delivered::default();
-    let consumer = Consumer::new(settings).map_err(client_error)?;
+    let resets_offsets = settings.offset_reset != OffsetReset::None;
+    let mut consumer = Consumer::new(settings).map_err(client_error)?;
+    if resets_offsets {
+        consumer.resume_lost_positions_at_log_start();
+    }
     let mut run = SinkRunner {
         policy: ErrorPolicy::new(&config),
         stages,
@@ -158,7 +122,7 @@ pub async fn run(
         assigned: BTreeSet::new(),
         accepted: SinkOffsets::new(),
         committable: SinkOffsets::new(),
-        topics: SeenTopics::default(),
+        topic_ids: BTreeMap::new(),
         committed_at: Instant::now(),
         ticked_at: Instant::now(),
         context,
@@ -240,8 +204,8 @@ impl SinkRunner {
                     },
                     polled = self.consumer.poll(timeout) => polled.map_err(client_error)?,
                 };
+                self.revoke_recreated();
                 self.follow_assignment(&mut *task).await?;
-                self.follow_new_topics()?;
                 self.convert_records(polled).await?;
                 if target == TaskTarget::Run {
                     self.deliver(&mut *task).await?;
@@ -259,19 +223,16 @@ impl SinkRunner {
         changed.map_err(client_error)
     }
 
-    /// Seeks to the beginning of recreated topics, whose offsets start over.
-    fn follow_new_topics(&mut self) -> Result<(), ConnectError> {
-        let image = self.consumer.cluster().metadata();
-        let recreated = self.topics.recreated_partitions(image, self.consumer.assignment());
-        if recreated.is_empty() {
-            return Ok(());
+    /// Treats the partitions of recreated topics as revoked and assigned again. Their offsets start
+    /// over, so neither the task nor the sink may keep any offset of the old topic.
+    fn revoke_recreated(&mut self) {
+        for discontinuity in self.consumer.take_discontinuities() {
+            if let Discontinuity::Recreated { partition, .. } = discontinuity
+                && self.topic_ids.contains_key(&partition)
+            {
+                CommitOnRevoke(Arc::clone(&self.delivered)).lost(&[partition]);
+            }
         }
-        tracing::warn!(task = %self.id, partitions = ?recreated, "topic was deleted and created again: reading it from the beginning");
-        for key in recreated.iter().map(to_sink_partition) {
-            self.accepted.remove(&key);
-            self.committable.remove(&key);
-        }
-        self.consumer.seek_to_beginning(&recreated).map_err(client_error)
     }
 
     /// Drops records from revoked partitions, and notifies the sink of revoked and newly assigned
@@ -287,6 +248,7 @@ impl SinkRunner {
         let assigned: BTreeSet<TopicPartition> = assigned.into_iter().collect();
         let is_kept = |key: &TopicPartition| assigned.contains(key) && !revoked.contains(key);
         self.reached.retain(|key, _| is_kept(key));
+        self.topic_ids.retain(|key, _| is_kept(key));
         let is_read = |origin: &ConsumerRecord| is_kept(&origin.topic_partition());
         let mut origins = self.origins.iter().map(is_read);
         self.batch.retain(|_| origins.next().unwrap_or(false));
@@ -326,12 +288,16 @@ impl SinkRunner {
         let offsets = task.committable(&self.accepted).await.map_err(unrecoverable)?;
         let mut delivered = self.delivered.lock();
         for (key, offset) in offsets {
-            let Some(revoked) = self.accepted.get(&key) else { continue };
-            let offset = offset.min(*revoked);
+            let Some(accepted) = self.accepted.get(&key) else { continue };
+            let offset = offset.min(*accepted);
             if self.committable.get(&key) != Some(&offset) {
                 let partition = TopicPartition::new(Arc::clone(&key.topic), key.partition);
-                delivered.offsets.insert(partition, offset);
                 self.committable.insert(key, offset);
+                let topic_id = self.topic_ids.get(&partition).copied().unwrap_or_default();
+                let offset = OffsetAndMetadata { offset, ..OffsetAndMetadata::default() };
+                delivered
+                    .offsets
+                    .insert(partition.clone(), TopicOffset { partition, topic_id, offset });
             }
         }
         Ok(())
@@ -342,7 +308,17 @@ impl SinkRunner {
         let mut dlq_records = Vec::new();
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
+        let mut topic_id = None;
         for record in polled {
+            match &mut last {
+                Some((key, next)) if is_in_partition(&record, key) => *next = record.offset + 1,
+                _ => {
+                    let key = record.topic_partition();
+                    topic_id = self.consumer.topic_id(&key);
+                    self.topic_ids.extend(topic_id.map(|id| (key.clone(), id)));
+                    self.reached.extend(last.replace((key, record.offset + 1)));
+                }
+            }
             let task = &self.id;
             let policy = &self.policy;
             let dead_letters = &self.dead_letters;
@@ -351,7 +327,9 @@ impl SinkRunner {
                 policy.log(task, &failure, FailedRecord::Consumed(&record));
                 if policy.tolerates_all {
                     dlq_records.extend(
-                        dead_letters.as_ref().map(|to| to.dead_letter_record(&record, &failure)),
+                        dead_letters
+                            .as_ref()
+                            .map(|to| to.dead_letter_record(&record, topic_id, &failure)),
                     );
                 } else {
                     failed = Some((failure.stage, failure.class.to_owned()));
@@ -369,13 +347,6 @@ impl SinkRunner {
                 };
                 with_positions(error, [position_of(&record)])
             })?;
-            match &mut last {
-                Some((key, next)) if is_in_partition(&record, key) => *next = record.offset + 1,
-                _ => {
-                    let next = (record.topic_partition(), record.offset + 1);
-                    self.reached.extend(last.replace(next));
-                }
-            }
             if let Some(transformed) = transformed {
                 self.batch.push(transformed);
                 self.origins.push(record);
@@ -433,8 +404,11 @@ impl SinkRunner {
             let Some(record) = self.origins.get(index) else { continue };
             let failure = RecordFailure { stage: Stage::TaskPut, class: CLASS, error: &error };
             self.policy.log(&self.id, &failure, FailedRecord::Consumed(record));
+            let topic_id = self.topic_ids.get(&record.topic_partition()).copied();
             dlq_records.extend(
-                self.dead_letters.as_ref().map(|to| to.dead_letter_record(record, &failure)),
+                self.dead_letters
+                    .as_ref()
+                    .map(|to| to.dead_letter_record(record, topic_id, &failure)),
             );
             self.policy
                 .tolerate(error)
@@ -446,9 +420,8 @@ impl SinkRunner {
         }
     }
 
-    fn take_offsets(&self) -> Vec<(TopicPartition, OffsetAndMetadata)> {
-        let delivered = std::mem::take(&mut self.delivered.lock().offsets);
-        delivered.into_iter().map(|(key, offset)| (key, committable(offset))).collect()
+    fn take_offsets(&self) -> Vec<TopicOffset> {
+        std::mem::take(&mut self.delivered.lock().offsets).into_values().collect()
     }
 
     fn commit_if_due(&mut self) {
@@ -460,11 +433,11 @@ impl SinkRunner {
         if offsets.is_empty() {
             return;
         }
-        if let Err(error) = self.consumer.commit_offsets_later(&offsets) {
+        if let Err(error) = self.consumer.commit_topic_offsets_later(&offsets) {
             tracing::warn!(task = %self.id, %error, "cannot commit offsets, will retry");
             let mut delivered = self.delivered.lock();
-            for (key, offset) in offsets {
-                delivered.offsets.entry(key).or_insert(offset.offset);
+            for offset in offsets {
+                delivered.offsets.entry(offset.partition.clone()).or_insert(offset);
             }
         }
     }
@@ -472,7 +445,7 @@ impl SinkRunner {
     async fn shut_down(mut self) {
         let offsets = self.take_offsets();
         if !offsets.is_empty()
-            && let Err(error) = self.consumer.commit_offsets(&offsets).await
+            && let Err(error) = self.consumer.commit_topic_offsets(&offsets).await
         {
             tracing::warn!(task = %self.id, %error, "cannot commit offsets: these records will be delivered again");
         }
