@@ -168,8 +168,11 @@ impl RunningBroker {
             )
         };
         let metadata_directory = storage.metadata_directory.clone();
-        let (broker, partitions) =
-            build_broker(node, &image, storage.into_inner(), metadata.channel())?;
+        let controller = match &environment.interceptor {
+            Some(interceptor) => interceptor.wrap_controller(metadata.channel()),
+            None => metadata.channel(),
+        };
+        let (broker, partitions) = build_broker(node, &image, storage.into_inner(), controller)?;
         if let Some(audit) = start.audit {
             audit.attach(&broker, request.incarnation_id);
         }

@@ -12,6 +12,8 @@
 //! - `control`, `millis`: the HTTP routes and their durations
 //! - `faults`: fault definitions, and their application to requests
 //! - `process`: one run of a node, which can be killed
+//! - `propagation`: holds back the response to a change until the brokers have applied it
+//! - `poller`: paces the checks of a condition
 //! - `disk`, `clock`, `port`: the environment of the nodes
 //! - `frames`: encodes and decodes the frames that a broker handles
 //! - `error`: failed operations
@@ -25,8 +27,10 @@ mod faults;
 mod frames;
 mod millis;
 mod options;
+mod poller;
 mod port;
 mod process;
+mod propagation;
 mod settings;
 
 use std::path::Path;

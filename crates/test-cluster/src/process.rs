@@ -1,6 +1,6 @@
 //! One run of a node. Like a process, it has its own threads and files, and can be killed.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_broker::Broker;
@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 
 use crate::disk::RevocableDisk;
 use crate::error::Error;
+use crate::propagation::Propagation;
 
 /// A node needs a second thread to keep serving while one blocks. More would only slow down
 /// startup on a large machine.
@@ -32,6 +33,8 @@ pub(crate) struct Process {
     inspector: Inspector,
     stop: oneshot::Sender<()>,
     main: JoinHandle<()>,
+    /// Why the node had to stop.
+    failure: Arc<OnceLock<String>>,
     host: Host,
 }
 
@@ -42,6 +45,7 @@ impl Process {
         id: NodeId,
         config: ServerConfig,
         environment: Environment,
+        propagation: Arc<Propagation>,
     ) -> Result<Self, Error> {
         let failed =
             |cause: &dyn std::fmt::Display| Error::cannot(format!("start node {id}"), cause);
@@ -53,23 +57,36 @@ impl Process {
         };
         let (started_sender, started) = oneshot::channel();
         let (stop, stopped) = oneshot::channel();
+        let failure = Arc::<OnceLock<String>>::default();
+        let reported = Arc::clone(&failure);
         let main = host.runtime().spawn(async move {
-            match Node::start(config, environment).await {
-                Ok(node) => {
-                    let _ = started_sender.send(Ok((node.broker().cloned(), node.inspector())));
-                    serve(node, stopped).await;
-                }
-                Err(error) => drop(started_sender.send(Err(error))),
+            let mut node = match Node::start(config, environment).await {
+                Ok(node) => node,
+                Err(error) => return drop(started_sender.send(Err(error))),
+            };
+            // A kill drops this task, and with it the registration.
+            let registration = propagation.register(id, node.inspector(), node.broker().cloned());
+            let _ = started_sender.send(Ok((node.broker().cloned(), node.inspector())));
+            if let Err(cause) = serve(&mut node, stopped).await {
+                tracing::error!("node {id} had to stop: {cause}");
+                reported.get_or_init(|| cause);
             }
+            drop(registration);
+            node.stop().await;
         });
         let started = started.await.map_err(|error| failed(&error))?;
         let (broker, inspector) = started.map_err(|error| failed(&error))?;
-        Ok(Self { broker, inspector, stop, main, host })
+        Ok(Self { broker, inspector, stop, main, failure, host })
     }
 
     /// Returns false if the node has shut down because of a failure.
     pub(crate) fn is_running(&self) -> bool {
-        !self.main.is_finished()
+        !self.main.is_finished() && self.failure().is_none()
+    }
+
+    /// Returns the error that made the node shut down, with its hint.
+    pub(crate) fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
     }
 
     /// Returns the metadata that the node serves.
@@ -97,7 +114,7 @@ impl Process {
 
     /// Shuts the node down cleanly.
     pub(crate) async fn stop(self) {
-        let Self { broker, inspector, stop, main, host } = self;
+        let Self { broker, inspector, stop, main, host, .. } = self;
         drop((broker, inspector));
         // Both fail only if the node has already ended.
         let _ = stop.send(());
@@ -107,17 +124,13 @@ impl Process {
 }
 
 /// Runs a node until it is asked to stop, or fails.
-async fn serve(mut node: Node, stopped: oneshot::Receiver<()>) {
-    let id = node.node_id;
+async fn serve(node: &mut Node, stopped: oneshot::Receiver<()>) -> Result<(), String> {
     tokio::select! {
         // A dropped sender precedes a kill, which must not turn into a clean shutdown.
-        Ok(()) = stopped => {}
-        () = node.decommissioned() => {}
-        error = node.failed() => {
-            tracing::error!("node {id} had to stop: {error}; hint: {}", error.hint());
-        }
+        Ok(()) = stopped => Ok(()),
+        () = node.decommissioned() => Ok(()),
+        error = node.failed() => Err(format!("{error}; hint: {}", error.hint())),
     }
-    node.stop().await;
 }
 
 /// The threads and the disk of a node. Dropping the host kills everything that runs on it.

@@ -8,6 +8,7 @@ mod faults;
 mod groups;
 mod lifecycle;
 mod nodes;
+mod ordinary_node;
 
 use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, SocketAddrV4};

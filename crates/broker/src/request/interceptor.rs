@@ -1,4 +1,5 @@
-//! The hook through which a test cluster injects faults. An ordinary node has no interceptor.
+//! The hook through which a test cluster injects faults and delays the controller's responses. An
+//! ordinary node has no interceptor.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use super::context::Connection;
 use super::reply::Completion;
 use crate::broker::Broker;
+use crate::forward::ControllerChannel;
 
 /// The future that an [`Interceptor`] returns.
 pub type InterceptedRequest<'a> = Pin<Box<dyn Future<Output = Completion> + Send + 'a>>;
@@ -21,4 +23,7 @@ pub trait Interceptor: Send + Sync {
         connection: &'a Arc<Connection>,
         frame: Bytes,
     ) -> InterceptedRequest<'a>;
+
+    /// Returns the channel that the broker uses instead of the node's `channel`.
+    fn wrap_controller(&self, channel: Arc<dyn ControllerChannel>) -> Arc<dyn ControllerChannel>;
 }

@@ -8,8 +8,8 @@ use ottla_group_coordinator::Disruption;
 use ottla_wire::ErrorCode;
 
 use super::Cluster;
-use super::wait::Poller;
 use crate::error::Error;
+use crate::poller::Poller;
 
 /// How long expiration may take while a node is stopped.
 const DEGRADED_TIMEOUT: Duration = Duration::from_secs(2);

@@ -15,28 +15,32 @@ mod wait;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
 use futures_util::future::try_join_all;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_node::controller::bootstrap::DirectoryFormat;
 use ottla_node::storage::random_id;
-use ottla_node::{Environment, LogLevels};
+use ottla_node::{Environment, LogLevels, StoreOpener};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{MetadataRecord, ProducerIdsRecord};
 use ottla_world::{Clock, OsRandom};
 use tempfile::TempDir;
 
 use self::nodes::BrokerNode;
+use self::wait::{running_controller, supervise};
 use crate::Services;
 use crate::clock::AdjustableClock;
 use crate::disk::RevocableDisk;
 use crate::error::Error;
-use crate::faults::FaultTable;
+use crate::faults::{FaultInterceptor, FaultTable};
 use crate::options::{Options, Topic};
 use crate::port::ReservedPort;
 use crate::process::Process;
+use crate::propagation::Propagation;
 use crate::settings::{CONTROLLER_ID, CONTROLLER_LISTENER, Settings};
 
 /// How long the services may take to stop when the process is about to exit.
@@ -49,6 +53,9 @@ pub(crate) struct Cluster {
     clock: Arc<AdjustableClock>,
     environment: Environment,
     faults: Arc<FaultTable>,
+    propagation: Arc<Propagation>,
+    /// The number of resets, which selects the prefix in object storage.
+    resets: Arc<AtomicU64>,
     /// The first producer ID that no client has received, even before a reset.
     next_producer_id: i64,
     services: Box<dyn Services>,
@@ -81,8 +88,13 @@ impl Cluster {
             Error::cannot("create a temporary directory", cause)
         })?;
         let clock = Arc::<AdjustableClock>::default();
-        let environment =
-            Environment { clock: Arc::clone(&clock) as _, ..Environment::real(log_levels) };
+        let resets = Arc::<AtomicU64>::default();
+        let environment = Environment {
+            clock: Arc::clone(&clock) as _,
+            open_store: store_opener(Arc::clone(&resets)),
+            ..Environment::real(log_levels)
+        };
+        let propagation = Arc::<Propagation>::default();
         let faults = Arc::new(FaultTable::new(options.nodes));
         let mut brokers = Vec::new();
         for id in (1..=options.nodes).map(|id| NodeId(id.into())) {
@@ -90,8 +102,13 @@ impl Cluster {
             let internal = reserve(0)?;
             let path = node_directory(directory.path(), id);
             let config = settings.broker(id, &client, &internal, &path)?;
+            let interceptor = FaultInterceptor {
+                node: id,
+                faults: Arc::clone(&faults),
+                propagation: Arc::clone(&propagation),
+            };
             let environment =
-                Environment { interceptor: Some(faults.interceptor(id)), ..environment.clone() };
+                Environment { interceptor: Some(Arc::new(interceptor)), ..environment.clone() };
             brokers.push(BrokerNode { id, config, environment, client, internal, process: None });
         }
         Ok(Self {
@@ -100,6 +117,8 @@ impl Cluster {
             clock,
             environment,
             faults,
+            propagation,
+            resets,
             next_producer_id: 0,
             services,
             brokers,
@@ -131,11 +150,14 @@ impl Cluster {
         for broker in &self.brokers {
             self.format(broker.id, &[])?;
         }
-        try_join_all(self.brokers.iter_mut().map(BrokerNode::start)).await?;
-        self.create_topics(topics).await?;
+        let controller = self.controller.as_ref();
+        let starting = self.brokers.iter_mut().map(|broker| broker.start(&self.propagation));
+        supervise(controller, "the brokers to start", try_join_all(starting)).await?;
+        supervise(controller, "the topics", self.create_topics(topics)).await?;
         let internal = addresses(self.brokers.iter().map(|broker| &broker.internal));
         let directory = self.directory.path().join("services");
-        self.services.start(&internal, &directory).await.map_err(Error::Failed)
+        let starting = self.services.start(&internal, &directory).map_err(Error::Failed);
+        supervise(controller, "the services to start", starting).await
     }
 
     /// Replaces the cluster with an empty one that has the same ports and the same cluster ID.
@@ -144,6 +166,7 @@ impl Cluster {
         self.services.stop().await;
         self.kill_all();
         self.clock.reset();
+        self.resets.fetch_add(1, Ordering::Relaxed);
         let empty = || -> std::io::Result<()> {
             for entry in std::fs::read_dir(self.directory.path())? {
                 std::fs::remove_dir_all(entry?.path())?;
@@ -175,8 +198,9 @@ impl Cluster {
         let path = self.format(CONTROLLER_ID, used_ids.as_slice())?;
         let config = self.settings.controller(&self.controller_port, &path)?;
         self.controller_port.before_start();
-        let process = Process::start(CONTROLLER_ID, config, self.environment.clone()).await?;
-        self.controller = Some(process);
+        let propagation = Arc::clone(&self.propagation);
+        let process = Process::start(CONTROLLER_ID, config, self.environment.clone(), propagation);
+        self.controller = Some(process.await?);
         Ok(())
     }
 
@@ -213,15 +237,25 @@ impl Cluster {
 
     /// Returns the controller's committed metadata.
     fn image(&self) -> Result<Arc<MetadataImage>, Error> {
-        match self.controller.as_ref().filter(|controller| controller.is_running()) {
-            Some(controller) => Ok(controller.image()),
-            None => Err(Error::Failed("the controller has failed; see the log".to_owned())),
-        }
+        running_controller(self.controller.as_ref()).map(Process::image)
     }
 
     fn running(&self) -> impl Iterator<Item = &Process> {
         self.brokers.iter().filter_map(BrokerNode::running)
     }
+}
+
+/// Gives the cluster an empty prefix in object storage after each reset. A node rejects a prefix
+/// that holds another history, and a test cluster never deletes objects outside its directory.
+fn store_opener(resets: Arc<AtomicU64>) -> StoreOpener {
+    Arc::new(move |settings| {
+        let mut settings = settings.clone();
+        let resets = resets.load(Ordering::Relaxed);
+        if resets > 0 {
+            settings.url = format!("{}/reset-{resets}", settings.url.trim_end_matches('/'));
+        }
+        settings.open()
+    })
 }
 
 fn reserve(port: u16) -> Result<ReservedPort, Error> {

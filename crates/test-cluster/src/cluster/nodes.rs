@@ -1,6 +1,7 @@
 //! Stops, kills and starts single brokers.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
@@ -9,9 +10,11 @@ use ottla_node::Environment;
 use serde::Serialize;
 
 use super::Cluster;
+use super::wait::{running_controller, supervise};
 use crate::error::Error;
 use crate::port::ReservedPort;
 use crate::process::Process;
+use crate::propagation::Propagation;
 
 /// A broker, which keeps its ports and its directory while it is stopped.
 pub(super) struct BrokerNode {
@@ -28,12 +31,14 @@ impl BrokerNode {
         self.process.as_ref().filter(|process| process.is_running())
     }
 
-    pub(super) async fn start(&mut self) -> Result<(), Error> {
+    pub(super) async fn start(&mut self, propagation: &Arc<Propagation>) -> Result<(), Error> {
         // The previous run may have ended because of a failure.
         self.kill();
         self.client.before_start();
         self.internal.before_start();
-        let process = Process::start(self.id, self.config.clone(), self.environment.clone());
+        let environment = self.environment.clone();
+        let process =
+            Process::start(self.id, self.config.clone(), environment, Arc::clone(propagation));
         self.process = Some(process.await?);
         Ok(())
     }
@@ -73,6 +78,8 @@ impl Cluster {
     /// Shuts a broker down cleanly.
     pub(crate) async fn stop_node(&mut self, id: NodeId) -> Result<(), Error> {
         let index = self.index_of(id)?;
+        // A clean shutdown would wait for the controller.
+        running_controller(self.controller.as_ref())?;
         self.brokers[index].stop().await;
         self.wait_until_fenced(id).await
     }
@@ -88,7 +95,8 @@ impl Cluster {
     pub(crate) async fn start_node(&mut self, id: NodeId) -> Result<(), Error> {
         let index = self.index_of(id)?;
         if self.brokers[index].running().is_none() {
-            self.brokers[index].start().await?;
+            let starting = self.brokers[index].start(&self.propagation);
+            supervise(self.controller.as_ref(), &format!("node {id} to start"), starting).await?;
         }
         let running: Vec<NodeId> = self
             .brokers

@@ -1,50 +1,11 @@
 //! Waits for the effect of an operation.
 
-use std::time::Duration;
-
 use ottla_metadata::MetadataImage;
-use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 use crate::error::Error;
-
-/// How long an effect may take. It is generous, because test machines are often overloaded.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The first interval between checks. It doubles after each check, up to the maximum.
-const INTERVAL_MIN: Duration = Duration::from_micros(250);
-const INTERVAL_MAX: Duration = Duration::from_millis(10);
-
-/// Paces the checks of a condition.
-pub(super) struct Poller<'a> {
-    /// The awaited event, such as "node 1 to be fenced".
-    subject: &'a str,
-    started_at: Instant,
-    timeout: Duration,
-    interval: Duration,
-}
-
-impl<'a> Poller<'a> {
-    pub(super) fn new(subject: &'a str) -> Self {
-        Self { subject, started_at: Instant::now(), timeout: TIMEOUT, interval: INTERVAL_MIN }
-    }
-
-    /// Replaces the default timeout.
-    pub(super) fn with_timeout(self, timeout: Duration) -> Self {
-        Self { timeout, ..self }
-    }
-
-    /// Waits until the next check is due, or fails after the timeout.
-    pub(super) async fn pause(&mut self) -> Result<(), Error> {
-        if self.started_at.elapsed() >= self.timeout {
-            let seconds = self.timeout.as_secs();
-            return Err(Error::Failed(format!("waited {seconds} seconds for {}", self.subject)));
-        }
-        sleep(self.interval).await;
-        self.interval = (self.interval * 2).min(INTERVAL_MAX);
-        Ok(())
-    }
-}
+use crate::poller::Poller;
+use crate::process::Process;
 
 impl Cluster {
     /// Waits until the controller's metadata satisfies `condition`, and every running broker serves
@@ -55,17 +16,39 @@ impl Cluster {
         condition: impl Fn(&MetadataImage) -> bool,
     ) -> Result<(), Error> {
         let mut poller = Poller::new(subject);
-        let offset = loop {
-            let image = self.image()?;
-            if condition(&image) {
-                break image.provenance.offset;
-            }
-            poller.pause().await?;
-        };
-        let mut poller = Poller::new("the brokers to receive the metadata");
-        while self.running().any(|broker| broker.image().provenance.offset < offset) {
+        while !condition(&*self.image()?) {
             poller.pause().await?;
         }
-        Ok(())
+        self.propagation.wait().await?;
+        running_controller(self.controller.as_ref()).map(drop)
     }
+}
+
+/// Runs `work`, which depends on the controller. Fails if the controller stops first, or if the
+/// work takes too long.
+pub(super) async fn supervise<T>(
+    controller: Option<&Process>,
+    subject: &str,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let mut work = std::pin::pin!(work);
+    let mut poller = Poller::new(subject);
+    loop {
+        running_controller(controller)?;
+        tokio::select! {
+            biased;
+            result = &mut work => return result,
+            paused = poller.pause() => paused?,
+        }
+    }
+}
+
+/// Returns the controller, or the reason why it has stopped.
+pub(super) fn running_controller(controller: Option<&Process>) -> Result<&Process, Error> {
+    let cause = match controller {
+        Some(controller) if controller.is_running() => return Ok(controller),
+        Some(controller) => controller.failure().unwrap_or("see the log"),
+        None => "the last reset did not complete",
+    };
+    Err(Error::Failed(format!("the controller has failed: {cause}")))
 }

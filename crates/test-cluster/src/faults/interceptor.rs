@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_broker::request::{InterceptedRequest, Interceptor};
-use ottla_broker::{Broker, Completion, Connection, RequestOutcome};
+use ottla_broker::{Broker, Completion, Connection, ControllerChannel, RequestOutcome};
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::api::{RequestBody, ResponseBody};
@@ -17,15 +17,17 @@ use super::long_polls::Registration;
 use super::merge::merge;
 use super::table::{Arrival, FaultTable, Plan};
 use crate::frames::{self, BoxedError, Header};
+use crate::propagation::{PropagatingChannel, Propagation};
 use crate::settings::CLIENT_LISTENER;
 
 /// The fetch session epoch of a request that lists all of its partitions and starts no session.
 const NO_SESSION_EPOCH: i32 = -1;
 
 /// Applies the faults in one broker.
-pub(super) struct FaultInterceptor {
+pub(crate) struct FaultInterceptor {
     pub node: NodeId,
     pub faults: Arc<FaultTable>,
+    pub propagation: Arc<Propagation>,
 }
 
 impl Interceptor for FaultInterceptor {
@@ -46,6 +48,10 @@ impl Interceptor for FaultInterceptor {
                 Completion::Ready(RequestOutcome::Close(reason))
             })
         })
+    }
+
+    fn wrap_controller(&self, channel: Arc<dyn ControllerChannel>) -> Arc<dyn ControllerChannel> {
+        Arc::new(PropagatingChannel { channel, propagation: Arc::clone(&self.propagation) })
     }
 }
 

@@ -25,4 +25,5 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use interceptor::FaultInterceptor;
 pub(crate) use table::FaultTable;

@@ -1,10 +1,8 @@
 //! The current faults, and the plan that they make for a request.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::request::Interceptor;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::api::{RequestBody, ResponseBody};
@@ -15,7 +13,6 @@ use tokio::time::timeout;
 
 use super::errors::error_response;
 use super::fault::{Action, Definition, Fault};
-use super::interceptor::FaultInterceptor;
 use super::items::{self, Item};
 use super::long_polls::{LongPolls, Registration};
 use super::sequences::MissingFirstBatches;
@@ -89,11 +86,6 @@ impl FaultTable {
             long_polls: LongPolls::default(),
             removed: watch::Sender::default(),
         }
-    }
-
-    /// Returns the hook that applies these faults in one broker.
-    pub(crate) fn interceptor(self: &Arc<Self>, node: NodeId) -> Arc<dyn Interceptor> {
-        Arc::new(FaultInterceptor { node, faults: Arc::clone(self) })
     }
 
     /// Adds a fault, and returns its ID.
