@@ -102,6 +102,22 @@ fn differences(case: &Value, directory: &Path, policy: Policy) -> Result<Differe
     };
     let original = parse("original")?;
     let update = parse("update")?;
+    for (version, schema) in [("original", &original), ("update", &update)] {
+        if let ParsedSchema::Protobuf(schema) = schema {
+            let dependencies = dependencies_of(&case[format!("{version}_dependencies")]);
+            let descriptor = schema.descriptor_text();
+            let converted = ParsedSchema::parse(schema_type, &descriptor, &dependencies, false);
+            let converted = converted.map_err(|error| error.to_string())?.normalized_text();
+            // A descriptor may list other imports.
+            let declarations = |text: &str| -> Vec<String> {
+                let lines = text.lines().filter(|line| !line.is_empty());
+                lines.filter(|line| !line.starts_with("import ")).map(str::to_owned).collect()
+            };
+            if declarations(&converted) != declarations(&schema.normalized_text()) {
+                return Err(format!("the descriptor of the {version} schema is {converted}"));
+            }
+        }
+    }
     let reserved = |version: &str| {
         let list = &case[format!("{version}_metadata")]["properties"]["confluent:reserved"];
         list.as_str().unwrap_or_default().to_owned()

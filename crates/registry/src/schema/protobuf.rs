@@ -13,13 +13,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use protox::file::{File, FileResolver, GoogleFileResolver};
-use protox::prost_reflect::prost::Message as _;
-use protox::prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
-use protox::prost_reflect::{DescriptorPool, FileDescriptor, MessageDescriptor};
+use protox::prost_reflect::prost_types::FileDescriptorProto;
+use protox::prost_reflect::{DescriptorPool, FileDescriptor, Kind, MessageDescriptor};
 
 use super::{Dependency, InvalidSchema};
 use source::names::Names;
-use source::{Message, Source, describe, normal, read, write};
+use source::{Message, Source, describe, encode, normal, read, write};
 
 /// The file name under which the schema itself is compiled.
 const NAME: &str = "schema";
@@ -28,9 +27,10 @@ const NAME: &str = "schema";
 #[derive(Clone, Debug)]
 pub struct ProtobufSchema {
     source: Arc<Source>,
-    references: Arc<Vec<Source>>,
+    /// The referenced files, with their names.
+    references: Arc<Vec<(String, Source)>>,
     normal: Arc<Source>,
-    /// The original text, if it compiles.
+    /// The original text or descriptor, if it compiles.
     compiled: Option<Arc<str>>,
     file: FileDescriptor,
 }
@@ -57,9 +57,9 @@ impl ProtobufSchema {
         let source = parse_source(text)?;
         let references = dependencies
             .iter()
-            .map(|dependency| parse_source(&dependency.schema))
-            .collect::<Result<Vec<_>, _>>()?;
-        let names = Names::value(&source, references.iter());
+            .map(|dependency| Ok((dependency.name.clone(), parse_source(&dependency.schema)?)))
+            .collect::<Result<Vec<_>, InvalidSchema>>()?;
+        let names = Names::value(&source, references.iter().map(|(_, source)| source));
         let normal = match normal::source(&source, text, &names) {
             Err(_) if !new => source.clone(),
             normal => normal?,
@@ -68,7 +68,7 @@ impl ProtobufSchema {
         let is_compiled = compiled.is_some();
         let file = compiled.or_else(|| {
             let others =
-                dependencies.iter().zip(&references).filter_map(|(dependency, reference)| {
+                dependencies.iter().zip(&references).filter_map(|(dependency, (_, reference))| {
                     Some((
                         dependency.name.as_str(),
                         normal::source(reference, &dependency.schema, &names).ok()?,
@@ -117,12 +117,32 @@ impl ProtobufSchema {
         })
     }
 
+    /// Returns the text that Ottla 0.1.0 stored for this schema if it was sent as a descriptor. That
+    /// version dropped Confluent's meta options, so the text must never be registered in its place.
+    #[must_use]
+    pub fn earlier_text_without_meta(&self, is_normalized: bool) -> Option<String> {
+        parse_descriptor(self.compiled.as_ref()?)?;
+        // These descriptor types have no place for custom options.
+        let files = self.file.parent_pool().file_descriptor_protos().cloned();
+        let mut pool = DescriptorPool::new();
+        pool.add_file_descriptor_protos(files).ok()?;
+        Some(legacy::resolved(&pool.get_file_by_name(NAME)?, is_normalized))
+    }
+
+    /// Returns the canonical text without extensions and without custom options other than
+    /// Confluent's.
+    #[must_use]
+    pub fn text_without_extensions(&self) -> String {
+        write::text(&self.source.without_extensions())
+    }
+
     /// Returns the Base64-encoded file descriptor.
     #[must_use]
     pub fn descriptor_text(&self) -> String {
-        let mut file = self.file.file_descriptor_proto().clone();
-        file.message_type.iter_mut().for_each(strip_default_json_names);
-        STANDARD.encode(file.encode_to_vec())
+        let references = self.references.iter().map(|(name, source)| (name.as_str(), source));
+        let known = well_known::sources().iter().map(|(name, source)| (*name, source));
+        let files: Vec<_> = references.chain(known).collect();
+        STANDARD.encode(encode::descriptor(&self.source, &self.names(), &files))
     }
 
     /// Returns true if any top-level message has a field named `name`.
@@ -181,7 +201,7 @@ impl ProtobufSchema {
                     .iter()
                     .find(|(name, _)| name == file)
                     .map(|(_, source)| source);
-                self.references.last().or(known).unwrap_or(source)
+                self.references.last().map(|(_, source)| source).or(known).unwrap_or(source)
             }
             _ => source,
         }
@@ -192,26 +212,18 @@ impl ProtobufSchema {
     }
 
     pub(crate) fn names(&self) -> Names<'_> {
-        Names::value(&self.source, self.references.iter())
+        Names::value(&self.source, self.references.iter().map(|(_, source)| source))
     }
-}
-
-/// Removes the default JSON names that the compiler adds. Readers of the descriptor would mistake
-/// them for explicit options.
-fn strip_default_json_names(message: &mut DescriptorProto) {
-    for field in &mut message.field {
-        let default_name = legacy::camel_case(field.name());
-        field.json_name = field.json_name.take().filter(|name| *name != default_name);
-    }
-    message.nested_type.iter_mut().for_each(strip_default_json_names);
 }
 
 /// Parses either `.proto` text or a Base64 file descriptor.
 fn parse_source(text: &str) -> Result<Source, InvalidSchema> {
-    read::source(text).or_else(|error| {
-        let bytes = STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty());
-        bytes.and_then(|bytes| describe::source(&bytes)).ok_or(error)
-    })
+    read::source(text).or_else(|error| parse_descriptor(text).ok_or(error))
+}
+
+fn parse_descriptor(text: &str) -> Option<Source> {
+    let bytes = STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())?;
+    describe::source(&bytes)
 }
 
 /// Compiles a file with the files that it imports.
@@ -223,7 +235,23 @@ fn compile(text: &str, dependencies: &[Dependency]) -> Result<FileDescriptor, In
     let mut compiler = protox::Compiler::with_file_resolver(files);
     compiler.open_file(NAME).map_err(|error| InvalidSchema::new(format!("{error:?}")))?;
     let pool: DescriptorPool = compiler.descriptor_pool();
+    if pool.all_messages().any(|message| message.is_map_entry() && !is_valid_entry(&message)) {
+        return Err(InvalidSchema::new("a message with the option map_entry is not a map entry"));
+    }
     pool.get_file_by_name(NAME).ok_or_else(|| InvalidSchema::new("the schema is empty"))
+}
+
+/// Returns true if a message has the fields of a map entry. The compiler does not check this, and
+/// decoders panic without them.
+fn is_valid_entry(message: &MessageDescriptor) -> bool {
+    let (Some(key), Some(value)) = (message.get_field(1), message.get_field(2)) else {
+        return false;
+    };
+    let has_valid_key = !matches!(
+        key.kind(),
+        Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_)
+    );
+    has_valid_key && !key.is_list() && !value.is_list() && !value.is_map()
 }
 
 /// Compiles normalized files, stripped of anything that the compiler might not recognize. Their
@@ -275,23 +303,15 @@ impl FileResolver for Files {
             .map(String::as_str)
             .or_else(|| well_known::text(name))
             .ok_or_else(|| protox::Error::file_not_found(name))?;
-        let parsed = protox_parse::parse(name, text);
-        let file = parsed.or_else(|error| descriptor(name, text).ok_or(error))?;
+        // A client's descriptor is compiled as text, because the compiler panics on some malformed
+        // descriptors.
+        let printed = parse_descriptor(text).map(|source| write::text(&source));
+        let file = protox_parse::parse(name, printed.as_deref().unwrap_or(text))?;
         // Drop the source locations. They are never reported, and computing each one costs a pass
         // over the file.
         let file = FileDescriptorProto { source_code_info: None, ..file };
         Ok(File::from_file_descriptor_proto(file))
     }
-}
-
-/// Decodes `text` as a Base64 file descriptor.
-fn descriptor(name: &str, text: &str) -> Option<FileDescriptorProto> {
-    let bytes = STANDARD.decode(text.trim()).ok().filter(|bytes| !bytes.is_empty())?;
-    let mut file = FileDescriptorProto::clone(
-        File::decode_file_descriptor_proto(&*bytes).ok()?.file_descriptor_proto(),
-    );
-    file.name = Some(name.to_owned());
-    Some(file)
 }
 
 #[cfg(test)]

@@ -367,6 +367,12 @@ impl Registry {
         };
         let mut found =
             stored().find(|(number, known)| requested.matches(&known.content, **number));
+        if let (None, ParsedSchema::Protobuf(protobuf)) = (found, parsed)
+            && let Some(schema) = protobuf.earlier_text_without_meta(normalize)
+        {
+            let earlier = Content { schema, ..content.clone() };
+            found = stored().find(|(number, known)| earlier.matches(&known.content, **number));
+        }
         // Serializers may send an Avro schema with its referenced types inlined.
         if let (None, ParsedSchema::Avro(avro), true) =
             (found, parsed, content.references.is_empty())

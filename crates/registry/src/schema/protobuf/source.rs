@@ -6,11 +6,14 @@
 //! # Layout
 //! - [`read`]: parses `.proto` text
 //! - [`describe`]: converts a file descriptor
+//! - [`encode`]: produces a file descriptor
 //! - [`write`]: prints the text that the registry stores
 //! - [`names`]: name resolution
 //! - [`normal`]: normalizes a schema
 
 pub(super) mod describe;
+pub(super) mod encode;
+mod extensions;
 pub(crate) mod names;
 pub(super) mod normal;
 pub(super) mod read;

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use protox::prost_reflect::{
-    DescriptorPool, DynamicMessage, Kind, MapKey, ReflectMessage as _, Value as Data,
+    DynamicMessage, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value as Data,
 };
 
 use super::{
@@ -55,17 +55,19 @@ const RANGE_OPTIONS: [&str; 3] = ["declaration", "features", "verification"];
 const METHOD_OPTIONS: [&str; 3] = ["deprecated", "idempotency_level", "features"];
 const SERVICE_OPTIONS: [&str; 2] = ["deprecated", "features"];
 
-/// Returns a pool with the descriptor types themselves and Confluent's options.
-fn pool() -> Option<&'static DescriptorPool> {
-    static POOL: OnceLock<Option<DescriptorPool>> = OnceLock::new();
-    let compiled = || compile("import \"confluent/meta.proto\";", &[]).ok();
-    POOL.get_or_init(|| compiled().map(|file| file.parent_pool().clone())).as_ref()
+/// Returns the type of a file descriptor, in a pool that also has Confluent's options.
+pub(super) fn file_type() -> &'static MessageDescriptor {
+    static TYPE: OnceLock<MessageDescriptor> = OnceLock::new();
+    TYPE.get_or_init(|| {
+        let file = compile("import \"confluent/meta.proto\";", &[]).expect("the file is bundled");
+        let found = file.parent_pool().get_message_by_name("google.protobuf.FileDescriptorProto");
+        found.expect("the file imports descriptor.proto")
+    })
 }
 
 /// Converts an encoded file descriptor. Returns `None` if the bytes are not a descriptor.
 pub(in crate::schema::protobuf) fn source(bytes: &[u8]) -> Option<Source> {
-    let descriptor = pool()?.get_message_by_name("google.protobuf.FileDescriptorProto")?;
-    let file = Part(DynamicMessage::decode(descriptor, bytes).ok()?);
+    let file = Part(DynamicMessage::decode(file_type().clone(), bytes).ok()?);
     let public = file.numbers("public_dependency");
     let weak = file.numbers("weak_dependency");
     let mut imports = Vec::new();
@@ -87,7 +89,8 @@ pub(in crate::schema::protobuf) fn source(bytes: &[u8]) -> Option<Source> {
         types: file.types("message_type", is_proto3),
         extends: file.extends(is_proto3),
         services: file.parts("service").iter().map(service).collect(),
-        syntax: Some(syntax).filter(|syntax| !syntax.is_empty()),
+        // Confluent Schema Registry treats a file with an edition as one without a syntax line.
+        syntax: Some(syntax).filter(|syntax| is_proto3 || syntax == "proto2"),
     })
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn map_types(kind: &str) -> Option<(&str, &str)> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target<'s> {
     pub kind: &'s Type,
+    pub file: &'s Source,
     pub package: &'s str,
     /// Declared by the schema itself, not by a file that it refers to.
     pub is_own: bool,
@@ -84,7 +85,7 @@ impl<'s> Names<'s> {
     fn add(&mut self, source: &'s Source, is_own: bool) {
         let package = source.package.as_deref().unwrap_or_default();
         self.add_extensions(&source.extends, package);
-        self.add_types(&source.types, package, package, is_own);
+        self.add_types(&source.types, source, package, is_own);
     }
 
     fn add_extensions(&mut self, extends: &'s [Extend], path: &str) {
@@ -93,14 +94,15 @@ impl<'s> Names<'s> {
         }
     }
 
-    fn add_types(&mut self, types: &'s [Type], package: &'s str, path: &str, is_own: bool) {
+    fn add_types(&mut self, types: &'s [Type], file: &'s Source, path: &str, is_own: bool) {
+        let package = file.package.as_deref().unwrap_or_default();
         for kind in types {
             let name = join(path, kind.name());
             if let Type::Message(message) = kind {
                 self.add_extensions(&message.extends, &name);
-                self.add_types(&message.types, package, &name, is_own);
+                self.add_types(&message.types, file, &name, is_own);
             }
-            self.types.insert(name, Target { kind, package, is_own });
+            self.types.insert(name, Target { kind, file, package, is_own });
         }
     }
 

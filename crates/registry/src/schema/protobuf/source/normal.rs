@@ -391,7 +391,7 @@ fn shortest(reserved: &Reserved) -> Reserved {
 }
 
 /// Formats a number without an exponent and with at most three decimal places.
-fn number(text: &str) -> String {
+pub(super) fn number(text: &str) -> String {
     let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
     let hexadecimal = digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X"));
     let whole = match hexadecimal {
