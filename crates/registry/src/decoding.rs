@@ -5,12 +5,15 @@
 //! they produce, not the bytes that they read.
 //!
 //! # Layout
+//! - `mismatch`: the error for invalid data
 //! - `protobuf`: decodes Protobuf messages within the limit
 //!
 //! For Avro, the [`Reader`](crate::schema::avro::binary::Reader) enforces the limit.
 
+mod mismatch;
 mod protobuf;
 
+pub use self::mismatch::{Checked, Mismatch};
 pub use self::protobuf::decode_message;
 
 /// The decoded size allowed for any record.
@@ -49,6 +52,7 @@ pub struct Budget {
 impl Budget {
     /// Returns the budget for encoded data of this length.
     #[must_use]
+    #[inline]
     pub fn for_input(length: usize) -> Self {
         let limit =
             length.saturating_mul(BYTES_PER_INPUT_BYTE).saturating_add(BASE_BYTES).min(BYTES_MAX);
@@ -82,6 +86,7 @@ impl Budget {
     ///
     /// # Errors
     /// The budget is exceeded.
+    #[inline]
     pub fn spend(&mut self, bytes: usize) -> Result<(), TooLarge> {
         let left = self.left.checked_sub(bytes);
         self.left = left.ok_or(TooLarge { limit_mib: self.limit >> 20 })?;

@@ -98,7 +98,13 @@ impl ParsedSchema {
     ) -> Result<Self, InvalidSchema> {
         Ok(match schema_type {
             SchemaType::Avro => Self::Avro(avro::AvroSchema::parse(text, dependencies, new)?),
-            SchemaType::Json => Self::Json(json_schema::JsonSchema::parse(text, dependencies)?),
+            SchemaType::Json => {
+                let schema = json_schema::JsonSchema::parse(text, dependencies)?;
+                if new {
+                    schema.check_patterns()?;
+                }
+                Self::Json(schema)
+            }
             SchemaType::Protobuf => {
                 Self::Protobuf(protobuf::ProtobufSchema::parse_as(text, dependencies, new)?)
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use ottla_registry::compatibility::Level;
 use ottla_registry::schema::SchemaType;
+use ottla_registry::schema::protobuf::ProtobufSchema;
 use ottla_registry::schema::tags::{Entity, EntityKind, EntityTags, TagChanges};
 use ottla_registry::state::content::{Metadata, Reference, Rule, RuleSet};
 use ottla_registry::state::settings::{ConfigChange, PolicyName};
@@ -888,6 +889,62 @@ fn schemas_keep_their_ids_when_they_are_imported_again_after_an_upgrade() {
         .expect("the value is present");
     assert_eq!(stored.content.schema, earlier, "an ID maps to one schema");
     assert_eq!(run(&mut registry, protobuf("c", "message A{} message M{}")), "42205");
+}
+
+#[test]
+fn tag_that_is_added_in_a_descriptor_makes_a_new_version() {
+    let descriptor = |options: &str| {
+        let text = format!(
+            r#"syntax = "proto3"; import "confluent/meta.proto";
+            message A {{ string card = 1 {options}; }}"#
+        );
+        let schema = ProtobufSchema::parse(&text, &[]).unwrap().descriptor_text();
+        SchemaRequest { schema_type: SchemaType::Protobuf, ..avro(&schema) }
+    };
+    let register = |subject: &str, schema: &SchemaRequest| Request::Register {
+        subject: Subject::parse(subject),
+        schema: schema.clone(),
+        id: None,
+        version: None,
+    };
+    let plain = descriptor("");
+    let tagged = descriptor(r#"[(confluent.field_meta).tags = "PII"]"#);
+    let mut registry = check(vec![(register("s", &plain), "1/1")]);
+    let found = |registry: &Registry| {
+        registry.lookup(&Subject::parse("s"), tagged.clone(), false).unwrap().1.id
+    };
+    // Version 0.1.0 stored the tagged descriptor in this form.
+    assert_eq!(found(&registry), 1);
+    assert_eq!(run(&mut registry, register("t", &tagged)), "2/1");
+    assert_eq!(run(&mut registry, register("s", &tagged)), "2/2");
+    assert_eq!(found(&registry), 2);
+}
+
+#[test]
+fn patterns_are_accepted_whether_or_not_the_engine_supports_them() {
+    let register = |subject: &str, schema: serde_json::Value| Request::Register {
+        subject: Subject::parse(subject),
+        schema: SchemaRequest { schema_type: SchemaType::Json, ..avro(&schema.to_string()) },
+        id: None,
+        version: None,
+    };
+    let string = |pattern: &str| serde_json::json!({"type": "string", "pattern": pattern});
+    let object = |name: &str| {
+        let names = serde_json::json!({r"^\p{L}{1,255}$": {"type": "string"}});
+        let properties = serde_json::json!({name: {"type": "string"}});
+        serde_json::json!({"type": "object", "patternProperties": names, "properties": properties})
+    };
+    check(vec![
+        (register("a", string(r"^[\p{L}\p{N} ]{1,255}$")), "1/1"),
+        (register("a", serde_json::json!({"type": "string"})), "2/2"),
+        (register("b", string(r"[^\uD800-\uDFFF]\p{javaMirrored}")), "3/1"),
+        (register("c", string("(")), "42201"),
+        (register("d", object("a")), "4/1"),
+        (register("d", object("ä")), "5/2"),
+        (register("d", object("1")), "6/3"),
+        // The pattern covers the removed property "ä", but not "1".
+        (register("d", object("b")), "409"),
+    ]);
 }
 
 #[test]

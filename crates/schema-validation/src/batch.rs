@@ -31,6 +31,8 @@ pub(crate) enum Problem {
     Invalid(Arc<str>),
     /// The request has noted a query that is not answered yet.
     Undecided,
+    /// The request has no steps left.
+    Interrupted,
 }
 
 impl Problem {
@@ -40,13 +42,26 @@ impl Problem {
     }
 }
 
-/// Returns the first invalid records. Records that cannot be judged yet are noted in `request`.
-pub(crate) fn invalid_records(
+/// The result of a pass over a batch.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The first invalid records.
+    pub errors: Vec<RecordError>,
+    /// The number of leading records that are valid.
+    pub valid_records: i32,
+    /// True if the pass ended early because the request has no steps left.
+    pub is_interrupted: bool,
+}
+
+/// Checks a batch whose first `known_valid` records have valid content. Records that cannot be
+/// judged yet are noted in `request`.
+pub(crate) fn check_records(
     request: &mut Request<'_>,
     topic: &str,
     rules: ValidationRules,
     batch: &Batch,
-) -> Vec<RecordError> {
+    known_valid: i32,
+) -> Findings {
     let checks_keys = rules.mode == ValidationMode::Content;
     let checks_values = rules.mode != ValidationMode::Id;
     let mut check = BatchCheck {
@@ -54,31 +69,44 @@ pub(crate) fn invalid_records(
         value: rules
             .value
             .map(|strategy| FieldCheck::new("value", VALUE_HEADER, strategy, checks_values)),
-        shared: Shared { request, topic, steps: Steps::new() },
+        shared: Shared {
+            request,
+            topic,
+            skips_content: false,
+            is_interrupted: false,
+            has_expensive_error: false,
+        },
+        known_valid,
         index: 0,
-        errors: Vec::new(),
+        findings: Findings::default(),
     };
     if let Err(error) = check.records(batch) {
         let message = format!("the record cannot be read: {error}");
-        check.errors.push(RecordError { batch_index: check.index, message });
+        check.findings.errors.push(RecordError { batch_index: check.index, message });
     }
-    check.errors
+    check.findings
 }
 
 struct BatchCheck<'a, 'r> {
     key: Option<FieldCheck>,
     value: Option<FieldCheck>,
     shared: Shared<'a, 'r>,
+    known_valid: i32,
     /// The index of the next record.
     index: i32,
-    errors: Vec<RecordError>,
+    findings: Findings,
 }
 
 /// The state that the checks of keys and values share.
 struct Shared<'a, 'r> {
     request: &'a mut Request<'r>,
     topic: &'a str,
-    steps: Steps,
+    /// True if the content of the current record is known to be valid.
+    skips_content: bool,
+    /// True if the request had no steps left when the current record began.
+    is_interrupted: bool,
+    /// True if a key or value has exceeded its own limit on steps.
+    has_expensive_error: bool,
 }
 
 impl BatchCheck<'_, '_> {
@@ -106,21 +134,34 @@ impl BatchCheck<'_, '_> {
     fn record(&mut self, record: &RecordView<'_>) -> bool {
         let batch_index = self.index;
         self.index += 1;
+        self.shared.skips_content = batch_index < self.known_valid;
+        // The key and the value are validated together, so that a retry never repeats the key.
+        self.shared.is_interrupted = self.shared.request.is_exhausted();
         let mut is_accepted = true;
         for (field, data) in [(&mut self.key, record.key), (&mut self.value, record.value)] {
             let (Some(field), Some(data)) = (field, data) else { continue };
             let Err(problem) = field.check(&mut self.shared, record, data) else { continue };
             is_accepted = false;
-            if let Problem::Invalid(reason) = problem {
-                let message = format!("the {} {reason}", field.name);
-                self.errors.push(RecordError { batch_index, message });
-                break;
+            match problem {
+                Problem::Invalid(reason) => {
+                    let message = format!("the {} {reason}", field.name);
+                    self.findings.errors.push(RecordError { batch_index, message });
+                    break;
+                }
+                Problem::Undecided => {}
+                Problem::Interrupted => {
+                    self.findings.is_interrupted = true;
+                    return false;
+                }
             }
         }
+        if is_accepted && self.findings.valid_records == batch_index {
+            self.findings.valid_records += 1;
+        }
         is_accepted
-            || self.errors.len() < ERRORS_MAX
+            || self.findings.errors.len() < ERRORS_MAX
                 && !self.shared.request.is_saturated()
-                && !self.shared.steps.is_exhausted()
+                && !self.shared.has_expensive_error
     }
 }
 
@@ -205,10 +246,10 @@ impl FieldCheck {
                 shared.request.resolve(topic, Query { kind: QueryKind::Registration, subject, id })
             })?;
         }
-        if !self.checks_content {
+        if !self.checks_content || shared.skips_content {
             return Ok(());
         }
-        check_content(schema, id, record_type, payload.unwrap_or(after_id), &mut shared.steps)
+        check_content(shared, schema, id, record_type, payload.unwrap_or(after_id))
     }
 
     #[cold]
@@ -228,15 +269,22 @@ impl FieldCheck {
     }
 }
 
+/// Validates a key or value. Its limit on steps depends only on its own size.
 fn check_content(
+    shared: &mut Shared<'_, '_>,
     schema: &Schema,
     id: SchemaId,
     record_type: usize,
     data: &[u8],
-    steps: &mut Steps,
 ) -> Result<(), Problem> {
-    steps.grant(data.len());
-    schema.validate(record_type, data, steps).map_err(|mismatch| {
+    if shared.is_interrupted {
+        return Err(Problem::Interrupted);
+    }
+    let mut steps = Steps::for_input(data.len());
+    let checked = schema.validate(record_type, data, &mut steps);
+    shared.request.spend(steps.used());
+    shared.has_expensive_error |= steps.is_exhausted();
+    checked.map_err(|mismatch| {
         Problem::invalid(format!("is not valid for schema ID {id}: {mismatch}"))
     })
 }

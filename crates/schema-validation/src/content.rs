@@ -5,100 +5,14 @@
 //!
 //! # Layout
 //! - `avro`, `protobuf`: walk the binary data without decoding it into values
-//! - `json`: parses a document and evaluates a JSON Schema on it
-//! - this file: the error type, and the limit on the work per batch
+//!
+//! JSON Schema is validated by [`ottla_registry::validation::json`].
 
 pub(crate) mod avro;
-pub(crate) mod json;
 pub(crate) mod protobuf;
 
-use std::fmt::{self, Display};
-
-/// The steps that any batch may take.
-const BASE_STEPS: usize = 4 << 20;
-
-/// The additional steps per byte of validated data.
-const STEPS_PER_BYTE: usize = 64;
-
-/// The upper bound on the steps, regardless of the size of the batch.
-const STEPS_MAX: usize = 256 << 20;
-
-/// The number of path segments, and the bytes of each segment, that an error shows.
-const SEGMENTS_MAX: usize = 12;
-const SEGMENT_BYTES_MAX: usize = 64;
-
-/// The result of a validation. The error is boxed to keep the result in one register.
-pub(crate) type Checked<T = ()> = Result<T, Box<Mismatch>>;
-
-/// The place and the reason where data violates its schema. It never contains a field's value.
-#[derive(Debug)]
-pub(crate) struct Mismatch {
-    reason: String,
-    /// Field names and item indexes, innermost first.
-    path: Vec<String>,
-}
-
-impl Mismatch {
-    #[cold]
-    pub(crate) fn new(reason: impl Display) -> Box<Self> {
-        Box::new(Self { reason: reason.to_string(), path: Vec::new() })
-    }
-
-    /// Records the field or item of the enclosing value in which the mismatch was found.
-    #[cold]
-    pub(crate) fn within(mut self: Box<Self>, segment: impl Display) -> Box<Self> {
-        self.path.push(format!("{segment:.SEGMENT_BYTES_MAX$}"));
-        self
-    }
-}
-
-impl Display for Mismatch {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.reason)?;
-        if !self.path.is_empty() {
-            formatter.write_str(" at ")?;
-        }
-        for segment in self.path.iter().rev().take(SEGMENTS_MAX) {
-            write!(formatter, "/{segment}")?;
-        }
-        if self.path.len() > SEGMENTS_MAX { formatter.write_str("/...") } else { Ok(()) }
-    }
-}
-
-/// Limits the CPU time for a batch. The size of the data is no bound: a few bytes of Avro can hold
-/// a million nulls, and a JSON Schema can apply many subschemas to each value.
-pub(crate) struct Steps {
-    used: usize,
-    allowed: usize,
-}
-
-impl Steps {
-    pub(crate) fn new() -> Self {
-        Self { used: 0, allowed: BASE_STEPS }
-    }
-
-    /// Raises the limit for data of this length.
-    pub(crate) fn grant(&mut self, bytes: usize) {
-        self.allowed = (self.allowed + bytes * STEPS_PER_BYTE).min(STEPS_MAX);
-    }
-
-    #[inline]
-    pub(crate) fn spend(&mut self, steps: usize) -> Checked {
-        self.used += steps;
-        if self.is_exhausted() {
-            return Err(Mismatch::new(
-                "the batch takes too many steps to validate; send smaller batches or simplify the \
-                 schema",
-            ));
-        }
-        Ok(())
-    }
-
-    #[inline]
-    pub(crate) fn is_exhausted(&self) -> bool {
-        self.used > self.allowed
-    }
-}
+pub(crate) use ottla_registry::decoding::{Checked, Mismatch};
+pub(crate) use ottla_registry::validation::Steps;
 
 /// Splits off the first `length` bytes.
 #[inline]
@@ -131,4 +45,26 @@ fn mutate(random: &ottla_sim::SimRng, data: &[u8]) -> Vec<u8> {
         }
     }
     data
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_registry::json::Json;
+    use ottla_registry::schema::json_schema::JsonSchema;
+    use ottla_registry::validation::json::JsonValidator;
+    use ottla_sim::{SimRng, seeds};
+
+    use super::{Steps, mutate};
+
+    #[test]
+    fn json_validator_accepts_exactly_the_syntax_that_the_parser_accepts() {
+        let validator = JsonValidator::new(&JsonSchema::parse("{}", &[]).unwrap()).unwrap();
+        let document = r#"{"a": [1, -2.5e3, null, true], "ä\n": {"b": "\u00e4\ud83d\ude00"}}"#;
+        for seed in seeds(2_000) {
+            let changed = mutate(&SimRng::new(seed), document.as_bytes());
+            let is_json = str::from_utf8(&changed).is_ok_and(|text| Json::parse(text).is_ok());
+            let is_valid = validator.validate(&changed, &mut Steps::for_input(0)).is_ok();
+            assert_eq!(is_valid, is_json, "seed {seed}");
+        }
+    }
 }

@@ -8,6 +8,7 @@
 //! - `validator`: the entry point, which implements the broker's interface
 //! - `request`: the lookups that one produce request has made and still needs
 //! - `batch`: the check of each key and value in a batch
+//! - `progress`: lets the retry of an expensive batch continue its validation
 //! - `common_ids`: a faster check for batches with one schema
 //! - `lookups`, `pace`, `failures`: shared lookups, their rate limit, and retries during an outage
 //! - `cache`: the results of successful lookups
@@ -22,6 +23,7 @@ mod content;
 mod failures;
 mod lookups;
 mod pace;
+mod progress;
 mod registry;
 mod request;
 mod schema;

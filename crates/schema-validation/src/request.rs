@@ -14,10 +14,11 @@ use ottla_registry::framing::SchemaId;
 use ottla_wire::records::Batch;
 use tokio::time::Instant;
 
-use crate::batch::{Problem, invalid_records};
+use crate::batch::{Findings, Problem, check_records};
 use crate::cache::{Fact, Query};
 use crate::common_ids::CommonIds;
 use crate::lookups::{Answer, Cached, Cause, Lookups};
+use crate::progress::Progress;
 
 /// The bounds on how long a request waits for unknown IDs, within which its own timeout applies.
 const WAIT_MIN: Duration = Duration::from_secs(1);
@@ -33,6 +34,13 @@ const REFRESH_WAIT: Duration = Duration::from_secs(1);
 /// The maximum number of queries that one check collects.
 const MISSING_MAX: usize = 64;
 
+/// The steps after which a request validates no further content. A record that has begun is
+/// finished, so every request makes progress.
+const STEPS_MAX: usize = if cfg!(test) { 8 << 20 } else { 256 << 20 };
+
+const INTERRUPTED: &str = "the request takes too many steps to validate at once; a retry continues \
+     where it stopped";
+
 /// A query that a check could not answer.
 struct Missing {
     query: Query,
@@ -43,6 +51,9 @@ struct Missing {
 
 pub(crate) struct Request<'a> {
     lookups: &'a Arc<Lookups>,
+    progress: &'a Progress,
+    /// The steps that the validation of content has taken so far.
+    steps: usize,
     timeout: Duration,
     /// The time of the first lookup, which is after the request arrived.
     first_lookup_at: Option<Instant>,
@@ -56,9 +67,15 @@ pub(crate) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub(crate) fn new(lookups: &'a Arc<Lookups>, timeout: Duration) -> Self {
+    pub(crate) fn new(
+        lookups: &'a Arc<Lookups>,
+        progress: &'a Progress,
+        timeout: Duration,
+    ) -> Self {
         Self {
             lookups,
+            progress,
+            steps: 0,
             timeout: timeout.clamp(WAIT_MIN, WAIT_MAX),
             first_lookup_at: None,
             answers: HashMap::default(),
@@ -101,6 +118,15 @@ impl<'a> Request<'a> {
         self.missing.len() >= MISSING_MAX
     }
 
+    pub(crate) fn spend(&mut self, steps: usize) {
+        self.steps += steps;
+    }
+
+    /// Returns true if the request must not validate any more content.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.steps > STEPS_MAX
+    }
+
     /// Returns true if the IDs are known to be registered under the topic's subjects.
     fn accepts(&mut self, topic: &str, ids: CommonIds) -> bool {
         if self.accepted.as_ref().is_some_and(|(name, known)| name == topic && *known == ids) {
@@ -138,12 +164,18 @@ impl RequestValidator for Request<'_> {
             return Verdict::Valid;
         }
         self.missing.clear();
-        let errors = invalid_records(self, topic, rules, batch);
+        let known = self.progress.valid_records(topic, rules, batch);
+        let Findings { errors, valid_records, is_interrupted } =
+            check_records(self, topic, rules, batch, known);
+        if is_interrupted && valid_records > known {
+            self.progress.save(topic, rules, batch, valid_records);
+        }
         match self.unavailable.take() {
             _ if !errors.is_empty() => Verdict::Invalid(errors),
             Some(reason) => Verdict::Unavailable(reason.to_string()),
-            None if self.missing.is_empty() => Verdict::Valid,
-            None => Verdict::NeedsLookup,
+            None if !self.missing.is_empty() => Verdict::NeedsLookup,
+            None if is_interrupted => Verdict::Unavailable(INTERRUPTED.to_owned()),
+            None => Verdict::Valid,
         }
     }
 

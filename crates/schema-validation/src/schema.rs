@@ -6,9 +6,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use ottla_registry::json::Json;
 use ottla_registry::schema::ParsedSchema;
 use ottla_registry::schema::avro::{AvroSchema, Kind};
+use ottla_registry::validation::json::JsonValidator;
 
 use crate::content::avro::AvroValidator;
-use crate::content::json::JsonValidator;
 use crate::content::protobuf::ProtobufValidator;
 use crate::content::{Checked, Mismatch, Steps};
 use crate::source::SchemaText;

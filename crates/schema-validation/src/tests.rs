@@ -26,8 +26,8 @@ use crate::{SchemaSource, SchemaText, SourceError, Validator};
 
 const TTL: Duration = Duration::from_secs(30);
 
-/// The schemas with the IDs 1 to 4.
-const SCHEMAS: [(SchemaType, &str); 4] = [
+/// The schemas with the IDs 1 to 5.
+const SCHEMAS: [(SchemaType, &str); 5] = [
     (
         SchemaType::Avro,
         r#"{"type":"record","name":"a.Order","fields":[{"name":"n","type":"int"}]}"#,
@@ -38,6 +38,11 @@ const SCHEMAS: [(SchemaType, &str); 4] = [
     ),
     (SchemaType::Json, r#"{"title":"Note","type":"object"}"#),
     (SchemaType::Json, r#"{"type":"object"}"#),
+    // Each level of nested arrays doubles the steps.
+    (
+        SchemaType::Json,
+        r##"{"allOf":[{"items":{"$ref":"#"}},{"items":{"$ref":"#"}}],"maxItems":1}"##,
+    ),
 ];
 
 #[derive(Default)]
@@ -211,7 +216,7 @@ async fn record_strategies_use_the_name_of_each_records_type() {
             (framed(2, &[0]), format!("is not registered under subject {prefix}p.A")),
             (framed(2, &[2, 4]), "is not followed by the indexes of a message".to_owned()),
             (framed(4, &[]), "has no record name or title".to_owned()),
-            (framed(5, &[]), "does not exist".to_owned()),
+            (framed(6, &[]), "does not exist".to_owned()),
         ] {
             let found = errors(fixture.judge("t", rules, &batch(&[valid[1].clone(), value])).await);
             assert!(found[0].starts_with("1: ") && found[0].contains(&reason), "{found:?}");
@@ -387,4 +392,37 @@ async fn accepted_id_vouches_for_no_other_record_topic_or_field() {
         assert_eq!(judge("t", by_id, &with(None, &valid, None)).await, [""; 0]);
         assert_eq!(judge(topic, rules, &batch).await.len(), invalid_records, "{topic} {rules:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn verdict_on_a_record_does_not_depend_on_its_batch() {
+    let fixture = Fixture::new();
+    fixture.register("t-value", 5);
+    let rules = rules(TopicName, ValidationMode::Content);
+    let nested = |depth| framed(5, ("[".repeat(depth) + &"]".repeat(depth)).as_bytes());
+    // Returns the final verdict, and the number of requests that it took.
+    let produce = async |values: &[Vec<u8>]| {
+        for requests in 1..10 {
+            match fixture.judge("t", rules, &batch(values)).await {
+                Verdict::Unavailable(reason) => assert!(reason.contains("a retry continues")),
+                verdict => return (errors(verdict), requests),
+            }
+        }
+        panic!("the retries make no progress");
+    };
+    // Each of these records takes about a million steps.
+    let mut values = vec![nested(17); 4];
+    assert_eq!(produce(&values).await, (Vec::new(), 1));
+    values.resize(20, nested(17));
+    assert_eq!(produce(&values).await, (Vec::new(), 3));
+
+    // The progress of one batch says nothing about another batch.
+    for index in [0, 19] {
+        let mut changed = values.clone();
+        changed[index] = framed(5, b"[1,2]");
+        let (errors, _) = produce(&changed).await;
+        assert!(errors[0].starts_with(&format!("{index}: the value is not valid")), "{errors:?}");
+    }
+    let (errors, _) = produce(&[nested(2), nested(40), nested(2)]).await;
+    assert!(errors[0].starts_with("1: ") && errors[0].contains("too many steps"), "{errors:?}");
 }

@@ -10,6 +10,7 @@ use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_supervision::JobMonitor;
 
 use crate::lookups::{LookupCounts, Lookups};
+use crate::progress::Progress;
 use crate::request::Request;
 use crate::source::SchemaSource;
 
@@ -17,19 +18,23 @@ use crate::source::SchemaSource;
 /// validates its first batch, which must happen on a tokio runtime.
 pub struct Validator {
     lookups: Arc<Lookups>,
+    progress: Progress,
 }
 
 impl Validator {
     /// Creates a validator that trusts the registry's answers for `cache_ttl`.
     #[must_use]
     pub fn new(source: Arc<dyn SchemaSource>, cache_ttl: Duration, jobs: &JobMonitor) -> Self {
-        Self { lookups: Arc::new(Lookups::new(source, cache_ttl, jobs)) }
+        Self {
+            lookups: Arc::new(Lookups::new(source, cache_ttl, jobs)),
+            progress: Progress::default(),
+        }
     }
 }
 
 impl SchemaValidator for Validator {
     fn begin(&self, timeout: Duration) -> Box<dyn RequestValidator + '_> {
-        Box::new(Request::new(&self.lookups, timeout))
+        Box::new(Request::new(&self.lookups, &self.progress, timeout))
     }
 
     fn clear(&self) {

@@ -1,15 +1,19 @@
 //! Encodes text as record keys and values.
 
+use std::sync::OnceLock;
+
 use bytes::Bytes;
 use ottla_client::ConsumerRecord;
 use ottla_java::json::Json;
 use ottla_registry::schema::ParsedSchema;
+use ottla_registry::validation::Steps;
+use ottla_registry::validation::json::JsonValidator;
 use ottla_serializers::{
     Error, Field, RegistryClientConfig, SerializerConfig, framing, protobuf, resolve,
 };
 
 use super::decode::{self, Format};
-use super::{avro, json_schema, schemas};
+use super::{avro, schemas};
 
 /// An error from looking up a topic's schema.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +38,8 @@ struct LatestSchema {
     /// Subject and version, for display.
     name: String,
     parsed: ParsedSchema,
+    /// The validator of a JSON Schema, compiled on first use.
+    validator: OnceLock<Result<JsonValidator, String>>,
 }
 
 impl Encoder {
@@ -68,6 +74,7 @@ impl Encoder {
                 id,
                 name: format!("version {} of {subject}", latest.version),
                 parsed,
+                validator: OnceLock::new(),
             })
         };
         match found.await {
@@ -118,10 +125,11 @@ impl LatestSchema {
         match &self.parsed {
             ParsedSchema::Avro(schema) => avro::write(schema, value, &mut out)?,
             ParsedSchema::Json(schema) => {
-                json_schema::check(
-                    schema,
-                    &serde_json::from_str(&text).map_err(|error| error.to_string())?,
-                )?;
+                let validator = self.validator.get_or_init(|| JsonValidator::new(schema));
+                let validator = validator.as_ref().map_err(|reason| format!("it {reason}"))?;
+                let checked =
+                    validator.validate(text.as_bytes(), &mut Steps::for_input(text.len()));
+                checked.map_err(|mismatch| mismatch.to_string())?;
                 out.extend_from_slice(text.as_bytes());
             }
             ParsedSchema::Protobuf(schema) => {
@@ -155,7 +163,22 @@ fn from_hex(text: &str) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
+    use ottla_registry::schema::SchemaType;
+
     use super::*;
+
+    #[test]
+    fn json_is_validated_as_by_the_broker() {
+        let schema = r#"{"properties":{"code":{"pattern":"^[A-Z]+$"}},"dependencies":{"a":["b"]}}"#;
+        let parsed = ParsedSchema::parse(SchemaType::Json, schema, &[], true).unwrap();
+        let name = "s".to_owned();
+        let latest = LatestSchema { id: 1, name, parsed, validator: OnceLock::new() };
+        let encoder = Encoder { format: Format::Auto, schema: Some(latest) };
+        assert!(encoder.encode(r#"{"code":"DE"}"#).is_ok());
+        let error = encoder.encode(r#"{"code":"de"}"#).unwrap_err();
+        assert_eq!(error, "does not fit s: expected a match of ^[A-Z]+$ at /code");
+        assert!(encoder.encode(r#"{"a":1}"#).is_err());
+    }
 
     #[test]
     fn text_in_the_wrong_format_is_rejected() {

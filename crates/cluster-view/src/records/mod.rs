@@ -25,7 +25,6 @@ mod decode;
 mod encode;
 pub mod export;
 mod filter;
-mod json_schema;
 mod live;
 mod masks;
 mod partition_scan;

@@ -14,13 +14,14 @@ pub use node::{
     ArrayRules, Conditional, Criterion, Dependencies, Kind, Node, NodeId, NumberRules, ObjectRules,
     Rest, TextRules,
 };
-pub use pattern::compile_pattern;
+pub(crate) use pattern::Patterns;
 
 use std::sync::{Arc, OnceLock};
 
 use super::{Dependency, InvalidSchema};
 use crate::json::Json;
 use crate::model::Model;
+use crate::validation::Steps;
 
 /// A parsed JSON Schema.
 #[derive(Clone, Debug)]
@@ -30,6 +31,8 @@ pub struct JsonSchema {
     nodes: Vec<Node>,
     root: NodeId,
     model: Arc<OnceLock<Result<Model, InvalidSchema>>>,
+    /// The keys of `patternProperties`, compiled when a name is first matched against one.
+    name_patterns: Arc<OnceLock<Patterns>>,
 }
 
 impl JsonSchema {
@@ -44,7 +47,45 @@ impl JsonSchema {
             .map_err(|error| InvalidSchema::new(format!("Invalid JSON: {error}")))?;
         let (nodes, root) = load::load(text, dependencies)?;
         let dependencies = dependencies.to_vec();
-        Ok(Self { text: json, dependencies, nodes, root, model: Arc::default() })
+        Ok(Self {
+            text: json,
+            dependencies,
+            nodes,
+            root,
+            model: Arc::default(),
+            name_patterns: Arc::default(),
+        })
+    }
+
+    /// Rejects patterns that are malformed in every dialect, without compiling them.
+    pub(super) fn check_patterns(&self) -> Result<(), InvalidSchema> {
+        let values = self.nodes.iter().filter_map(|node| match &node.kind {
+            Kind::Text(rules) => rules.pattern.as_deref(),
+            _ => None,
+        });
+        for text in values.chain(self.name_pattern_texts()) {
+            if let Some(defect) = pattern::find_defect(text) {
+                let reason = format!("{text} is not a valid regular expression: {defect}");
+                return Err(InvalidSchema::new(reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if a property name is known to match a key of `patternProperties`.
+    pub(crate) fn matches_name(&self, pattern: &str, name: &str) -> bool {
+        let patterns = self.name_patterns.get_or_init(|| Patterns::new(self.name_pattern_texts()));
+        patterns.index_of(pattern).is_some_and(|index| {
+            patterns.is_match(index, name, &mut Steps::for_input(name.len())).unwrap_or(false)
+        })
+    }
+
+    fn name_pattern_texts(&self) -> impl Iterator<Item = &str> {
+        let objects = self.nodes.iter().filter_map(|node| match &node.kind {
+            Kind::Object(rules) => Some(&rules.pattern_properties),
+            _ => None,
+        });
+        objects.flatten().map(|(pattern, _)| pattern.as_str())
     }
 
     #[must_use]

@@ -238,7 +238,7 @@ fn cover((side, rules): Object<'_>, name: &str) -> Rest {
     let matching = rules
         .pattern_properties
         .iter()
-        .find(|(pattern, _)| pattern.is_match(name).unwrap_or(false));
+        .find(|(pattern, _)| side.schema.matches_name(pattern, name));
     if let Some((_, schema)) = matching {
         return Rest::Schema(*schema);
     }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fancy_regex::Regex;
 use serde_json::Value;
 
 /// The index of a node within its schema.
@@ -100,7 +99,7 @@ pub enum Rest {
 #[derive(Clone, Debug, Default)]
 pub struct ObjectRules {
     pub properties: BTreeMap<String, NodeId>,
-    pub pattern_properties: Vec<(Regex, NodeId)>,
+    pub pattern_properties: Vec<(String, NodeId)>,
     pub additional: Rest,
     /// `unevaluatedProperties`, in drafts 2019-09 and later.
     pub unevaluated: Option<NodeId>,

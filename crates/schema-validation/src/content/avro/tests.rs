@@ -14,7 +14,9 @@ fn parse(text: &str) -> AvroSchema {
 }
 
 fn validate(schema: &AvroSchema, data: &[u8]) -> Result<(), String> {
-    AvroValidator::new(schema).validate(data, &mut Steps::new()).map_err(|error| error.to_string())
+    AvroValidator::new(schema)
+        .validate(data, &mut Steps::for_input(0))
+        .map_err(|error| error.to_string())
 }
 
 /// Returns whether the data is valid, after checking that the decoder agrees.
@@ -152,7 +154,7 @@ fn values_that_take_no_bytes_exhaust_the_steps_of_a_batch() {
     let mut data = Vec::new();
     write_count(EMPTY_VALUES_MAX, &mut data);
     data.push(0);
-    let mut steps = Steps::new();
+    let mut steps = Steps::for_input(0);
     let accepted = (0..10).take_while(|_| validator.validate(&data, &mut steps).is_ok());
     assert_eq!(accepted.count(), 4);
 }

@@ -47,7 +47,8 @@ fn verdict(
     data: &[u8],
     context: &str,
 ) -> bool {
-    let validated = validator.validate(select(validator, &[0]).unwrap(), data, &mut Steps::new());
+    let validated =
+        validator.validate(select(validator, &[0]).unwrap(), data, &mut Steps::for_input(0));
     // The decoder overlooks a wrong wire type of a map field, unlike Protobuf's own parsers.
     let is_wrong_map = |text: String| text.contains("wrong wire type") && text.ends_with("/n");
     if validated.as_ref().is_err_and(|error| is_wrong_map(error.to_string())) {
@@ -145,7 +146,8 @@ fn message_indexes_select_nested_messages_whose_required_fields_are_checked() {
 
     let indexes = parse(ALL_TYPES).indexes_of("All.Inner.Innermost").unwrap();
     let innermost = select(&validator, &indexes).unwrap();
-    assert!(validator.validate(innermost, &[0x08, 7], &mut Steps::new()).is_ok());
-    let error = validator.validate(innermost, &[0x08, 7, 0x12, 0], &mut Steps::new()).unwrap_err();
+    assert!(validator.validate(innermost, &[0x08, 7], &mut Steps::for_input(0)).is_ok());
+    let error =
+        validator.validate(innermost, &[0x08, 7, 0x12, 0], &mut Steps::for_input(0)).unwrap_err();
     assert_eq!(error.to_string(), "a required field is missing at /next/id");
 }

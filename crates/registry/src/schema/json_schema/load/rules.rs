@@ -1,10 +1,8 @@
 //! Loads and validates the keywords for each kind of value.
 
-use fancy_regex::Regex;
 use serde_json::{Map, Value};
 
 use super::super::node::{ArrayRules, NodeId, NumberRules, ObjectRules, Rest, TextRules};
-use super::super::pattern::{BACKTRACK_LIMIT, compile_pattern};
 use super::{Draft, Loader};
 use crate::schema::InvalidSchema;
 
@@ -12,7 +10,7 @@ impl<'r> Loader<'r> {
     pub(super) fn text(&self, schema: &Map<String, Value>) -> Result<TextRules, InvalidSchema> {
         let pattern = match schema.get("pattern") {
             None => None,
-            Some(Value::String(pattern)) => Some(self.pattern(pattern).map(|_| pattern.clone())?),
+            Some(Value::String(pattern)) => Some(pattern.clone()),
             Some(other) => return Err(self.type_error_at("pattern", "String", other)),
         };
         Ok(TextRules {
@@ -67,7 +65,7 @@ impl<'r> Loader<'r> {
         }
         for (pattern, value) in self.members(schema, "patternProperties")? {
             let id = self.within(&["patternProperties", pattern], value)?;
-            rules.pattern_properties.push((self.pattern(pattern)?, id));
+            rules.pattern_properties.push((pattern.clone(), id));
         }
         let dependencies: &[&str] = if self.latest() {
             &["dependentRequired", "dependentSchemas"]
@@ -218,15 +216,6 @@ impl<'r> Loader<'r> {
             Some(Value::Number(number)) => Ok(number.as_f64()),
             Some(other) => Err(self.type_error_at(keyword, "Number", other)),
         }
-    }
-
-    fn pattern(&self, pattern: &str) -> Result<Regex, InvalidSchema> {
-        compile_pattern(pattern, BACKTRACK_LIMIT).map_err(|error| {
-            InvalidSchema::new(format!(
-                "{}: {pattern} is not a valid regular expression: {error}",
-                self.path.join("/")
-            ))
-        })
     }
 
     pub(super) fn type_error_at(

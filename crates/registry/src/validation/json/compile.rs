@@ -6,18 +6,21 @@
 use std::collections::HashMap;
 
 use indexmap::IndexSet;
-use ottla_registry::json::{Json, Members};
-use ottla_registry::schema::json_schema::JsonSchema;
 
 use super::document::{Number, Type, Value};
-use super::pattern::Pattern;
-use super::{JsonValidator, Keyword, Properties, SchemaIndex};
+use super::{JsonValidator, Keyword, Properties, SchemaIndex, constants};
+use crate::json::{Json, Members};
+use crate::schema::json_schema::{JsonSchema, Patterns};
 
 /// The error continues the phrase "the schema".
 type Compiled<T> = Result<T, String>;
 
 impl JsonValidator {
-    pub(crate) fn new(schema: &JsonSchema) -> Compiled<Self> {
+    /// Compiles a schema and its patterns.
+    ///
+    /// # Errors
+    /// Fails if a reference cannot be resolved. The message continues the phrase "the schema".
+    pub fn new(schema: &JsonSchema) -> Result<Self, String> {
         let targets = schema.linked().map_err(|error| format!("cannot be parsed: {error}"))?;
         let mut compiler = Compiler {
             targets: &targets,
@@ -38,8 +41,8 @@ impl JsonValidator {
                 _ => Vec::new(),
             });
         }
-        let patterns = compiler.patterns.into_iter().map(Pattern::new).collect::<Compiled<_>>()?;
-        Ok(Self { schemas, patterns })
+        constants::merge_branches(&mut schemas);
+        Ok(Self { schemas, patterns: Patterns::new(compiler.patterns) })
     }
 }
 

@@ -9,7 +9,8 @@ use std::ops::RangeInclusive;
 
 use super::document::{Number, Property, Type, Value, text_weight};
 use super::{JsonValidator, Keyword, Properties, SchemaIndex};
-use crate::content::{Checked, Mismatch, Steps};
+use crate::decoding::{Checked, Mismatch};
+use crate::validation::Steps;
 
 /// The maximum nesting of subschemas during an evaluation. It stops reference cycles.
 const DEPTH_MAX: usize = 1_024;
@@ -200,9 +201,9 @@ impl Evaluation<'_> {
                 self.count(text.chars().count(), range, "characters")
             }
             Keyword::Pattern(index) => {
-                let pattern = &self.schema.patterns[*index];
-                let holds = pattern.is_match(text, self.steps)?;
-                self.require(holds, format_args!("expected a match of {}", pattern.as_str()))
+                let patterns = &self.schema.patterns;
+                let holds = patterns.is_match(*index, text, self.steps)?;
+                self.require(holds, format_args!("expected a match of {}", patterns.text(*index)))
             }
             _ => Ok(()),
         }
@@ -312,7 +313,7 @@ impl Evaluation<'_> {
             is_evaluated = true;
         }
         for (pattern, schema) in &rules.patterns {
-            if self.schema.patterns[*pattern].is_match(name, self.steps)? {
+            if self.schema.patterns.is_match(*pattern, name, self.steps)? {
                 self.apply(*schema, value, &mut [])?;
                 is_evaluated = true;
             }

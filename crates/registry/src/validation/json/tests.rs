@@ -1,13 +1,9 @@
-//! Tests for each keyword, for the limits, and for agreement with the registry's JSON parser. The
-//! conformance suite also compares the validator with Python's `jsonschema`.
-
-use ottla_registry::json::Json;
-use ottla_registry::schema::Dependency;
-use ottla_registry::schema::json_schema::JsonSchema;
-use ottla_sim::{SimRng, seeds};
+//! Tests for each keyword and for the limits. The conformance suite also compares the validator
+//! with Python's `jsonschema`.
 
 use super::*;
-use crate::content::mutate;
+use crate::schema::Dependency;
+use crate::schema::json_schema::JsonSchema;
 
 const DRAFT_4: &str = r#""$schema":"http://json-schema.org/draft-04/schema#""#;
 const DRAFT_2020: &str = r#""$schema":"https://json-schema.org/draft/2020-12/schema""#;
@@ -23,7 +19,7 @@ fn compile(schema: &str) -> JsonValidator {
 }
 
 fn validate(schema: &str, document: &str) -> Result<(), String> {
-    let outcome = compile(schema).validate(document.as_bytes(), &mut Steps::new());
+    let outcome = compile(schema).validate(document.as_bytes(), &mut Steps::for_input(0));
     outcome.map_err(|error| error.to_string())
 }
 
@@ -55,6 +51,9 @@ const CASES: &[(&str, &str, &str)] = &[
     ),
     (r#"{"oneOf":[{"minimum":2},{"multipleOf":2}]}"#, "0 3", "1 4"),
     (r#"{"anyOf":[{"const":1},{"const":2}],"not":{"const":2}}"#, "1", "2 3"),
+    (r#"{"oneOf":[{"const":1},{"enum":[1,2,2]},{"const":3.0},{"minimum":3}]}"#, "2 4", "0 1 3"),
+    (r#"{"anyOf":[{"const":1},{"const":1},{"type":"string","enum":[2,"a"]}]}"#, r#"1 "a""#, "2"),
+    (r##"{"oneOf":[{"$ref":"#/$defs/a"},{"const":2}],"$defs":{"a":{"const":1}}}"##, "1 2", "3"),
     (r#"{"if":{"minimum":0},"then":{"maximum":1},"else":{"const":-5}}"#, "1 -5", "2 -1"),
     (r#"{"$ref":"money.json","required":["x"]}"#, r#"{"cents":0}"#, r#"{"cents":-1}"#),
     (r##"{"$ref":"shapes.json#/$defs/point"}"##, "[1,2]", "[1,2,3]"),
@@ -94,14 +93,24 @@ fn error_names_the_place_but_not_the_value() {
 }
 
 #[test]
-fn validator_accepts_exactly_the_syntax_that_the_parser_accepts() {
-    let validator = compile("{}");
-    let document = r#"{"a": [1, -2.5e3, null, true], "ä\n": {"b": "\u00e4\ud83d\ude00"}}"#;
-    for seed in seeds(2_000) {
-        let changed = mutate(&SimRng::new(seed), document.as_bytes());
-        let is_json = str::from_utf8(&changed).is_ok_and(|text| Json::parse(text).is_ok());
-        assert_eq!(validator.validate(&changed, &mut Steps::new()).is_ok(), is_json, "seed {seed}");
+fn hundreds_of_constant_branches_cost_as_little_as_an_enum() {
+    let document = format!("[{}null]", "\"c249\",".repeat(99));
+    for keyword in ["oneOf", "anyOf"] {
+        let branch = |n| format!(r#"{{"type":"string","const":"c{n}","title":"Country {n}"}},"#);
+        let branches: String = (0..250).map(branch).collect();
+        let schema = format!(r#"{{"items":{{"{keyword}":[{branches}{{"type":"null"}}]}}}}"#);
+        let mut steps = Steps::for_input(0);
+        compile(&schema).validate(document.as_bytes(), &mut steps).unwrap();
+        assert!(steps.used() < 1_000, "{keyword}: {}", steps.used());
     }
+}
+
+#[test]
+fn unsupported_pattern_rejects_only_the_values_that_it_applies_to() {
+    let schema = r#"{"properties":{"a":{"not":{"pattern":"\\p{javaMirrored}"}}}}"#;
+    assert_eq!(validate(schema, r#"{"b":"x"}"#), Ok(()));
+    let error = validate(schema, r#"{"a":"x"}"#).unwrap_err();
+    assert!(error.starts_with(r"the pattern \p{javaMirrored} is not supported"), "{error}");
 }
 
 #[test]
@@ -126,5 +135,5 @@ fn expensive_schemas_and_documents_are_rejected_within_the_limits() {
         let error = validate(schema, &document).unwrap_err();
         assert!(error.contains(expected), "{schema}: {error}");
     }
-    assert!(size_of::<Value<'_>>() <= ottla_registry::decoding::VALUE_BYTES);
+    assert!(size_of::<Value<'_>>() <= crate::decoding::VALUE_BYTES);
 }

@@ -1,41 +1,37 @@
 //! Validates JSON documents against a JSON Schema, in drafts 4 to 2020-12.
 //!
-//! References are resolved by `ottla_registry`, exactly as for a registration, so `$dynamicRef` and
-//! `$recursiveRef` behave like `$ref`. `format` and the `content*` keywords are annotations.
+//! References are resolved exactly as for a registration, so `$dynamicRef` and `$recursiveRef`
+//! behave like `$ref`. `format` and the `content*` keywords are annotations.
 //!
 //! # Layout
 //! - `document`: a compact parsed document
 //! - `compile`: translates a schema into lists of keywords
+//! - `constants`: turns the constant branches of `anyOf` and `oneOf` into a lookup
 //! - `evaluate`: applies the keywords to a document
-//! - `pattern`: regular expressions with bounded backtracking
 
 mod compile;
+mod constants;
 mod document;
 mod evaluate;
-mod pattern;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-use ottla_registry::decoding::Budget;
-
 use self::document::{Number, Type, Value};
-use self::pattern::Pattern;
-use super::{Checked, Mismatch, Steps};
-
-/// The estimated memory of a compiled regular expression.
-const PATTERN_BYTES: usize = 32 << 10;
+use super::Steps;
+use crate::decoding::{Budget, Checked, Mismatch};
+use crate::schema::json_schema::Patterns;
 
 /// The index of a subschema.
 type SchemaIndex = usize;
 
 /// A schema as a list of subschemas that refer to each other by index. The first is the root.
-pub(crate) struct JsonValidator {
+pub struct JsonValidator {
     /// The keywords of each subschema, with any `unevaluated*` keywords last.
     schemas: Vec<Vec<Keyword>>,
-    patterns: Vec<Pattern>,
+    patterns: Patterns,
 }
 
 /// A constraint. One that concerns a single type accepts all values of other types.
@@ -104,12 +100,16 @@ struct Properties {
 
 impl JsonValidator {
     /// Returns the estimated memory of the schema's regular expressions.
-    pub(crate) fn pattern_bytes(&self) -> usize {
-        self.patterns.len() * PATTERN_BYTES
+    #[must_use]
+    pub fn pattern_bytes(&self) -> usize {
+        self.patterns.estimated_bytes()
     }
 
     /// Checks that `data` is exactly one JSON document, and that it satisfies the schema.
-    pub(crate) fn validate(&self, data: &[u8], steps: &mut Steps) -> Checked {
+    ///
+    /// # Errors
+    /// Fails with the first violation, or if a limit is exceeded.
+    pub fn validate(&self, data: &[u8], steps: &mut Steps) -> Checked {
         Budget::for_json(data).map_err(Mismatch::new)?;
         let document: Value<'_> = serde_json::from_slice(data)
             .map_err(|error| Mismatch::new(format_args!("the data is not JSON: {error}")))?;

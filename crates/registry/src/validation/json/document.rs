@@ -5,13 +5,14 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
-use ottla_registry::json::Json;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+
+use crate::json::Json;
 
 /// Whole numbers below this magnitude are represented as integers.
 const INTEGER_LIMIT: f64 = 1e30;
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Value<'a> {
     Null,
     Boolean(bool),
