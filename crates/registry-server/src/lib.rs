@@ -9,6 +9,7 @@
 //! - [`keys`]: the table of settings
 //! - `topic`: creates and validates `_schemas`
 //! - `store`: the in-memory state, built by consuming the topic
+//! - `shared_query`: limits the requests with which reads catch up with the topic
 //! - `writer`: transactional writes
 //! - `election`: leader election
 //! - `service`: combines these components, and starts on the first request
@@ -20,6 +21,7 @@ pub mod error;
 pub mod http;
 pub mod keys;
 mod service;
+mod shared_query;
 mod store;
 mod topic;
 mod writer;

@@ -77,7 +77,7 @@ impl Service {
         self.election.get_or_init(join).await
     }
 
-    /// Returns true if this instance is the leader and therefore knows every schema.
+    /// Returns true if this instance is the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.election.get().is_some_and(Election::is_leader)
     }

@@ -12,6 +12,7 @@ use ottla_state_topic::{Follower, Positions, StateTopic};
 use parking_lot::RwLock;
 
 use crate::config::RegistryConfig;
+use crate::shared_query::SharedQuery;
 
 /// Timeout for reading records that are already committed.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -20,6 +21,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Store {
     registry: Arc<RwLock<Registry>>,
     follower: Follower,
+    end_query: SharedQuery<Positions>,
 }
 
 impl Store {
@@ -30,7 +32,11 @@ impl Store {
         let registry = Arc::new(RwLock::new(Registry::new(defaults)));
         let followed = Arc::clone(&registry);
         let apply = Box::new(move |records: &[ConsumerRecord]| apply(&followed, records));
-        Ok(Self { registry, follower: Follower::start(topic, apply).await? })
+        Ok(Self {
+            registry,
+            follower: Follower::start(topic, apply).await?,
+            end_query: SharedQuery::default(),
+        })
     }
 
     /// Runs a query on the state.
@@ -54,8 +60,13 @@ impl Store {
         self.with_timeout(self.follower.read_to_end(IsolationLevel::ReadUncommitted)).await
     }
 
+    /// Like `committed_end`, but concurrent callers share requests, whose rate is limited.
+    pub(crate) async fn shared_committed_end(&self) -> Result<Positions, Error> {
+        self.end_query.run(self.committed_end()).await
+    }
+
     /// Returns the topic's last stable offset.
-    pub(crate) async fn committed_end(&self) -> Result<Positions, Error> {
+    async fn committed_end(&self) -> Result<Positions, Error> {
         self.follower.topic.end_offsets_from_cached_leaders(IsolationLevel::ReadCommitted).await
     }
 

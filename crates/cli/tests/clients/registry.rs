@@ -679,6 +679,10 @@ async fn missing_schemas_are_served_from_memory() {
     assert!(quickest().await < limit);
     node.stop();
     assert!(quickest().await < limit);
+    // Another instance may have assigned the ID, and clients treat an unknown ID as final.
+    assert_members(&registry.request("GET", "/schemas/ids/1", "").await, r#"{"version":1}"#);
+    let unknown = registry.request("GET", "/schemas/ids/2", "").await;
+    assert!(unknown.starts_with(r#"500 {"error_code":50001,"#), "{unknown}");
 }
 
 #[tokio::test]

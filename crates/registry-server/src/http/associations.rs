@@ -7,7 +7,7 @@ use ottla_registry::state::associations::{
     Association, AssociationFilter, AssociationRequest, AssociationsRequest, AssociationsResponse,
     Lifecycle, Operation, OperationsRequest,
 };
-use ottla_registry::state::{Registry, SchemaRequest, VersionNumber};
+use ottla_registry::state::{Registry, SchemaRequest, Subject, VersionNumber};
 use serde::{Deserialize, Serialize};
 
 use super::entity::{SchemaBody, SchemaEntity};
@@ -21,27 +21,27 @@ const ANY: &str = "-";
 /// An association in a response. `frozen` is omitted because the lifecycle implies it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct AssociationEntity<'a> {
-    subject: &'a str,
-    guid: &'a str,
-    resource_name: &'a str,
-    resource_namespace: &'a str,
-    resource_id: &'a str,
-    resource_type: &'a str,
-    association_type: &'a str,
+pub(super) struct AssociationEntity {
+    subject: String,
+    guid: String,
+    resource_name: String,
+    resource_namespace: String,
+    resource_id: String,
+    resource_type: String,
+    association_type: String,
     lifecycle: Lifecycle,
 }
 
-impl<'a> AssociationEntity<'a> {
-    fn new(association: &'a Association) -> Self {
+impl AssociationEntity {
+    pub(super) fn new(association: &Association) -> Self {
         Self {
-            subject: &association.subject,
-            guid: &association.guid,
-            resource_name: &association.resource_name,
-            resource_namespace: &association.resource_namespace,
-            resource_id: &association.resource_id,
-            resource_type: &association.resource_type,
-            association_type: &association.association_type,
+            subject: association.subject.clone(),
+            guid: association.guid.clone(),
+            resource_name: association.resource_name.clone(),
+            resource_namespace: association.resource_namespace.clone(),
+            resource_id: association.resource_id.clone(),
+            resource_type: association.resource_type.clone(),
+            association_type: association.association_type.clone(),
             lifecycle: association.lifecycle,
         }
     }
@@ -49,12 +49,8 @@ impl<'a> AssociationEntity<'a> {
 
 /// Builds a filter from the query parameters.
 fn filter(call: &RequestContext) -> Result<AssociationFilter, RestError> {
-    let lifecycle = match call.text("lifecycle") {
-        None | Some("") => None,
-        Some("STRONG") => Some(Lifecycle::Strong),
-        Some("WEAK") => Some(Lifecycle::Weak),
-        Some(_) => return Err(RestError::plain(404, "HTTP 404 Not Found")),
-    };
+    let lifecycle = call.text("lifecycle").filter(|name| !name.is_empty());
+    let lifecycle = lifecycle.map(lifecycle_named).transpose()?;
     let resource_type = call.text("resourceType").filter(|name| !name.is_empty());
     Ok(AssociationFilter {
         resource_type: Some(resource_type.unwrap_or("topic").to_owned()),
@@ -62,6 +58,61 @@ fn filter(call: &RequestContext) -> Result<AssociationFilter, RestError> {
         lifecycle,
         ..AssociationFilter::default()
     })
+}
+
+/// Selects the subjects in a list of schemas by their associations.
+pub(super) struct SubjectFilter {
+    associations: AssociationFilter,
+    /// The accepted lifecycles, in which `None` stands for a subject without associations.
+    lifecycles: Vec<Option<Lifecycle>>,
+}
+
+impl SubjectFilter {
+    /// Builds the filter from the query parameters. Returns `None` if they specify no filter.
+    pub(super) fn from_query(call: &RequestContext) -> Result<Option<Self>, RestError> {
+        let names = call.texts("lifecycle");
+        let lifecycles = names.iter().map(|name| match name.as_str() {
+            "NONE" => Ok(None),
+            name => lifecycle_named(name).map(Some),
+        });
+        let mut lifecycles = lifecycles.collect::<Result<Vec<_>, _>>()?;
+        let associations = AssociationFilter {
+            resource_type: call.text("resourceType").map(str::to_owned),
+            association_types: call.texts("associationType"),
+            ..AssociationFilter::default()
+        };
+        if lifecycles.is_empty() {
+            if associations.resource_type.is_none() && associations.association_types.is_empty() {
+                return Ok(None);
+            }
+            lifecycles = vec![Some(Lifecycle::Strong), Some(Lifecycle::Weak)];
+        }
+        Ok(Some(Self { associations, lifecycles }))
+    }
+
+    /// Returns the matching associations of a subject, or `None` if the subject is not selected.
+    pub(super) fn select<'r>(
+        &self,
+        registry: &'r Registry,
+        subject: &Subject,
+    ) -> Option<Vec<&'r Association>> {
+        let subject = Some(subject.to_string());
+        let mut found =
+            registry.associations(&AssociationFilter { subject, ..self.associations.clone() });
+        if found.is_empty() {
+            return self.lifecycles.contains(&None).then_some(found);
+        }
+        found.retain(|association| self.lifecycles.contains(&Some(association.lifecycle)));
+        (!found.is_empty()).then_some(found)
+    }
+}
+
+fn lifecycle_named(name: &str) -> Result<Lifecycle, RestError> {
+    match name {
+        "STRONG" => Ok(Lifecycle::Strong),
+        "WEAK" => Ok(Lifecycle::Weak),
+        _ => Err(RestError::plain(404, "HTTP 404 Not Found")),
+    }
 }
 
 fn list(call: &RequestContext, filter: &AssociationFilter) -> Result<JsonResponse, RestError> {
@@ -75,7 +126,7 @@ pub(super) async fn by_subject(
     Path(name): Path<String>,
     call: RequestContext,
 ) -> Result<JsonResponse, RestError> {
-    let subject = Some(call.subject(&name).to_string());
+    let subject = Some(call.resolved(&name)?.to_string());
     list(&call, &AssociationFilter { subject, ..filter(&call)? })
 }
 

@@ -7,6 +7,7 @@ use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, SchemaRequest, Subject, Version};
 use serde::{Deserialize, Serialize};
 
+use super::associations::AssociationEntity;
 use super::request_context::RequestContext;
 use crate::error::RestError;
 
@@ -98,6 +99,8 @@ pub(super) struct SchemaEntity {
     pub(super) max_id: Option<i32>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) aliases: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) associations: Vec<AssociationEntity>,
 }
 
 impl SchemaEntity {
@@ -157,19 +160,27 @@ impl<'a> OutputOptions<'a> {
     ) -> Result<SchemaEntity, RestError> {
         let has_format = matches!(
             (content.schema_type, self.format),
-            (SchemaType::Protobuf, Some("serialized")) | (SchemaType::Avro, Some("resolved"))
+            (SchemaType::Protobuf, Some("serialized" | "ignore_extensions"))
+                | (SchemaType::Avro, Some("resolved"))
         );
         if has_format || !self.requested_tags.is_empty() {
             let parsed = parse(registry, context, content)?;
             entity.schema_tags = parsed.tags();
             let matches = |tag: &String| {
-                self.requested_tags.iter().any(|requested| requested == "*" || requested == tag)
+                // For the latest version, Confluent's Java client joins the tags with commas.
+                let requested = self.requested_tags.iter();
+                let mut requested =
+                    requested.flat_map(|list| list.split(',').chain([list.as_str()]));
+                requested.any(|requested| requested == "*" || requested == tag)
             };
             entity.schema_tags.retain(|found| found.tags.iter().any(matches));
             if has_format {
                 entity.schema = match parsed {
                     ParsedSchema::Avro(schema) => schema.resolved_text(),
-                    ParsedSchema::Protobuf(schema) => schema.descriptor_text(),
+                    ParsedSchema::Protobuf(schema) if self.format == Some("serialized") => {
+                        schema.descriptor_text()
+                    }
+                    ParsedSchema::Protobuf(schema) => schema.text_without_extensions(),
                     ParsedSchema::Json(schema) => schema.canonical_text(),
                 };
             }

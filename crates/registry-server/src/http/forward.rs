@@ -28,9 +28,9 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Backoff between attempts, which lets a competing instance finish its own writes.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Timeout for fetching the topic's end offset before a 404 is returned.
-const END_OFFSET_TIMEOUT: Duration = Duration::from_millis(100);
-/// Timeout for catching up to that end offset.
+/// Timeout for fetching the topic's end offset before a 404 is returned for a subject or setting.
+const END_OFFSET_TIMEOUT: Duration = Duration::from_millis(120);
+/// Timeout for fetching that offset for a schema ID, and for catching up to it.
 const READ_MAX: Duration = Duration::from_secs(2);
 
 /// Marks a request that comes from another instance.
@@ -175,13 +175,19 @@ async fn forward(
 }
 
 /// Retries a read that returned 404 if another instance has written new records in the meantime.
+///
+/// Clients skip or reject a record whose schema ID is unknown. An ID is therefore reported as
+/// unknown only after this instance has caught up, even on the leader, which may have just been
+/// elected or fenced. Other reads fall back to the local result if the brokers do not respond.
 pub(super) async fn retry_not_found(
     State(app): State<Arc<App>>,
     request: Request,
     next: Next,
 ) -> Response {
+    let path = request.uri().path();
+    let is_by_id = path.starts_with("/schemas/ids/") || path.starts_with("/schemas/guids/");
     let service = app.service.get();
-    let Some(service) = service.filter(|service| !service.is_leader()) else {
+    let Some(service) = service.filter(|service| is_by_id || !service.is_leader()) else {
         return next.run(request).await;
     };
     let (parts, body) = request.into_parts();
@@ -194,15 +200,25 @@ pub(super) async fn retry_not_found(
     if response.status() != StatusCode::NOT_FOUND {
         return response;
     }
-    // If the brokers do not respond, fall back to the local result.
-    let end = tokio::time::timeout(END_OFFSET_TIMEOUT, service.store.committed_end()).await;
-    let Ok(Ok(end)) = end else { return response };
-    if end <= position {
-        return response;
-    }
-    match tokio::time::timeout(READ_MAX, service.store.wait_until_applied(end)).await {
-        Ok(Ok(())) => next.run(clone_request(&parts, &body)).await,
-        _ => response,
+    let store = &service.store;
+    let has_advanced = async {
+        let timeout = if is_by_id { READ_MAX } else { END_OFFSET_TIMEOUT };
+        let end = tokio::time::timeout(timeout, store.shared_committed_end()).await.ok()?.ok()?;
+        if end <= position {
+            return Some(false);
+        }
+        tokio::time::timeout(READ_MAX, store.wait_until_applied(end)).await.ok()?.ok()?;
+        Some(true)
+    };
+    match has_advanced.await {
+        Some(true) => next.run(clone_request(&parts, &body)).await,
+        None if is_by_id => RestError::store(format!(
+            "Error in the backend data store: this instance does not know the schema, and cannot \
+             read the end of the topic {}; check that the brokers are available",
+            service.config.topic
+        ))
+        .into_response(),
+        Some(false) | None => response,
     }
 }
 

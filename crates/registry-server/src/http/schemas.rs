@@ -7,6 +7,7 @@ use ottla_registry::state::content::{Content, RuleSet};
 use ottla_registry::state::{ErrorCode, Registry, RegistryError, Subject, VersionNumber};
 use serde::Serialize;
 
+use super::associations::{AssociationEntity, SubjectFilter};
 use super::entity::{OutputOptions, SchemaEntity};
 use super::reply::JsonResponse;
 use super::request_context::RequestContext;
@@ -25,7 +26,7 @@ pub(super) async fn by_id(
     let entity = call.read(|registry| {
         let context = context_of(registry, &call, id);
         let (content, versions) = registry.schema(&context, id)?;
-        let requested = call.subject(call.text("subject").unwrap_or_default()).name;
+        let requested = requested_subject(registry, &call).name;
         let subject_version = versions.iter().rfind(|(subject, _)| subject.name == requested);
         let version = subject_version.or(versions.first()).and_then(|(subject, number)| {
             let (number, version) =
@@ -139,10 +140,17 @@ pub(super) async fn list(call: RequestContext) -> Result<JsonResponse, RestError
     let prefix = Prefix::parse(call.text("subjectPrefix").unwrap_or_default(), &call);
     let deleted = call.flag("deleted");
     let latest_only = call.flag("latestOnly");
-    let rule_types = call.texts("ruleType");
+    let mut rule_types = call.texts("ruleType");
+    rule_types.retain(|name| !name.is_empty());
+    let filter = SubjectFilter::from_query(&call)?;
     let entities = call.read(|registry| {
         let mut entities = Vec::new();
         for subject in registry.subjects(deleted).filter(|subject| prefix.matches(subject)) {
+            let associations = match &filter {
+                Some(filter) => filter.select(registry, &subject),
+                None => Some(Vec::new()),
+            };
+            let Some(associations) = associations else { continue };
             let aliases =
                 if call.flag("aliases") { registry.aliases_of(&subject) } else { Vec::new() };
             let versions = registry.versions(&subject, deleted)?;
@@ -153,6 +161,7 @@ pub(super) async fn list(call: RequestContext) -> Result<JsonResponse, RestError
                 .filter(|(_, version)| has_rule(&version.content, &rule_types));
             entities.extend(shown.map(|(number, version)| SchemaEntity {
                 aliases: aliases.iter().map(ToString::to_string).collect(),
+                associations: associations.iter().copied().map(AssociationEntity::new).collect(),
                 ..SchemaEntity::for_version(registry, &subject, *number, version)
             }));
         }
@@ -175,12 +184,18 @@ fn has_rule(content: &Content, types: &[String]) -> bool {
 /// Returns the context in which to resolve an ID, from the `subject` parameter or else from the
 /// path. An unqualified subject is searched for in all contexts.
 fn context_of(registry: &Registry, call: &RequestContext, id: i32) -> String {
-    let subject = call.subject(call.text("subject").unwrap_or_default());
+    let subject = requested_subject(registry, call);
     let has_id = |subject: &Subject| {
         let versions = registry.versions(subject, true);
         versions.is_ok_and(|versions| versions.values().any(|version| version.id == id))
     };
     registry.in_any_context(&subject, has_id).context
+}
+
+/// Returns the subject in the `subject` parameter, with any alias resolved.
+fn requested_subject(registry: &Registry, call: &RequestContext) -> Subject {
+    let subject = call.subject(call.text("subject").unwrap_or_default());
+    if subject.name.is_empty() { subject } else { registry.resolve(&subject) }
 }
 
 fn number(id: &str) -> Result<i32, RestError> {
