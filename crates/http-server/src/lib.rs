@@ -14,6 +14,7 @@
 //! - `https`: TLS for listeners
 //! - `server`, `connection`: the accept loop and connection handling
 //! - `quota`: per-user and per-address limits
+//! - `path`, `accept`: path normalization and content negotiation
 //! - `body`, `query`: request bodies and query parameters
 //! - `gate`: checks applied to every request
 //! - `guard`: cross-site request protection
@@ -27,6 +28,7 @@
 //! - `config`: server settings and configuration errors
 //! - `start_error`: startup errors
 
+mod accept;
 mod address;
 mod audit;
 mod body;
@@ -40,6 +42,7 @@ mod guard;
 mod https;
 mod listener;
 mod login;
+mod path;
 mod proxies;
 mod query;
 mod quota;
@@ -47,6 +50,7 @@ mod response_headers;
 mod server;
 mod start_error;
 
+pub use accept::{TieBreak, negotiate};
 pub use address::{Address, machine_name};
 pub use body::{
     BodyCharge, BodyError, body_deadline, check_json_size, form_fields, read_body, read_json,
@@ -59,6 +63,7 @@ pub use guard::{CrossSite, OriginPolicy, is_loopback};
 pub use https::Https;
 pub use listener::HttpListener;
 pub use login::{AccessError, BasicAuth, authorization_from_file};
+pub use path::PathRules;
 pub use proxies::TrustedProxies;
 pub use query::parameters;
 pub use quota::{Quota, QuotaPermit};

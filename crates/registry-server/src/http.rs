@@ -32,7 +32,7 @@ use axum::http::Uri;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{delete, get, post, put};
-use ottla_http_server::{Address, HttpListener, HttpServer, OriginPolicy};
+use ottla_http_server::{Address, HttpListener, HttpServer, OriginPolicy, PathRules};
 use tokio::sync::OnceCell;
 use tower::ServiceExt as _;
 
@@ -165,9 +165,11 @@ fn identity(config: &RegistryConfig, listeners: &[(Address, HttpListener)]) -> I
 fn routes(app: Arc<App>, access: AccessControl) -> Router {
     let api = read_routes(&app).merge(write_routes(&app)).with_state(app);
     let in_context = api.clone();
-    api.fallback(move |request: Request| within_context(in_context, request))
+    let routes = api
+        .fallback(move |request: Request| within_context(in_context, request))
         .layer(from_fn(reply::finish))
-        .layer(from_fn_with_state(access, access::check))
+        .layer(from_fn_with_state(access, access::check));
+    PathRules::SchemaRegistry.apply_to(routes)
 }
 
 /// Returns the routes served from this instance's local state.
@@ -178,6 +180,7 @@ fn read_routes(app: &Arc<App>) -> Router<Arc<App>> {
         .route("/v1/metadata/version", get(server_metadata::version))
         .route("/v1/metadata/deployment", get(server_metadata::deployment))
         .route("/contexts", get(subjects::contexts))
+        .route("/contexts/{context}", get(server_metadata::root).post(server_metadata::root))
         .route("/schemas", get(schemas::list))
         .route("/schemas/types", get(schemas::types))
         .route("/schemas/ids/{id}", get(schemas::by_id))

@@ -12,7 +12,8 @@ use axum::response::Response;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::sort_as_hash_map;
 use ottla_http_server::{
-    Address, CrossSite, HttpConfig, HttpListener, HttpServer, OriginPolicy, parameters, read_json,
+    Address, CrossSite, HttpConfig, HttpListener, HttpServer, OriginPolicy, PathRules, TieBreak,
+    negotiate, parameters, read_json,
 };
 use percent_encoding::percent_decode_str;
 
@@ -148,7 +149,9 @@ fn serve(
         let respond = move |request| respond(request, part, protocol, http, handler);
         async move { gate.handle(request, forbidden, respond).await }
     };
-    HttpServer::start(listener, move || Router::new().fallback(service))
+    HttpServer::start(listener, move || {
+        PathRules::Connect.apply_to(Router::new().fallback(service))
+    })
 }
 
 /// Rejects a request that may have been sent by a cross-origin web page.
@@ -198,7 +201,7 @@ async fn respond(
     if !methods.contains(&effective_method) {
         return router_error(405);
     }
-    if !accepts_json(&parts.headers) {
+    if negotiate(&parts.headers, &[JSON], TieBreak::ServerOrder).is_none() {
         return router_error(406);
     }
     if !is_allowed() {
@@ -261,16 +264,13 @@ fn parse_signature(headers: &HeaderMap) -> Option<Signature> {
     Some(Signature { algorithm: algorithm?, value: value? })
 }
 
-/// Decodes the segments of a path. Returns `None` if the path is malformed or ambiguous.
+/// Decodes the segments of a normalized path. Returns `None` if it is malformed or ambiguous.
 fn decode_path(path: &str) -> Option<Vec<String>> {
     let path = path.strip_prefix('/')?;
     if path.is_empty() {
         return Some(Vec::new());
     }
-    let path = path.strip_suffix('/').unwrap_or(path);
     let part = |part: &str| {
-        // Text after a semicolon is a path parameter.
-        let part = part.split(';').next().unwrap_or_default();
         let decoded = percent_decode_str(part).decode_utf8().ok()?;
         let is_broken = part.bytes().enumerate().any(|(at, byte)| {
             let digits = part.as_bytes().get(at + 1..at + 3);
@@ -289,18 +289,6 @@ fn decode_path(path: &str) -> Option<Vec<String>> {
 fn is_json(content_type: Option<&str>) -> bool {
     let kind = content_type.and_then(|kind| kind.split(';').next());
     kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case(JSON))
-}
-
-fn accepts_json(headers: &HeaderMap) -> bool {
-    let mut accepted = headers.get_all(header::ACCEPT).iter().peekable();
-    let accepts = |value: &HeaderValue| {
-        let value = value.to_str().unwrap_or_default();
-        value.split(',').any(|one| {
-            let kind = one.split(';').next().unwrap_or_default().trim();
-            ["*/*", "application/*", JSON].iter().any(|json| kind.eq_ignore_ascii_case(json))
-        })
-    };
-    accepted.peek().is_none() || accepted.any(accepts)
 }
 
 /// Builds the HTTP response. As in Kafka, routing errors have no content type.
@@ -330,7 +318,9 @@ mod tests {
 
     #[test]
     fn ambiguous_paths_are_rejected() {
-        let parts = |path: &str| decode_path(path).map(|parts| parts.join("|"));
+        let parts = |path: &str| {
+            decode_path(&PathRules::Connect.normalize(path)).map(|parts| parts.join("|"))
+        };
         for (path, expected) in [
             ("/", Some("")),
             ("/connectors/", Some("connectors")),
