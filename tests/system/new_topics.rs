@@ -1,6 +1,7 @@
 //! Programs that read a topic immediately after creating it. Brokers learn about a new topic at
 //! different times.
 
+mod consumers;
 mod recreated;
 
 use std::net::SocketAddrV4;

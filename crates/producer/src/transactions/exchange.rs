@@ -87,7 +87,10 @@ fn coordinator_error(result: &Result<CoordinatorResponse, Error>) -> Option<Erro
             let stays = error.code().is_some_and(|code| !is_coordinator_error(code));
             Some(error.clone()).filter(|_| !stays)
         }
-        Ok(CoordinatorResponse::Partitions(results)) => {
+        Ok(
+            CoordinatorResponse::Partitions(results)
+            | CoordinatorResponse::OffsetsSkipped { others: results, .. },
+        ) => {
             let moved = results.iter().find(|(_, code)| is_coordinator_error(*code));
             moved.map(|(_, code)| (*code).into())
         }
@@ -221,8 +224,14 @@ impl Exchange<'_> {
             }
             results => results?,
         };
-        self.skip_deleted_topics(&commit.offsets, &mut results).await;
-        Ok(CoordinatorResponse::Partitions(results))
+        let skipped = self.deleted_partitions(&commit.offsets, &results).await.unwrap_or_default();
+        if skipped.is_empty() {
+            return Ok(CoordinatorResponse::Partitions(results));
+        }
+        // The group would not keep these offsets anyway, and retrying would block the transaction.
+        tracing::warn!(partitions = ?skipped, "the topic was deleted: its offsets are not committed");
+        results.retain(|(key, _)| !skipped.contains(key));
+        Ok(CoordinatorResponse::OffsetsSkipped { skipped, others: results })
     }
 
     async fn send_offsets(
@@ -266,39 +275,34 @@ impl Exchange<'_> {
         Ok(results)
     }
 
-    /// Treats offsets for deleted topics as committed. The group would not keep them anyway, and
-    /// retrying would block the transaction.
-    async fn skip_deleted_topics(
+    /// Returns the partitions whose offsets were rejected because their topic was deleted.
+    async fn deleted_partitions(
         &self,
         offsets: &[TopicOffset],
-        results: &mut [(TopicPartition, ErrorCode)],
-    ) {
+        results: &[(TopicPartition, ErrorCode)],
+    ) -> Result<Vec<TopicPartition>, Error> {
         let is_unknown =
             |code| matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
-        let mut unknown = Vec::new();
-        for (key, code) in results.iter_mut().filter(|(_, code)| is_unknown(*code)) {
-            let offset = offsets.iter().find(|offset| offset.partition == *key);
-            unknown.extend(offset.map(|offset| (offset, code)));
-        }
+        let rejected = results.iter().filter(|(_, code)| is_unknown(*code));
+        let mut unknown: Vec<&TopicOffset> = rejected
+            .filter_map(|(key, _)| offsets.iter().find(|offset| offset.partition == *key))
+            .collect();
         if unknown.is_empty() {
-            return;
+            return Ok(Vec::new());
         }
-        let mut topics: Vec<_> = unknown.iter().map(|(offset, _)| offset.topic()).collect();
+        let mut topics: Vec<_> = unknown.iter().map(|offset| offset.topic()).collect();
         topics.sort();
         topics.dedup();
-        let Ok(replaced) = self.cluster.replaced_topics(&topics).await else { return };
+        let replaced = self.cluster.replaced_topics(&topics).await?;
         let names: Vec<&str> = topics.iter().map(|(name, _)| &**name).collect();
         // Ask several brokers, because a single broker may just have stale metadata.
-        let Ok(image) = self.cluster.metadata_from_several(&names).await else { return };
-        for (offset, code) in unknown {
-            let partition = &offset.partition;
-            if replaced.contains(&offset.topic())
-                || image.refused.get(&partition.topic) == Some(&ErrorCode::UnknownTopicOrPartition)
-            {
-                tracing::warn!(%partition, "the topic was deleted: its offset is not committed");
-                *code = ErrorCode::None;
-            }
-        }
+        let image = self.cluster.metadata_from_several(&names).await?;
+        unknown.retain(|offset| {
+            let refusal = image.refused.get(&offset.partition.topic);
+            replaced.contains(&offset.topic())
+                || refusal == Some(&ErrorCode::UnknownTopicOrPartition)
+        });
+        Ok(unknown.into_iter().map(|offset| offset.partition.clone()).collect())
     }
 
     fn offsets_message(

@@ -44,6 +44,8 @@ pub(crate) struct TransactionManager {
     needs_new_epoch: bool,
     /// The coordinator knows about the open transaction.
     has_started: bool,
+    /// A group coordinator has accepted an offset in the open transaction.
+    has_offsets: bool,
     /// Partitions with records in the open transaction.
     partitions: BTreeSet<TopicPartition>,
     /// The subset of `partitions` that may be written to.
@@ -88,6 +90,7 @@ impl TransactionManager {
             is_implicit: false,
             needs_new_epoch: false,
             has_started: false,
+            has_offsets: false,
             partitions: BTreeSet::new(),
             added_partitions: BTreeSet::new(),
             new_partitions: Vec::new(),
@@ -323,7 +326,7 @@ impl TransactionManager {
             if is_end && has_batches {
                 return None;
             }
-            let QueuedRequest { request, call, backoff } = self.queue.remove(first);
+            let QueuedRequest { mut request, call, backoff } = self.queue.remove(first);
             if let Some(error) = self.error_cause() {
                 // An earlier attempt may have started the transaction on the coordinator. An epoch
                 // bump aborts it.
@@ -332,6 +335,11 @@ impl TransactionManager {
             } else if is_end && !self.has_started {
                 self.handle_end_txn(call);
             } else {
+                // If all offsets were skipped and there are no records, the transaction may not
+                // exist on the coordinator, which then accepts only an abort.
+                if is_end && self.is_implicit && !self.has_offsets && self.partitions.is_empty() {
+                    request = Request::End { committed: false };
+                }
                 self.is_in_flight = true;
                 return Some(OutgoingRequest {
                     request,

@@ -90,6 +90,8 @@ pub(super) enum CoordinatorResponse {
     ProducerId(ProducerIdentity),
     /// The AddPartitionsToTxn or TxnOffsetCommit response.
     Partitions(Vec<(TopicPartition, ErrorCode)>),
+    /// The TxnOffsetCommit response, if some of the offsets belong to deleted topics.
+    OffsetsSkipped { skipped: Vec<TopicPartition>, others: Vec<(TopicPartition, ErrorCode)> },
     /// The AddOffsetsToTxn response.
     OffsetsAdded,
     /// The EndTxn response, with the identity for the next transaction if the coordinator assigned

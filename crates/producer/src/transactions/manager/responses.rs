@@ -42,6 +42,13 @@ impl TransactionManager {
             (Request::CommitOffsets { commit }, Ok(CoordinatorResponse::Partitions(results))) => {
                 self.handle_offset_commit(commit, results, call);
             }
+            (
+                Request::CommitOffsets { mut commit },
+                Ok(CoordinatorResponse::OffsetsSkipped { skipped, others }),
+            ) => {
+                commit.offsets.retain(|offset| !skipped.contains(&offset.partition));
+                self.handle_offset_commit(commit, others, call);
+            }
             (Request::AddOffsets { commit }, Ok(_)) => {
                 self.has_started = true;
                 self.enqueue(Request::CommitOffsets { commit }, call, None);
@@ -124,6 +131,7 @@ impl TransactionManager {
         let mut last = None;
         for (key, code) in results {
             if !code.is_error() {
+                self.has_offsets = true;
                 commit.offsets.retain(|offset| offset.partition != key);
                 continue;
             }
@@ -149,6 +157,7 @@ impl TransactionManager {
         self.needs_new_epoch |= is_implicit && !self.is_implicit;
         self.is_implicit = is_implicit;
         self.has_started = false;
+        self.has_offsets = false;
         self.partitions.clear();
         self.added_partitions.clear();
         self.new_partitions.clear();
