@@ -6,8 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_registry::compatibility::protobuf::differences;
 use ottla_registry::decoding::decode_message;
 use ottla_registry::model::Model;
-use ottla_registry::schema::Dependency;
 use ottla_registry::schema::protobuf::ProtobufSchema;
+use ottla_registry::schema::{Dependency, ParsedSchema, SchemaType};
 use ottla_sim::{SimRng, seeds};
 use protox::prost_reflect::DescriptorPool;
 use protox::prost_reflect::prost::Message as _;
@@ -130,6 +130,7 @@ impl Generator {
             "deprecated = true",
             "debug_redact = true",
             "retention = RETENTION_SOURCE",
+            "edition_defaults = { value: 'x', edition: 900 }",
             &json_name,
         ];
         match (label, kind) {
@@ -220,6 +221,19 @@ fn descriptor_keeps_groups_extensions_and_the_indexes_of_nested_messages() {
 }
 
 #[test]
+fn default_values_of_bytes_fields_survive_in_stored_text() {
+    for default in ["", "abc", "a b]", r"\001\377"] {
+        for other in ["", ", deprecated = true", ", json_name = 'j'"] {
+            let text =
+                format!("message A {{ optional bytes a = 1 [default = '{default}'{other}]; }}");
+            let schema = parse(&text);
+            let stored = parse(&schema.descriptor_text()).canonical_text();
+            assert_eq!(parse(&stored).descriptor_text(), schema.descriptor_text(), "{stored}");
+        }
+    }
+}
+
+#[test]
 fn descriptor_with_an_edition_is_a_file_without_a_syntax_line() {
     let text = "\noption features = {\n  field_presence: IMPLICIT\n};\n\n\
                 message A {\n  optional string note = 1;\n}\n";
@@ -256,6 +270,9 @@ fn damaged_descriptors_never_cause_a_panic() {
             let text = STANDARD.encode(damaged);
             let Ok(schema) = ProtobufSchema::parse(&text, &dependencies()) else { continue };
             accepted += 1;
+            let stored = schema.canonical_text();
+            let read = ParsedSchema::parse(SchemaType::Protobuf, &stored, &dependencies(), false);
+            assert!(read.is_ok(), "seed {seed}: {stored}");
             let _ = (schema.descriptor_text(), differences(&original, &schema));
             let _ = (schema.earlier_text(true), schema.earlier_text_without_meta(false));
             if let Some(message) = schema.message_at(&[0]) {

@@ -55,6 +55,12 @@ impl ProtobufSchema {
         new: bool,
     ) -> Result<Self, InvalidSchema> {
         let source = parse_source(text)?;
+        // A descriptor can hold names and nesting that the stored text could not express.
+        if new && let Some(described) = parse_descriptor(text) {
+            read::source(&write::text(&described)).map_err(|error| {
+                InvalidSchema::new(format!("the descriptor is not a valid .proto file: {error}"))
+            })?;
+        }
         let references = dependencies
             .iter()
             .map(|dependency| Ok((dependency.name.clone(), parse_source(&dependency.schema)?)))

@@ -16,7 +16,7 @@ const DEPTH_MAX: usize = 32;
 
 /// Parses a file.
 pub(in crate::schema::protobuf) fn source(text: &str) -> ParseResult<Source> {
-    Reader { text, offset: 0, is_proto3: false, depth: 0 }.source()
+    Reader { text, offset: 0, is_proto3: false, is_bytes_field: false, depth: 0 }.source()
 }
 
 /// Returns the 1-based line and column of a byte offset.
@@ -31,6 +31,8 @@ struct Reader<'t> {
     /// Offset of the next character.
     offset: usize,
     is_proto3: bool,
+    /// True while the options of a `bytes` field are read.
+    is_bytes_field: bool,
     depth: usize,
 }
 
@@ -356,7 +358,9 @@ impl Reader<'_> {
         let name = self.own_name()?.to_owned();
         self.require('=')?;
         let number = self.number()?;
+        self.is_bytes_field = kind == "bytes";
         let mut options = self.settings()?;
+        self.is_bytes_field = false;
         self.require(';')?;
         let mut take = |name: &str| {
             let found = options
@@ -598,12 +602,35 @@ impl Reader<'_> {
         if !(separator == ':' && self.peek()? == '{') {
             self.require(separator)?;
         }
+        if self.is_bytes_field
+            && (name.as_str(), opening, separator) == ("default", None, '=')
+            && let Some(text) = self.unquoted_bytes()
+        {
+            return Ok(Setting { name, is_custom: false, value: Value::Text(text.to_owned()) });
+        }
         let mut value = self.inside(parts.len(), Self::value)?;
         for (name, opening) in parts.into_iter().rev() {
             let name = if opening == Some('[') { format!("[{name}]") } else { name };
             value = Value::Part(Box::new(Setting { name, is_custom: opening == Some('('), value }));
         }
         Ok(Setting { name, is_custom: opening == Some('('), value })
+    }
+
+    /// Reads the default value of a `bytes` field in stored text, where it has no quotes and is the
+    /// last value on its line.
+    fn unquoted_bytes(&mut self) -> Option<&str> {
+        let rest = self.rest().strip_prefix(' ')?;
+        let line = &rest[..rest.find(['\n', ';'])?];
+        let text = match &rest[line.len()..] {
+            end if end.starts_with(";\n") => line.strip_suffix(']')?,
+            end if end.starts_with('\n') => line.strip_suffix(',').unwrap_or(line),
+            _ => return None,
+        };
+        if rest.trim_start().starts_with(['"', '\'']) {
+            return None;
+        }
+        self.offset += 1 + text.len();
+        Some(text)
     }
 
     fn value(&mut self) -> ParseResult<Value> {

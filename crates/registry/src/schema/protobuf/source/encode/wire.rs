@@ -47,7 +47,10 @@ fn write_scalar(number: u32, kind: &Kind, text: &str, out: &mut Vec<u8>) {
         Kind::String => return write_bytes(number, text.as_bytes(), out),
         Kind::Bool => text.parse::<bool>().ok().map(i32::from),
         Kind::Int32 => text.parse().ok(),
-        Kind::Enum(kind) => kind.get_value_by_name(text).map(|value| value.number()),
+        // A constant from a newer `descriptor.proto` is printed as its number.
+        Kind::Enum(kind) => {
+            kind.get_value_by_name(text).map(|value| value.number()).or_else(|| text.parse().ok())
+        }
         // Declarations and the standard options have no other types.
         _ => None,
     };
