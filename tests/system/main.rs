@@ -88,6 +88,7 @@ mod full_disk;
 mod group_acls;
 mod harness;
 mod hostile;
+mod http_services;
 mod hung_broker;
 mod kept;
 mod kerberos;

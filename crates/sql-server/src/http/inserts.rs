@@ -8,8 +8,8 @@ use axum::body::{Body, BodyDataStream};
 use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
-use futures_util::{FutureExt as _, StreamExt as _};
 use ottla_http_server::{BodyCharge, BodyError, body_deadline, check_json_size};
 use ottla_java::decimal::{Decimal, Rounding};
 use ottla_sql::Engine;
@@ -18,17 +18,21 @@ use ottla_sql::engine::InsertedRecord;
 use ottla_sql::expression::Settings;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::Expr;
-use ottla_sql::types::SqlType;
+use ottla_sql::types::{ColumnRole, SqlType};
 use ottla_text_files::JsonPieces;
 use tokio::time::{Instant, timeout_at};
 
-use super::respond;
+use super::{media_types, respond};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{number, text};
 use crate::lines::LineBuffer;
+use crate::select::output::ResponseFormat;
 use crate::server::Server;
 use crate::statements::Session;
 use crate::statements::insert::{self, InFlight};
+
+/// The pseudocolumn that sets a record's timestamp.
+const TIMESTAMP_COLUMN: &str = "ROWTIME";
 
 /// Reads lines from a streaming request body.
 struct LineReader {
@@ -109,6 +113,7 @@ fn body_error(error: BodyError) -> String {
 }
 
 pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {
+    let format = media_types::for_inserts(request.headers())?;
     let mut rows = LineReader::new(request.into_body());
     let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
     let first = rows.next(1).await.map_err(bad_request)?.pop().unwrap_or_default();
@@ -132,12 +137,17 @@ pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Respon
         is_input_finished: false,
         in_flight: InFlight::default(),
         acked: 0,
+        is_array: format == ResponseFormat::Array,
     };
-    let acks = unfold(inserts, |mut inserts| async move {
-        let acks = inserts.next_acks().await?;
-        Some((Ok::<_, Infallible>(Bytes::from(acks)), inserts))
+    // Each acknowledgment is its own piece of the body, like each row of a query.
+    let acks = unfold(Some(inserts), |inserts| async move {
+        let mut inserts = inserts?;
+        match inserts.next_ack().await {
+            Some(ack) => Some((Bytes::from(ack), Some(inserts))),
+            None => Some((Bytes::from(inserts.end()?), None)),
+        }
     });
-    Ok(respond(200, "application/vnd.ksqlapi.delimited.v1", Body::from_stream(acks)))
+    Ok(respond(200, format.content_type(), Body::from_stream(acks.map(Ok::<_, Infallible>))))
 }
 
 fn parse_line(line: &[u8]) -> Result<Json, String> {
@@ -155,22 +165,18 @@ struct InsertStream {
     is_input_finished: bool,
     in_flight: InFlight,
     acked: u64,
+    /// Whether the acknowledgments form a JSON array instead of lines.
+    is_array: bool,
 }
 
 impl InsertStream {
-    /// Returns the next acknowledgments, or `None` after the last.
-    async fn next_acks(&mut self) -> Option<String> {
+    /// Returns the next acknowledgment, or `None` after the last.
+    async fn next_ack(&mut self) -> Option<String> {
         loop {
             let capacity = self.in_flight.remaining_capacity();
             tokio::select! {
                 biased;
-                Some(outcome) = self.in_flight.next() => {
-                    let mut answers = self.encode_ack(outcome);
-                    while let Some(Some(outcome)) = self.in_flight.next().now_or_never() {
-                        answers += &self.encode_ack(outcome);
-                    }
-                    return Some(answers);
-                }
+                Some(outcome) = self.in_flight.next() => return Some(self.encode_ack(outcome)),
                 rows = self.rows.next(capacity), if !self.is_input_finished && capacity > 0 => match rows {
                     Ok(rows) if !rows.is_empty() => self.insert(rows).await,
                     Ok(_) => self.is_input_finished = true,
@@ -195,7 +201,17 @@ impl InsertStream {
             ack.push(("error_code".to_owned(), number(error.code)));
             ack.push(("message".to_owned(), text(error.message)));
         }
-        format!("{}\n", Json::Object(ack))
+        let ack = Json::Object(ack);
+        match self.acked {
+            _ if !self.is_array => format!("{ack}\n"),
+            1 => format!("[{ack}"),
+            _ => format!(",{ack}"),
+        }
+    }
+
+    /// Returns the text that closes the response, if the format has any.
+    fn end(&self) -> Option<&'static str> {
+        self.is_array.then_some(if self.acked == 0 { "[]" } else { "]" })
     }
 
     /// Starts producing the rows.
@@ -218,15 +234,17 @@ impl InsertStream {
     }
 }
 
-/// Normalizes an identifier as the parser does: to uppercase, unless it is in backticks.
+/// Normalizes an identifier as the parser does: to uppercase, unless it is quoted.
 fn normalize_identifier(written: &str) -> String {
-    match written.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
-        Some(exact) => exact.replace("``", "`"),
-        None => written.to_uppercase(),
-    }
+    let unquote = |quote: &str| {
+        let name = written.strip_prefix(quote)?.strip_suffix(quote)?;
+        Some(name.replace(&quote.repeat(2), quote))
+    };
+    unquote("`").or_else(|| unquote("\"")).unwrap_or_else(|| written.to_uppercase())
 }
 
-/// Converts a JSON row to a record.
+/// Converts a JSON row to a record. As in ksqlDB, members that are not columns are ignored, and
+/// every key column needs a value.
 fn record(
     engine: &Engine,
     settings: &Settings,
@@ -236,22 +254,39 @@ fn record(
     let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
     let row = parse_line(line)
         .map_err(|error| bad_request(format!("Invalid JSON in inserts stream: {error}")))?;
+    let Json::Object(members) = &row else {
+        return Err(bad_request("Invalid JSON in inserts stream: expected an object".to_owned()));
+    };
+    let members: Vec<_> =
+        members.iter().map(|(name, value)| (normalize_identifier(name), value)).collect();
+    let member = |column: &str| {
+        members.iter().find(|(name, _)| name == column).map_or(&Json::Null, |(_, value)| *value)
+    };
     let source = engine.catalog.sources.get(target);
     let mut columns = Vec::new();
     let mut values = Vec::new();
-    for (column, value) in row.members() {
-        let column = normalize_identifier(column);
-        let metastore = source
-            .and_then(|source| source.columns.iter().find(|metastore| metastore.name == column));
-        let kind = metastore.map(|metastore| &metastore.kind);
-        if let Some(kind) = kind.filter(|kind| !fits(value, kind)) {
+    for column in source.iter().flat_map(|source| &source.columns) {
+        if !matches!(column.role, ColumnRole::Key | ColumnRole::Value) {
+            continue;
+        }
+        let value = member(&column.name);
+        if column.role == ColumnRole::Key && matches!(value, Json::Null) {
+            return Err(bad_request(format!("Key field must be specified: {}", column.name)));
+        }
+        if !fits(value, &column.kind) {
             return Err(bad_request(format!(
-                "Can't coerce a field of type class {} into type {kind}",
-                java_class(value)
+                "Can't coerce a field of type class {} into type {}",
+                java_class(value),
+                column.kind
             )));
         }
-        values.push(expression(value, kind));
-        columns.push(column);
+        values.push(expression(value, Some(&column.kind)));
+        columns.push(column.name.clone());
+    }
+    let timestamp = member(TIMESTAMP_COLUMN);
+    if !matches!(timestamp, Json::Null) {
+        values.push(expression(timestamp, None));
+        columns.push(TIMESTAMP_COLUMN.to_owned());
     }
     let record = engine.build_insert_record(target, &columns, &values, settings);
     record.map_err(|error| bad_request(error.message))
@@ -346,11 +381,11 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
                 _ => &[],
             };
             let member = |(field, value): &(String, Json)| {
-                let metastore = fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(field));
-                let name = metastore.map_or(field, |(name, _)| name);
-                (name.clone(), expression(value, metastore.map(|(_, kind)| kind)))
+                let (name, kind) =
+                    fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(field))?;
+                Some((name.clone(), expression(value, Some(kind))))
             };
-            Expr::Struct(members.iter().map(member).collect())
+            Expr::Struct(members.iter().filter_map(member).collect())
         }
     }
 }
@@ -359,7 +394,7 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
 mod tests {
     use std::time::Duration;
 
-    use futures_util::stream;
+    use futures_util::{FutureExt as _, stream};
     use tokio::time::timeout;
 
     use super::*;

@@ -2,6 +2,7 @@
 //!
 //! # Layout
 //! - `routes`: request routing
+//! - `media_types`: the response formats of each endpoint
 //! - `queries`: streaming query responses
 //! - `websocket`: query results over WebSocket
 //! - `inserts`: streaming inserts
@@ -11,6 +12,7 @@
 
 pub(crate) mod cluster;
 mod inserts;
+mod media_types;
 mod queries;
 mod router;
 mod routes;
@@ -35,7 +37,9 @@ use crate::persistent::QueryHandle;
 use crate::server::Server;
 use crate::start::Startup;
 
-const JSON: &str = "application/vnd.ksql.v1+json";
+/// Marks a response from [`json_response`], whose media type the router negotiates.
+#[derive(Clone, Copy)]
+struct JsonValue;
 
 /// State shared by all requests.
 pub(crate) struct App {
@@ -190,7 +194,9 @@ fn advertise(config: &mut SqlConfig, listeners: &[HttpListener]) {
 
 /// Creates a JSON response.
 fn json_response(status: u16, body: &Json) -> Response {
-    respond(status, JSON, Body::from(body.to_string()))
+    let mut response = respond(status, media_types::KSQL_JSON, Body::from(body.to_string()));
+    response.extensions_mut().insert(JsonValue);
+    response
 }
 
 fn error_response(error: &ApiError) -> Response {

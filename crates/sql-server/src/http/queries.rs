@@ -1,5 +1,9 @@
 //! Streams query results in HTTP responses.
+//!
+//! As in ksqlDB, the header and each row are separate pieces of the body: HTTP/2 frames or HTTP/1.1
+//! chunks. HTTP does not promise these boundaries, but clients parse each piece as one JSON value.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +20,7 @@ use crate::select::{self, QueryOutput, QueryResult, ResultItem, RowStream};
 use crate::server::Server;
 use crate::statements::Session;
 
-/// Maximum size of a pull query result that is buffered and sent in one piece.
+/// Maximum size of a pull query result that is buffered, so that it takes one system call.
 const BUFFERED_BYTES_MAX: usize = 64 * 1024;
 /// How long to wait for a pull query to finish before streaming its rows.
 const BUFFER_TIMEOUT: Duration = Duration::from_millis(100);
@@ -46,31 +50,39 @@ pub(super) async fn run(
     }
 }
 
-/// Streams a result as its rows arrive. A short result from a table is sent in one piece.
+/// Streams a result as its rows arrive. A short result from a table is sent at once.
 async fn rows(format: ResponseFormat, result: QueryResult, sends_warnings: bool) -> Body {
     let (encoder, begin) = Encoder::begin(format, &result, sends_warnings);
     let is_table = matches!(result.rows, RowStream::Table(_)) && format != ResponseFormat::Internal;
-    let rows = result.rows;
-    let mut buffer = ResponseBuffer { encoder, rows, text: begin, has_ended: false, failure: None };
+    let mut buffer = ResponseBuffer {
+        encoder,
+        rows: result.rows,
+        pieces: VecDeque::new(),
+        encoded_bytes: 0,
+        has_ended: false,
+        failure: None,
+    };
+    buffer.push(begin);
     if is_table {
         let buffering = async {
-            while !buffer.has_ended && buffer.text.len() < BUFFERED_BYTES_MAX {
+            while !buffer.has_ended && buffer.encoded_bytes < BUFFERED_BYTES_MAX {
                 buffer.encode_pending().await
             }
         };
         // On timeout, stream the remaining rows.
         let _ = tokio::time::timeout(BUFFER_TIMEOUT, buffering).await;
-        if buffer.has_ended {
-            return Body::from(buffer.text);
+        // ksqlDB also joins the rows of a pull query in these formats.
+        if buffer.has_ended && matches!(format, ResponseFormat::Objects | ResponseFormat::Protobuf)
+        {
+            return Body::from(String::from_iter(buffer.pieces));
         }
     }
     Body::from_stream(unfold(buffer, |mut buffer| async move {
-        while buffer.text.is_empty() && !buffer.has_ended {
+        while buffer.pieces.is_empty() && !buffer.has_ended {
             buffer.encode_pending().await;
         }
-        if !buffer.text.is_empty() {
-            let text = std::mem::take(&mut buffer.text);
-            return Some((Ok(Bytes::from(text)), buffer));
+        if let Some(piece) = buffer.pieces.pop_front() {
+            return Some((Ok(Bytes::from(piece)), buffer));
         }
         let failure = buffer.failure.take()?;
         Some((Err(std::io::Error::other(failure)), buffer))
@@ -81,7 +93,9 @@ async fn rows(format: ResponseFormat, result: QueryResult, sends_warnings: bool)
 struct ResponseBuffer {
     encoder: Encoder,
     rows: RowStream,
-    text: String,
+    pieces: VecDeque<String>,
+    /// The size of the response so far.
+    encoded_bytes: usize,
     has_ended: bool,
     /// An error that aborts the connection, so that the forwarding server does not treat the result
     /// as complete.
@@ -95,13 +109,14 @@ impl ResponseBuffer {
             ResponseFormat::Internal => {
                 match tokio::time::timeout(KEEP_ALIVE_INTERVAL, self.rows.next()).await {
                     Ok(items) => items,
-                    Err(_) => return self.text.push('\n'),
+                    Err(_) => return self.push("\n".to_owned()),
                 }
             }
             _ => self.rows.next().await,
         };
         for item in items.iter().flatten() {
-            self.text += &self.encoder.encode_item(item);
+            let piece = self.encoder.encode_item(item);
+            self.push(piece);
             if let (ResultItem::Error(error), ResponseFormat::Internal) =
                 (item, self.encoder.response_format())
             {
@@ -111,7 +126,72 @@ impl ResponseBuffer {
         }
         self.has_ended |= items.is_none();
         if self.has_ended {
-            self.text += self.encoder.end();
+            self.push(self.encoder.end().to_owned());
+        }
+    }
+
+    fn push(&mut self, piece: String) {
+        self.encoded_bytes += piece.len();
+        match self.pieces.back_mut() {
+            // Other servers split the body into lines themselves.
+            Some(last) if self.encoder.response_format() == ResponseFormat::Internal => {
+                last.push_str(&piece);
+            }
+            _ if piece.is_empty() => {}
+            _ => self.pieces.push_back(piece),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::StreamExt as _;
+    use ottla_sql::datum::Datum;
+    use ottla_sql::types::{Column, SqlType};
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    /// Returns the pieces after the header of a result whose items are all ready.
+    async fn pieces(format: ResponseFormat, is_live: bool, items: Vec<ResultItem>) -> Vec<String> {
+        let stream = if is_live {
+            let (sender, receiver) = mpsc::channel(items.len());
+            items.into_iter().for_each(|item| sender.try_send(item).expect("there is room"));
+            RowStream::Live(receiver)
+        } else {
+            let (sender, receiver) = mpsc::channel(1);
+            sender.try_send(items).expect("there is room");
+            RowStream::Table(receiver)
+        };
+        let columns = vec![Column::key("K", SqlType::String)];
+        let result = QueryResult { id: "q".to_owned(), columns, rows: stream };
+        let body = rows(format, result, false).await.into_data_stream().skip(1);
+        body.map(|piece| String::from_utf8_lossy(&piece.expect("a piece")).into()).collect().await
+    }
+
+    fn row(key: &str) -> ResultItem {
+        ResultItem::Row(vec![Datum::string(key)])
+    }
+
+    #[tokio::test]
+    async fn each_row_is_its_own_piece() {
+        for is_live in [true, false] {
+            let lines = pieces(ResponseFormat::Lines, is_live, vec![row("a"), row("b")]).await;
+            assert_eq!(lines, ["[\"a\"]\n", "[\"b\"]\n"]);
+            let array = pieces(ResponseFormat::Array, is_live, vec![row("a"), row("b")]).await;
+            assert_eq!(array, [",\n[\"a\"]", ",\n[\"b\"]", "]\n"]);
+        }
+    }
+
+    #[tokio::test]
+    async fn deletion_is_marked_or_omitted() {
+        let items = || vec![ResultItem::Deletion(vec![Datum::string("a")]), row("b")];
+        assert_eq!(pieces(ResponseFormat::Lines, true, items()).await, ["[\"b\"]\n"]);
+        assert_eq!(pieces(ResponseFormat::Array, true, items()).await, [",\n[\"b\"]", "]\n"]);
+        for format in [ResponseFormat::Objects, ResponseFormat::Protobuf] {
+            let pieces = pieces(format, true, items()).await;
+            assert!(pieces[0].ends_with(",\"tombstone\":true}},\n"), "{pieces:?}");
+            assert!(!pieces[1].contains("tombstone"), "{pieces:?}");
         }
     }
 }

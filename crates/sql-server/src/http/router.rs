@@ -1,16 +1,16 @@
-//! Cross-origin and authentication checks, which run before routing.
+//! Path normalization, cross-origin checks and authentication, which run before routing.
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::StatusCode;
-use axum::http::header::WWW_AUTHENTICATE;
+use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
-use ottla_http_server::{AccessError, CrossSite, Gate};
+use ottla_http_server::{AccessError, CrossSite, Gate, PathRules};
 
-use super::{App, error_response, routes};
+use super::{App, JsonValue, error_response, media_types, routes};
 use crate::error::{ApiError, FORBIDDEN, UNAUTHORIZED};
 
 /// Creates the router for a listener.
@@ -20,12 +20,17 @@ pub(super) fn router(app: Arc<App>, gate: Gate) -> Router {
         let gate = gate.clone();
         async move {
             let is_preflight = gate.is_preflight(&request);
+            let json_type = media_types::for_json(request.headers());
             let handle = |request| respond(app, request, is_preflight);
-            gate.handle(request, |foreign| error_response(&cross_origin_error(foreign)), handle)
-                .await
+            let reject = |foreign: CrossSite<'_>| error_response(&cross_origin_error(foreign));
+            let mut response = gate.handle(request, reject, handle).await;
+            if response.extensions().get::<JsonValue>().is_some() {
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(json_type));
+            }
+            response
         }
     };
-    Router::new().fallback(handler)
+    PathRules::KsqlDb.apply_to(Router::new().fallback(handler))
 }
 
 async fn respond(app: Arc<App>, request: Request, is_preflight: bool) -> Response {

@@ -10,9 +10,10 @@ use ottla_http_server::{parameters, read_json};
 use ottla_sql::json::Json;
 use percent_encoding::percent_decode_str;
 
-use super::{App, cluster, inserts, json_response, queries, respond, status, websocket};
+use super::{
+    App, cluster, inserts, json_response, media_types, queries, respond, status, websocket,
+};
 use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND};
-use crate::select::output::{INTERNAL_CONTENT_TYPE, ResponseFormat};
 use crate::server::Server;
 use crate::statements::audit::Change;
 use crate::statements::{self, Session};
@@ -24,8 +25,8 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
     let method = request.method().clone();
     let path = request.uri().path().to_owned();
     let parts: Vec<String> = path
-        .trim_matches('/')
         .split('/')
+        .skip(1)
         .map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned())
         .collect();
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
@@ -48,12 +49,7 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         }
         (Method::POST, ["query"]) => {
             let server = app.server().await?;
-            let accept = request.headers().get(header::ACCEPT);
-            let format = if accept.is_some_and(|accept| accept == INTERNAL_CONTENT_TYPE) {
-                ResponseFormat::Internal
-            } else {
-                ResponseFormat::Objects
-            };
+            let format = media_types::for_query(request.headers())?;
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "ksql")?;
@@ -63,7 +59,7 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         }
         (Method::POST, ["query-stream"]) => {
             let server = app.server().await?;
-            let format = negotiate_format(&request);
+            let format = media_types::for_query_stream(request.headers())?;
             let sends_warnings = wants_warnings(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "sql")?;
@@ -123,21 +119,6 @@ fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, ApiError> {
 fn wants_warnings(request: &Request) -> bool {
     let parameters = parameters(request.uri().query().unwrap_or_default());
     parameters.iter().any(|(name, value)| name == "warnings" && value == "true")
-}
-
-/// Selects the response format for `/query-stream` from the `Accept` header.
-fn negotiate_format(request: &Request) -> ResponseFormat {
-    let accept = request
-        .headers()
-        .get(header::ACCEPT)
-        .and_then(|accept| accept.to_str().ok())
-        .unwrap_or_default();
-    match accept {
-        _ if accept.contains("ksql.v1+protobuf") => ResponseFormat::Protobuf,
-        _ if accept.contains("ksql.v1+json") => ResponseFormat::Objects,
-        _ if accept.contains("application/json") => ResponseFormat::Array,
-        _ => ResponseFormat::Lines,
-    }
 }
 
 async fn run_statements(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {

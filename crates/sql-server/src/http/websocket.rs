@@ -20,7 +20,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 
 use crate::error::{ApiError, BAD_REQUEST};
 use crate::json::field;
-use crate::select::output::row;
+use crate::select::output::{columns, deletion_object, row_object};
 use crate::select::{self, QueryOutput, ResultItem};
 use crate::server::Server;
 use crate::statements::Session;
@@ -151,8 +151,11 @@ fn messages(items: &[ResultItem]) -> (Vec<u8>, Option<Result<(), ApiError>>) {
     let mut bytes = Vec::new();
     for item in items {
         match item {
-            ResultItem::Row(result) => {
-                bytes.extend(frame(TEXT, row(&result.columns).to_string().as_bytes()));
+            ResultItem::Row(row) => {
+                bytes.extend(frame(TEXT, row_object(columns(row)).to_string().as_bytes()));
+            }
+            ResultItem::Deletion(row) => {
+                bytes.extend(frame(TEXT, deletion_object(columns(row)).to_string().as_bytes()));
             }
             ResultItem::Warning(_) | ResultItem::KeyFound(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
@@ -217,7 +220,15 @@ async fn read_frame(reader: &mut ReadHalf<Socket>) -> std::io::Result<(u8, Vec<u
 
 #[cfg(test)]
 mod tests {
-    use super::frame;
+    use ottla_sql::datum::Datum;
+
+    use super::*;
+
+    #[test]
+    fn deletions_are_marked() {
+        let (bytes, _) = messages(&[ResultItem::Deletion(vec![Datum::string("a"), Datum::Null])]);
+        assert_eq!(bytes, frame(TEXT, br#"{"row":{"columns":["a",null],"tombstone":true}}"#));
+    }
 
     #[test]
     fn frame_lengths_use_the_shortest_encoding() {

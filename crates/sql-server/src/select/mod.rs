@@ -24,6 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Cluster, TopicPartition};
+use ottla_sql::datum::Row;
+use ottla_sql::engine::ResultRow;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::types::Column;
@@ -45,7 +47,10 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// An item in a result stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ResultItem {
-    Row(ottla_sql::engine::ResultRow),
+    Row(Row),
+    /// A table row that was deleted, or that no longer matches the query. Only its key columns have
+    /// values.
+    Deletion(Row),
     /// All of the query's problems so far. Supersedes earlier warnings.
     Warning(Warning),
     /// A pull query found rows for the key at this index. Sent only to other servers.
@@ -54,6 +59,12 @@ pub(crate) enum ResultItem {
     Final(&'static str),
     /// The query has failed.
     Error(String),
+}
+
+impl From<ResultRow> for ResultItem {
+    fn from(row: ResultRow) -> Self {
+        if row.is_tombstone { Self::Deletion(row.columns) } else { Self::Row(row.columns) }
+    }
 }
 
 /// A stream of result rows.

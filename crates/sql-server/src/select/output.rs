@@ -116,34 +116,27 @@ impl Encoder {
     pub fn encode_item(&mut self, item: &ResultItem) -> String {
         if self.response_format == ResponseFormat::Internal {
             return match item {
-                ResultItem::Row(row) => format!("{}\n", STANDARD.encode(write_row(&row.columns))),
+                ResultItem::Row(row) => format!("{}\n", STANDARD.encode(write_row(row))),
                 ResultItem::Warning(warning) => {
                     format!("{}\n", object([("warning", warning.to_json())]))
                 }
                 ResultItem::KeyFound(index) => {
                     format!("{}\n", object([("keyFound", number(index))]))
                 }
-                ResultItem::Final(_) | ResultItem::Error(_) => String::new(),
+                // Only pull queries on tables are forwarded, and they return no deletions.
+                ResultItem::Deletion(_) | ResultItem::Final(_) | ResultItem::Error(_) => {
+                    String::new()
+                }
             };
         }
         let json = match (item, self.response_format) {
-            (ResultItem::Row(row), ResponseFormat::Lines | ResponseFormat::Array) => {
-                Json::Array(row.columns.iter().map(datum).collect())
+            (ResultItem::Row(row), ResponseFormat::Lines | ResponseFormat::Array) => values(row),
+            // These formats cannot mark a deletion, so ksqlDB omits it.
+            (ResultItem::Deletion(_), ResponseFormat::Lines | ResponseFormat::Array) => {
+                return String::new();
             }
-            (ResultItem::Row(row), _) => {
-                let content = match &self.protobuf {
-                    Some(codec) => {
-                        let bytes = codec.write(&row.columns).unwrap_or_default();
-                        ("protobufBytes", text(STANDARD.encode(bytes)))
-                    }
-                    None => ("columns", Json::Array(row.columns.iter().map(datum).collect())),
-                };
-                let mut row_members = object([content]);
-                if let (Json::Object(members), true) = (&mut row_members, row.is_tombstone) {
-                    members.push(("tombstone".to_owned(), Json::Boolean(true)));
-                }
-                object([("row", row_members)])
-            }
+            (ResultItem::Row(row), _) => row_object(self.row_content(row)),
+            (ResultItem::Deletion(row), _) => deletion_object(self.row_content(row)),
             (ResultItem::Final(message), ResponseFormat::Objects | ResponseFormat::Protobuf) => {
                 return self.encode_final(&object([("finalMessage", text(*message))]));
             }
@@ -170,6 +163,16 @@ impl Encoder {
         }
     }
 
+    fn row_content(&self, row: &[Datum]) -> RowContent {
+        match &self.protobuf {
+            Some(codec) => {
+                let bytes = codec.write(row).unwrap_or_default();
+                ("protobufBytes", text(STANDARD.encode(bytes)))
+            }
+            None => columns(row),
+        }
+    }
+
     /// Encodes the message that ends the result.
     fn encode_final(&mut self, message: &Json) -> String {
         self.has_ended = true;
@@ -187,15 +190,28 @@ impl Encoder {
     }
 }
 
-/// Encodes a row as a standalone WebSocket message.
-pub(crate) fn row(columns: &[Datum]) -> Json {
-    object([("row", object([("columns", Json::Array(columns.iter().map(datum).collect()))]))])
+/// The member of a row object that holds the row's values.
+type RowContent = (&'static str, Json);
+
+/// Encodes a row's values as JSON.
+pub(crate) fn columns(row: &[Datum]) -> RowContent {
+    ("columns", values(row))
+}
+
+pub(crate) fn row_object(content: RowContent) -> Json {
+    object([("row", object([content]))])
+}
+
+pub(crate) fn deletion_object(content: RowContent) -> Json {
+    object([("row", object([content, ("tombstone", Json::Boolean(true))]))])
+}
+
+fn values(row: &[Datum]) -> Json {
+    Json::Array(row.iter().map(datum).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use ottla_sql::engine::ResultRow;
-
     use super::*;
 
     fn encode(response_format: ResponseFormat, rows: RowStream, items: &[ResultItem]) -> String {
@@ -209,7 +225,7 @@ mod tests {
     #[test]
     fn all_response_formats_are_complete() {
         let columns = vec![Datum::string("a"), Datum::Bigint(1)];
-        let items = [ResultItem::Row(ResultRow { columns, is_tombstone: false })];
+        let items = [ResultItem::Row(columns)];
         let table = || RowStream::Table(tokio::sync::mpsc::channel(1).1);
         let ready = encode(ResponseFormat::Objects, table(), &items);
         let header = "[{\"header\":{\"queryId\":\"q\",\"schema\":\"`K` STRING KEY, `N` BIGINT\"}}";

@@ -14,8 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_http_client::authority;
-use ottla_sql::datum::Row;
-use ottla_sql::engine::{PullQuery, ResultRow};
+use ottla_sql::engine::PullQuery;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::row::RowValue;
 use ottla_streams::value::Value;
@@ -126,8 +125,8 @@ impl ResultSender {
         self.left -= rows.len();
         self.sent += rows.len();
         self.begin();
-        let row = |columns: Row| ResultItem::Row(ResultRow { columns, is_tombstone: false });
-        let items = rows.into_iter().map(row).chain(keys.into_iter().map(ResultItem::KeyFound));
+        let items =
+            rows.into_iter().map(ResultItem::Row).chain(keys.into_iter().map(ResultItem::KeyFound));
         let _ = self.rows.send(items.collect()).await;
     }
 

@@ -160,7 +160,7 @@ impl PushExecution {
             *left -= rows.len();
         }
         let warning = self.warnings.take_update().map(ResultItem::Warning);
-        for item in warning.into_iter().chain(rows.into_iter().map(ResultItem::Row)) {
+        for item in warning.into_iter().chain(rows.into_iter().map(ResultItem::from)) {
             sender.send(item).await.map_err(|_| "the client has disconnected")?;
         }
         Ok(())
