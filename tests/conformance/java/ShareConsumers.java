@@ -91,7 +91,8 @@ final class ShareConsumers {
                 List<String> found = new ArrayList<>();
                 for (var letter : Cluster.readAll(letters, 2)) {
                     StringBuilder text = new StringBuilder(new String(letter.value()));
-                    letter.headers().forEach(header -> text.append(" " + header.key() + "=" + new String(header.value())));
+                    // Only Ottla writes the topic ID.
+                    letter.headers().remove("__dlq.errors.topic.id").forEach(header -> text.append(" " + header.key() + "=" + new String(header.value())));
                     found.add(text.toString().replace("__dlq.errors.", ""));
                 }
                 String form = "%s topic=" + topic + " partition=0 offset=%d group=" + group + " delivery.count=%d message=%s";

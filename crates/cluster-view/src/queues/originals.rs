@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use ottla_client::admin::{AclOperation, IsolationLevel, OffsetSpec};
-use ottla_client::{Admin, ErrorCode, ProducerRecord, TopicPartition};
+use ottla_client::{Admin, Error, ErrorCode, ProducerRecord, TopicPartition, Uuid};
 
 use super::dead_letter::DeadLetter;
 use super::error::RedriveError;
@@ -18,6 +18,14 @@ pub(super) enum Verdict {
     Skip(&'static str),
 }
 
+impl Verdict {
+    /// Sends the copy to the topic that now has the name, because its offsets hold other records.
+    fn for_deleted_topic(dead_letter: &DeadLetter) -> Self {
+        let copy = dead_letter.record_to_resend(None);
+        copy.map_or(Self::Skip("its topic was deleted and created again"), Self::Send)
+    }
+}
+
 /// The topics that a share group consumes.
 pub(super) struct Originals {
     admin: Admin,
@@ -30,9 +38,10 @@ pub(super) struct Originals {
     current: Option<(TopicPartition, Option<Bounds>)>,
 }
 
-/// A partition's log start offset, last stable offset and high watermark.
+/// A partition's topic ID, log start offset, last stable offset and high watermark.
 #[derive(Clone, Copy)]
 struct Bounds {
+    topic_id: Uuid,
     start: i64,
     stable_end: i64,
     end: i64,
@@ -54,15 +63,24 @@ impl Originals {
     pub async fn verdict(&mut self, dead_letter: &DeadLetter) -> Result<Verdict, RedriveError> {
         let partition = &dead_letter.partition;
         let offset = dead_letter.offset;
-        let Some(bounds) = self.bounds(partition, offset).await? else {
+        let Some(bounds) = self.bounds(dead_letter).await? else {
             return Ok(Verdict::Skip("the group does not read it"));
         };
+        if dead_letter.is_from_other_topic(bounds.topic_id) {
+            return Ok(Verdict::for_deleted_topic(dead_letter));
+        }
         if (bounds.stable_end..bounds.end).contains(&offset) {
             return Err(RedriveError::OpenTransaction { partition: partition.clone(), offset });
         }
         let mut original = None;
         if (bounds.start..bounds.end).contains(&offset) {
             original = self.committed.record(partition, offset).await?;
+            // The topic may have been replaced since its bounds were fetched.
+            let image = self.admin.cluster().metadata();
+            let topic = image.topics.get(&partition.topic);
+            if topic.is_some_and(|topic| dead_letter.is_from_other_topic(topic.topic_id)) {
+                return Ok(Verdict::for_deleted_topic(dead_letter));
+            }
             if original.is_none() {
                 // A copy would make the aborted record visible to `read_committed` consumers.
                 let aborted = self.uncommitted.record(partition, offset).await?;
@@ -75,53 +93,67 @@ impl Originals {
         Ok(record.map_or(Verdict::Skip("its record is gone"), Verdict::Send))
     }
 
-    /// Returns bounds that are recent enough for `offset`, or `None` if the group does not read the
-    /// partition.
-    async fn bounds(
-        &mut self,
-        partition: &TopicPartition,
-        offset: i64,
-    ) -> Result<Option<Bounds>, RedriveError> {
+    /// Returns bounds that are recent enough for a dead-letter record, or `None` if the group does
+    /// not read its partition.
+    async fn bounds(&mut self, dead_letter: &DeadLetter) -> Result<Option<Bounds>, RedriveError> {
+        let partition = &dead_letter.partition;
+        let is_recent = |bounds: Bounds| {
+            dead_letter.offset < bounds.stable_end
+                || dead_letter.is_from_other_topic(bounds.topic_id)
+        };
         if let Some((known, bounds)) = &self.current
             && known == partition
-            && bounds.is_none_or(|bounds| offset < bounds.stable_end)
+            && bounds.is_none_or(is_recent)
         {
             return Ok(*bounds);
         }
         let is_consumed = self.group_partitions.contains_key(partition);
-        check_permission(&self.admin, &partition.topic, self.needs_write && is_consumed).await?;
-        let bounds =
-            if is_consumed { Some(fetch_bounds(&self.admin, partition).await?) } else { None };
+        let needs_write = self.needs_write && is_consumed;
+        let topic_id = permitted_topic_id(&self.admin, &partition.topic, needs_write).await?;
+        let bounds = match topic_id {
+            _ if !is_consumed => None,
+            Some(topic_id) => Some(fetch_bounds(&self.admin, partition, topic_id).await?),
+            // The topic was deleted during this run.
+            None => return Err(Error::from(ErrorCode::UnknownTopicOrPartition).into()),
+        };
         self.current = Some((partition.clone(), bounds));
         Ok(bounds)
     }
 }
 
+/// Checks the user's permissions, and returns the topic's ID if the topic exists.
+///
 /// Brokers omit the topics that the user may not describe from the group's offsets. Skipping
 /// the records of such a topic would mark them as redriven for all users.
-async fn check_permission(
+async fn permitted_topic_id(
     admin: &Admin,
     topic: &str,
     needs_write: bool,
-) -> Result<(), RedriveError> {
-    let is_allowed = match describe_topic(admin, topic).await {
+) -> Result<Option<Uuid>, RedriveError> {
+    let denied = || RedriveError::TopicDenied { topic: topic.to_owned() };
+    match describe_topic(admin, topic).await {
         Ok(described) => {
             let authorized = AuthorizedOperations(described.authorized_operations);
-            !needs_write || authorized.may_allow(AclOperation::Write)
+            let is_allowed = !needs_write || authorized.may_allow(AclOperation::Write);
+            if is_allowed { Ok(Some(described.topic_id)) } else { Err(denied()) }
         }
         Err(error) => match error.code() {
-            Some(ErrorCode::TopicAuthorizationFailed) => false,
-            Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => true,
-            _ => return Err(error.into()),
+            Some(ErrorCode::TopicAuthorizationFailed) => Err(denied()),
+            Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => Ok(None),
+            _ => Err(error.into()),
         },
-    };
-    if is_allowed { Ok(()) } else { Err(RedriveError::TopicDenied { topic: topic.to_owned() }) }
+    }
 }
 
-async fn fetch_bounds(admin: &Admin, partition: &TopicPartition) -> Result<Bounds, RedriveError> {
+async fn fetch_bounds(
+    admin: &Admin,
+    partition: &TopicPartition,
+    topic_id: Uuid,
+) -> Result<Bounds, RedriveError> {
     let only = std::slice::from_ref(partition);
     let fetch = |spec, isolation| offsets(admin, only, spec, isolation);
     Ok(Bounds {
+        topic_id,
         start: fetch(OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await?[0],
         stable_end: fetch(OffsetSpec::Latest, IsolationLevel::ReadCommitted).await?[0],
         end: fetch(OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?[0],

@@ -206,13 +206,14 @@ impl Redrive {
                 continue;
             }
             let verdict = self.originals.verdict(&dead_letter).await?;
-            let DeadLetter { partition, offset, .. } = dead_letter;
+            let DeadLetter { partition, generation, offset, .. } = dead_letter;
             match verdict {
                 Verdict::Skip(reason) => {
                     batch.skipped.insert(dead_letter_offset, Skipped { partition, offset, reason });
                 }
                 Verdict::Send(record) => {
-                    let resend = Resend { dead_letter_offset, original_offset: offset, record };
+                    let resend =
+                        Resend { dead_letter_offset, original_order: (generation, offset), record };
                     bytes += resend.size();
                     batch.resends.insert(dead_letter_offset, (partition, resend));
                 }

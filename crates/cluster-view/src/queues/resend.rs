@@ -17,7 +17,8 @@ const SMALL_BYTES_MAX: usize = 16_384;
 /// A record to write.
 pub(super) struct Resend {
     pub dead_letter_offset: i64,
-    pub original_offset: i64,
+    /// The original's place in its partition: the generation of its topic, and its offset.
+    pub original_order: (i64, i64),
     pub record: ProducerRecord,
 }
 
@@ -49,7 +50,7 @@ impl Resend {
 
     /// Returns whether this record came before `other` in the same partition.
     fn precedes(&self, other: &Self) -> bool {
-        self.original_offset < other.original_offset
+        self.original_order < other.original_order
             && self.record.partition == other.record.partition
             && self.record.topic == other.record.topic
     }
@@ -95,7 +96,7 @@ impl Resender {
 
     /// Writes records in their original order, which can differ from the order in which they failed.
     async fn write_pipelined(&self, mut resends: Vec<Resend>, outcome: &mut Outcome) {
-        resends.sort_by_key(|resend| resend.original_offset);
+        resends.sort_by_key(|resend| resend.original_order);
         let mut deliveries = Vec::new();
         let mut error: Option<Error> = None;
         for Resend { dead_letter_offset, record, .. } in resends {

@@ -1,8 +1,10 @@
 //! Builds dead-letter records in Kafka's format. Headers identify the original record, and the key
-//! and value are either copied or null. Performs no I/O.
+//! and value are either copied or null. The last header, the topic ID, is an Ottla extension.
+//! Performs no I/O.
 
 use bytes::Bytes;
 use ottla_share_partition::{DeadLetterCause, UndeliverableRange};
+use ottla_wire::Uuid;
 use ottla_wire::records::{BatchBuilder, BatchOptions, BuildError, HeaderView, Record};
 
 /// Size at which a batch is considered full, even if the topic allows larger batches.
@@ -13,6 +15,7 @@ const BATCH_BYTES_TARGET: usize = 1 << 20;
 pub(super) struct Origin<'a> {
     pub group_id: &'a str,
     pub topic: &'a str,
+    pub topic_id: Uuid,
     pub partition: i32,
 }
 
@@ -53,6 +56,7 @@ impl<'a> DeadLetterBatch<'a> {
         let partition = self.origin.partition.to_string();
         let offset = offset.to_string();
         let delivery_count = range.delivery_count.to_string();
+        let topic_id = self.origin.topic_id.to_string();
         let headers = [
             ("__dlq.errors.topic", self.origin.topic),
             ("__dlq.errors.partition", &partition),
@@ -60,6 +64,7 @@ impl<'a> DeadLetterBatch<'a> {
             ("__dlq.errors.group", self.origin.group_id),
             ("__dlq.errors.delivery.count", &delivery_count),
             ("__dlq.errors.message", message),
+            ("__dlq.errors.topic.id", &topic_id),
         ]
         .map(|(key, value)| HeaderView { key: key.as_bytes(), value: Some(value.as_bytes()) });
         let key = copy.and_then(|record| record.key.as_deref());

@@ -218,7 +218,8 @@ impl DeadLetterWriter {
             self.destination(&config.topic, leader.id().partition).await?;
         let group_id = leader.group_id();
         let topic = leader.partition().topic();
-        let origin = Origin { group_id, topic, partition: leader.id().partition };
+        let id = leader.id();
+        let origin = Origin { group_id, topic, topic_id: id.topic_id, partition: id.partition };
         let now_ms = self.clock.now_ms();
         let mut dead_letters = DeadLetterBatch::new(origin, now_ms, batch_bytes_max);
         let taken = fill(&mut dead_letters, leader, undeliverable, config)?;

@@ -86,7 +86,7 @@ impl Queue {
         wait_until(|| groups.in_flight().iter().all(|(_, count)| *count == 0)).await;
     }
 
-    /// Returns the value and header values of each dead-letter record.
+    /// Returns the value and header values of each dead-letter record, and checks its topic ID.
     fn dead_letters(&self) -> Vec<String> {
         let request = PartitionRequest {
             fetch_offset: 0,
@@ -108,7 +108,10 @@ impl Queue {
         let mut dead_letters = Vec::new();
         for batch in Batches::new(bytes) {
             for record in batch.expect("a batch").records(usize::MAX).expect("records").iter() {
-                let record = record.expect("a record");
+                let mut record = record.expect("a record");
+                let topic_id = record.headers.pop().expect("a header");
+                assert_eq!(topic_id.key, "__dlq.errors.topic.id");
+                assert_eq!(topic_id.value, Some(self.topic_id.to_string().into()));
                 let values = record.headers.into_iter().map(|header| header.value);
                 let texts = [record.value].into_iter().chain(values).map(|value| {
                     value
