@@ -118,6 +118,7 @@ mod sql_queries;
 mod startup;
 mod test_cluster;
 mod tiered;
+mod tool_progress;
 mod topic_rules;
 mod transactions;
 mod voters;

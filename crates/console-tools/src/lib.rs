@@ -12,6 +12,7 @@
 //!   (`verifiable_events`, `verifiable_options`)
 //! - [`schema_formats`]: console tools that use a schema registry
 //! - `key_values`: properties on the command line
+//! - `rewind`: keeping unreported records out of commits
 //! - `interrupt`: clean shutdown on Ctrl-C
 pub mod console_consumer;
 pub mod console_producer;
@@ -20,6 +21,7 @@ mod in_flight;
 mod interrupt;
 mod key_values;
 pub mod producer_perf_test;
+mod rewind;
 pub mod schema_formats;
 pub mod tail;
 pub mod verifiable_consumer;

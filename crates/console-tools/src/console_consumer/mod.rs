@@ -2,7 +2,8 @@
 //!
 //! As in the Apache tool, an error while consuming is logged and the tool exits with status 0,
 //! whereas startup and formatting errors exit with status 1. When run as `ottla console-consumer`,
-//! every error exits with status 1, and reaching `--timeout-ms` is not an error.
+//! every error exits with status 1, and reaching `--timeout-ms` is not an error. Unlike in the
+//! Apache tool, a failed write also exits with status 1, unless the reader of a pipe has gone.
 //!
 //! # Layout
 //! - `cli`: the options and the properties derived from them

@@ -29,8 +29,8 @@ pub(super) enum StopReason {
     TimedOut,
     Interrupted(u8),
     FormatFailed(String),
-    /// Standard output was closed.
-    OutputClosed,
+    /// Standard output cannot be written.
+    OutputFailed(io::Error),
 }
 
 /// Formats and counts records.
@@ -41,6 +41,12 @@ pub(super) struct Printer {
     /// How the log describes the handling of a record that fails to format, such as "skipping".
     error_action: &'static str,
     count: u64,
+    /// The number of records that have been formatted, or skipped with a message.
+    formatted_count: u64,
+    /// The value of `formatted_count` at the last successful flush.
+    written_count: u64,
+    /// Whether a write has failed, which discards the buffer.
+    has_failed: bool,
     out: Vec<u8>,
     /// The write in progress, which returns its buffer. It keeps running if a signal cancels the
     /// flush.
@@ -58,6 +64,9 @@ impl Printer {
             logger,
             error_action,
             count: 0,
+            formatted_count: 0,
+            written_count: 0,
+            has_failed: false,
             out: Vec::with_capacity(OUTPUT_BYTES),
             pending_write: None,
         }
@@ -65,6 +74,11 @@ impl Printer {
 
     pub(super) fn is_limit_reached(&self) -> bool {
         self.print_options.messages_max.is_some_and(|max| self.count >= max)
+    }
+
+    /// Returns the number of records, from the first, whose output has been written.
+    pub(super) fn written_count(&self) -> u64 {
+        self.written_count
     }
 
     /// Returns the timeout for the next poll, given that the last record arrived at `last_record_at`.
@@ -93,6 +107,7 @@ impl Printer {
             output::log_error(text, self.logger);
             output::tolerated_error(exception);
         }
+        self.formatted_count += 1;
         if self.out.len() >= OUTPUT_BYTES {
             self.flush().await?;
         }
@@ -109,11 +124,16 @@ impl Printer {
                 out.write_all(&bytes).and_then(|()| out.flush()).map(|()| bytes)
             }));
         }
-        let Some(pending_write) = &mut self.pending_write else { return Ok(()) };
-        let written = pending_write.await;
-        self.pending_write = None;
-        self.out = written.ok().and_then(Result::ok).ok_or(StopReason::OutputClosed)?;
-        self.out.clear();
+        if let Some(pending_write) = &mut self.pending_write {
+            let written = pending_write.await.unwrap_or_else(|error| Err(error.into()));
+            self.pending_write = None;
+            self.has_failed |= written.is_err();
+            self.out = written.map_err(StopReason::OutputFailed)?;
+            self.out.clear();
+        }
+        if !self.has_failed {
+            self.written_count = self.formatted_count;
+        }
         Ok(())
     }
 
@@ -131,7 +151,7 @@ impl Printer {
             StopReason::TimedOut if Mode::current() == Mode::Apache => {
                 self.log_termination("org.apache.kafka.common.errors.TimeoutException");
             }
-            StopReason::OutputClosed => {
+            StopReason::OutputFailed(_) => {
                 output::plain_error("Unable to write to standard out, closing consumer.");
             }
             StopReason::LimitReached
@@ -150,6 +170,10 @@ impl Printer {
         match end {
             StopReason::FormatFailed(exception) => Err(unknown_error(&exception, self.logger)),
             StopReason::Interrupted(code) => Ok(code),
+            // The reader of a pipe may stop early, as `head` does.
+            StopReason::OutputFailed(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+                Err(EarlyExit::error(format!("cannot write the output: {error}")))
+            }
             _ => Ok(0),
         }
     }

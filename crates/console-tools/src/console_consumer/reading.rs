@@ -1,6 +1,8 @@
 //! Consumes records and passes them to the printer.
+//!
+//! The consumer commits its positions while it polls and when it closes. Before either, the records
+//! of the last poll have been written, or the consumer has been moved back to the first that was not.
 
-use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord};
@@ -13,15 +15,17 @@ use super::LOGGER;
 use super::cli::{Args, StartOffset, Subscription};
 use super::printer::{CLOSE_TIMEOUT, Printer, StopReason, unknown_error};
 use crate::interrupt::Interrupt;
+use crate::rewind::rewind;
 
 /// Consumes until a stop condition is met, and returns the exit code.
 pub(super) async fn read_records(config: ConsumerConfig, args: Args) -> Result<u8, EarlyExit> {
     let convert_error = |error: Error| unknown_error(&ToolError::from(error).exception, LOGGER);
     let mut interrupt = Interrupt::new()?;
+    let commits = config.auto_commit.is_some();
     let mut consumer = Consumer::new(config).map_err(convert_error)?;
     subscribe(&mut consumer, &args.source).await?;
     let mut printer = Printer::new(args.print_options, LOGGER, "skipping");
-    let end = run(&mut printer, &mut consumer, &mut interrupt).await;
+    let end = run(&mut printer, &mut consumer, &mut interrupt, commits).await;
     printer.finish(end, interrupt.unless_interrupted(consumer.close(CLOSE_TIMEOUT))).await
 }
 
@@ -51,6 +55,7 @@ async fn run(
     printer: &mut Printer,
     consumer: &mut Consumer,
     interrupt: &mut Interrupt,
+    commits: bool,
 ) -> StopReason {
     let mut last_record_at = Instant::now();
     while !printer.is_limit_reached() {
@@ -69,20 +74,31 @@ async fn run(
             }
             continue;
         }
-        let mut records = records.iter();
-        while let Some(record) = records.next() {
-            if let Err(end) = printer.print(record, None).await {
-                rewind_unprinted(consumer, records.as_slice());
-                return end;
-            }
-            if printer.is_limit_reached() {
-                rewind_unprinted(consumer, records.as_slice());
-                break;
-            }
+        let start = printer.written_count();
+        let mut printed = print(printer, &records).await;
+        if commits {
+            printed = printer.flush().await.and(printed);
+            let written =
+                usize::try_from(printer.written_count() - start).expect("at most one poll");
+            rewind(consumer, &records[written..]);
+        }
+        if let Err(end) = printed {
+            return end;
         }
         last_record_at = Instant::now();
     }
     StopReason::LimitReached
+}
+
+/// Prints records up to the message limit.
+async fn print(printer: &mut Printer, records: &[ConsumerRecord]) -> Result<(), StopReason> {
+    for record in records {
+        printer.print(record, None).await?;
+        if printer.is_limit_reached() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the records that are already available. If there are none, flushes the output and waits
@@ -98,16 +114,4 @@ async fn poll(
     }
     printer.flush().await?;
     consumer.poll(timeout).await.map_err(StopReason::Failed)
-}
-
-/// Seeks back to the first of these records in each partition, so that unprinted records are not
-/// committed.
-fn rewind_unprinted(consumer: &mut Consumer, records: &[ConsumerRecord]) {
-    let mut seen = HashSet::new();
-    for record in records {
-        let key = TopicPartition::new(record.topic.clone(), record.partition);
-        if seen.insert(key.clone()) && consumer.seek(&key, record.offset).is_err() {
-            tracing::debug!(partition = %key, "no longer assigned");
-        }
-    }
 }

@@ -137,7 +137,7 @@ async fn print(
         match printer.print(record, Some(record.delivery_count)).await {
             Ok(true) => kinds.push(kind),
             Ok(false) => kinds.push(AcknowledgeType::Reject),
-            Err(StopReason::OutputClosed) => return Err(StopReason::OutputClosed),
+            Err(end @ StopReason::OutputFailed(_)) => return Err(end),
             Err(end) => result = Err(end),
         }
         if result.is_err() || printer.is_limit_reached() {

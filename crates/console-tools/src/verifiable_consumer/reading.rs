@@ -13,6 +13,7 @@ use ottla_tool_options::output;
 
 use super::cli::Args;
 use crate::interrupt::Interrupt;
+use crate::rewind::rewind;
 use crate::verifiable_events::{event, fields, partitions, text};
 
 /// The poll timeout. The tool simply polls again when it expires.
@@ -63,7 +64,8 @@ pub(super) async fn read_records(config: ConsumerConfig, args: Args) -> Result<u
             }
         };
         if let Some(max) = args.message_count {
-            records.truncate(usize::try_from(max - count).unwrap_or(usize::MAX));
+            let wanted = usize::try_from(max - count).unwrap_or(usize::MAX);
+            rewind(&mut consumer, &records.split_off(wanted.min(records.len())));
         }
         count += records.len() as u64;
         if !records.is_empty() {
