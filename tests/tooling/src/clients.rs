@@ -107,6 +107,11 @@ impl Clients {
         self.node_project("kafkajs", &["cluster.mjs", "kafkajs.test.mjs", "security.test.mjs"])
     }
 
+    /// Returns a directory with ksqldb-client and a copy of its suite.
+    pub fn ksqldb_client(&self) -> Result<PathBuf> {
+        self.node_project("ksqldb-client", &["client.test.mjs"])
+    }
+
     /// Returns a directory with Playwright, axe-core and a copy of the console's browser tests.
     pub fn console(&self) -> Result<PathBuf> {
         self.node_project("console", &["browser.mjs", "servers.mjs", "walk.test.mjs"])

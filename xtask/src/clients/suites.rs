@@ -42,6 +42,7 @@ pub fn short() -> Vec<TestSuite> {
         suite("registry-python", 0.5),
         suite("registry-js", 0.5),
         suite("registry-go", 1.0),
+        suite("ksqldb-client", 0.5),
         suite("manual", 0.5),
         suite("audit", 0.5),
         suite("console", 3.0),

@@ -32,6 +32,8 @@ pub enum Suite {
     RegistryJs,
     /// confluent-kafka-go's registry client and serializers, against `ottla registry`
     RegistryGo,
+    /// ksqldb-client from npm, against the SQL server
+    KsqldbClient,
     /// Apache Kafka's own integration tests, each on a separate node
     KafkaTests,
     /// Apache Kafka's own request tests for share groups and streams groups
@@ -88,7 +90,7 @@ impl std::fmt::Display for Suite {
 impl Suite {
     /// The suites that run by default. Apache Kafka's own tests and `change-data` take too long to
     /// include.
-    pub const DEFAULT: [Suite; 21] = [
+    pub const DEFAULT: [Suite; 22] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
         Suite::KafkaPython,
@@ -100,6 +102,7 @@ impl Suite {
         Suite::RegistryPython,
         Suite::RegistryJs,
         Suite::RegistryGo,
+        Suite::KsqldbClient,
         Suite::Groups,
         Suite::Exchange,
         Suite::Cluster,
@@ -171,6 +174,11 @@ impl Suite {
             }
             Suite::RegistryJs => {
                 let mut command = node_test(&clients.registry_js()?, "registry.test.mjs", choice);
+                command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+                Ok(command)
+            }
+            Suite::KsqldbClient => {
+                let mut command = node_test(&clients.ksqldb_client()?, "client.test.mjs", choice);
                 command.env("OTTLA_BINARY", ottla_binary(&clients.root));
                 Ok(command)
             }
