@@ -15,12 +15,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use ottla_client::{TopicPartition, Uuid};
-use ottla_streams_core::store::{Bounds, RowChange, StoredRange, StoredRows};
+use ottla_streams_core::store::{RowChange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
+
+use super::store_rows::{OVERFLOW, Overflow, StoreRows};
 
 /// Subdirectory of the task directory, which may also contain state from Kafka Streams for the JVM.
 const DIRECTORY: &str = "fjall";
@@ -47,7 +48,7 @@ pub(crate) struct TaskState {
     /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
     offset_sum: Mutex<(i64, Instant)>,
     database: Database,
-    stores: BTreeMap<Arc<str>, Keyspace>,
+    stores: BTreeMap<Arc<str>, StoreRows>,
     /// Stores whose keyspace did not exist before the database was opened.
     new_stores: BTreeSet<Arc<str>>,
     positions: Keyspace,
@@ -72,17 +73,19 @@ impl TaskState {
             let builder = Database::builder(directory.join(DIRECTORY));
             let builder = builder.worker_threads(1).cache_size(CACHE_BYTES);
             let database = builder.max_journaling_size(JOURNAL_BYTES).open()?;
-            let keyspace = |name: &str| {
-                database.keyspace(name, || {
-                    KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES)
-                })
-            };
+            let keyspace = |name: &str| open_keyspace(&database, name);
+            let overflow = Overflow::default();
+            if database.keyspace_exists(OVERFLOW) {
+                let _ = overflow.set(keyspace(OVERFLOW)?);
+            }
             let positions = keyspace(POSITIONS)?;
             let is_new = |store: &&Arc<str>| !database.keyspace_exists(store);
             let new_stores = stores.iter().filter(is_new).cloned().collect();
             let stores = stores
                 .iter()
-                .map(|store| Ok((Arc::clone(store), keyspace(store)?)))
+                .map(|store| {
+                    Ok((Arc::clone(store), StoreRows::new(store, keyspace(store)?, &overflow)))
+                })
                 .collect::<fjall::Result<_>>()?;
             let directory = directory.to_owned();
             let offset_sum = Mutex::new((0, Instant::now()));
@@ -110,7 +113,7 @@ impl TaskState {
 
     /// Returns a reader for a store's rows.
     pub fn rows(&self, store: &str) -> Option<Box<dyn StoredRows>> {
-        self.stores.get(store).map(|rows| Box::new(StoreRows(rows.clone())) as _)
+        self.stores.get(store).map(|rows| Box::new(rows.clone()) as _)
     }
 
     /// Returns the stored positions.
@@ -180,10 +183,7 @@ impl TaskState {
         for (store, changes) in changes {
             let Some(rows) = self.stores.get(&store) else { continue };
             for (key, value) in changes {
-                match value {
-                    Some(value) => batch.insert(rows, &key[..], &value[..]),
-                    None => batch.remove(rows, &key[..]),
-                }
+                rows.write(&self.database, &mut batch, &key, value.as_deref())?;
             }
         }
         for (partition, offset) in positions {
@@ -238,25 +238,8 @@ fn decode_position_key(key: &[u8]) -> Option<TopicPartition> {
     Some(TopicPartition::new(std::str::from_utf8(topic).ok()?, i32::from_be_bytes(*index)))
 }
 
-/// A store's rows.
-struct StoreRows(Keyspace);
-
-impl StoredRows for StoreRows {
-    fn get(&self, key: &Bytes) -> Result<Option<Bytes>> {
-        let found = self.0.get(key).map_err(|error| store_error(&error))?;
-        Ok(found.map(|value| Bytes::copy_from_slice(&value)))
-    }
-
-    fn range(&self, bounds: Bounds) -> StoredRange<'_> {
-        Box::new(self.0.range(bounds).map(|row| {
-            let (key, value) = row.into_inner().map_err(|error| store_error(&error))?;
-            Ok((Bytes::copy_from_slice(&key), Bytes::copy_from_slice(&value)))
-        }))
-    }
-
-    fn approximate_len(&self) -> usize {
-        self.0.approximate_len()
-    }
+pub(super) fn open_keyspace(database: &Database, name: &str) -> fjall::Result<Keyspace> {
+    database.keyspace(name, || KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES))
 }
 
 /// Returns true if the error indicates corrupt files rather than a disk or permission problem.
@@ -275,13 +258,15 @@ fn is_corruption(error: &fjall::Error) -> bool {
     }
 }
 
-fn store_error(error: &fjall::Error) -> Error {
+pub(super) fn store_error(error: &fjall::Error) -> Error {
     Error::new(ErrorKind::ProcessorState, format!("local state cannot be used: {error}"))
 }
 
 #[cfg(test)]
 mod tests {
     use std::ops::Bound;
+
+    use bytes::Bytes;
 
     use super::*;
 
