@@ -244,6 +244,7 @@ pub(crate) fn format_entity(entity: &Json) -> String {
                 types.map(|(name, kind)| vec![name.clone(), type_name(kind)]).collect();
             table(&["Type", "Definition"], &rows, terminal_width())
         }
+        "terminate_query" => "Query terminated.\n".to_owned(),
         "warning_entity" => format!("{}\n", member(entity, "message")),
         "assert_topic" | "assert_schema" => "Assertion holds.\n".to_owned(),
         "drop_connector" => format!("Dropped connector {}\n", member(entity, "connectorName")),

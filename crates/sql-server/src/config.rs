@@ -15,7 +15,6 @@ use ottla_tls::ClientTls;
 
 use crate::error::StartError;
 use crate::keys;
-use crate::limits::ProducerLimits;
 use crate::overrides::OverridePolicy;
 
 /// A server's settings.
@@ -82,9 +81,6 @@ const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// The Java system property that lists the allowed token endpoints.
 const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
-
-/// Maximum per-record overhead that a producer assumes, in bytes.
-const RECORD_OVERHEAD_MAX: i64 = 21;
 
 /// Paths that require no authentication, as in ksqlDB.
 const UNAUTHENTICATED_PATHS: &str = "/v1/metadata,/v1/metadata/id,/healthcheck";
@@ -257,25 +253,9 @@ impl SqlConfig {
         self.setting("ksql.service.id")
     }
 
-    /// Returns the size limit and compression used by query producers.
-    pub(crate) fn producer_limits(&self) -> ProducerLimits {
-        let producer_setting = |key: &str| match self.setting(&format!("producer.{key}")) {
-            "" => self.setting(key).to_owned(),
-            own => own.to_owned(),
-        };
-        let bytes = producer_setting("max.request.size").parse::<i64>().unwrap_or(1_048_576);
-        let is_compressed = !["", "none"].contains(&producer_setting("compression.type").as_str());
-        ProducerLimits { bytes_max: bytes - RECORD_OVERHEAD_MAX, is_compressed }
-    }
-
     /// Returns the name of the command topic.
     pub(crate) fn command_topic(&self) -> String {
         format!("_confluent-ksql-{}_command_topic", self.service_id())
-    }
-
-    /// Returns true if queries use exactly-once processing.
-    pub(crate) fn is_exactly_once(&self) -> bool {
-        self.setting("processing.guarantee").starts_with("exactly_once")
     }
 }
 

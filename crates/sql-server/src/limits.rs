@@ -9,12 +9,15 @@ use ottla_client::Admin;
 use ottla_client::admin::{
     ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource, DescribeConfigsOptions,
 };
+use ottla_client::wire::records::compression::{Compression, CompressionType, compress};
 use ottla_sql::limits::{LimitsLookup, TopicLimits};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
+const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
+const CLEANUP_POLICY: &str = "cleanup.policy";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
 /// Topic configuration refresh interval.
@@ -33,19 +36,18 @@ struct CachedLimits {
     is_topic_specific: bool,
 }
 
-/// Producer settings that affect the size limit.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ProducerLimits {
-    /// Maximum size of a record batch.
-    pub bytes_max: i64,
-    /// Whether batches are compressed, so that their size on the wire differs from the record size.
-    pub is_compressed: bool,
+/// Returns the size of `content` after compression with the named codec.
+pub(crate) fn compressed_size(codec: &str, content: &[u8]) -> Option<usize> {
+    let mut compressed = Vec::new();
+    compress(Compression::new(CompressionType::from_name(codec)?), content, &mut compressed)
+        .ok()?;
+    Some(compressed.len())
 }
 
 /// Starts the task that tracks the limits.
-pub(crate) fn start(admin: Admin, producer_limits: ProducerLimits) -> LimitsLookup {
+pub(crate) fn start(admin: Admin) -> LimitsLookup {
     let cache = Arc::new(LimitsCache::default());
-    tokio::spawn(refresh_loop(admin, Arc::downgrade(&cache), producer_limits));
+    tokio::spawn(refresh_loop(admin, Arc::downgrade(&cache)));
     Arc::new(move |topic| {
         let mut by_topic = cache.by_topic.lock();
         let topic = by_topic.entry(topic.to_owned()).or_default();
@@ -57,7 +59,7 @@ pub(crate) fn start(admin: Admin, producer_limits: ProducerLimits) -> LimitsLook
     })
 }
 
-async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: ProducerLimits) {
+async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
     while let Some(cache) = cache.upgrade() {
         // This task exits once the server's engine has been dropped.
         let _ = tokio::time::timeout(REFRESH_INTERVAL, cache.refresh_requested.notified()).await;
@@ -74,7 +76,15 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: P
         let options = DescribeConfigsOptions {
             include_synonyms: true,
             keys: Some(
-                [MAX_MESSAGE_BYTES, TIMESTAMP_AFTER_MAX, TIMESTAMP_TYPE].map(str::to_owned).into(),
+                [
+                    MAX_MESSAGE_BYTES,
+                    TIMESTAMP_AFTER_MAX,
+                    TIMESTAMP_BEFORE_MAX,
+                    TIMESTAMP_TYPE,
+                    CLEANUP_POLICY,
+                ]
+                .map(str::to_owned)
+                .into(),
             ),
             ..DescribeConfigsOptions::default()
         };
@@ -86,9 +96,8 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: P
             }
         };
         let set = |limits: &TopicLimits, value: &dyn Fn(&str) -> i64| {
-            let bytes_max =
-                if producer_limits.is_compressed { i64::MAX } else { value(MAX_MESSAGE_BYTES) };
-            limits.set(bytes_max.min(producer_limits.bytes_max), value(TIMESTAMP_AFTER_MAX));
+            limits.set(value(MAX_MESSAGE_BYTES), value(TIMESTAMP_AFTER_MAX));
+            limits.set_past_ms_max(value(TIMESTAMP_BEFORE_MAX));
         };
         let mut by_topic = cache.by_topic.lock();
         let entries = described.iter().find_map(|(_, entries)| entries.as_ref().ok());
@@ -99,6 +108,10 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>, producer_limits: P
                 Ok(entries) => {
                     topic.is_topic_specific = true;
                     set(&topic.limits, &|key| effective_limit(entries, key));
+                    let policy = value(entries, CLEANUP_POLICY);
+                    topic
+                        .limits
+                        .set_compacted(policy.is_some_and(|policy| policy.contains("compact")));
                 }
                 // The topic does not exist yet, or this server is not authorized to describe its
                 // configuration.
@@ -113,13 +126,16 @@ fn number(value: Option<&String>) -> i64 {
     value.and_then(|value| value.parse().ok()).unwrap_or(i64::MAX)
 }
 
+fn value<'e>(entries: &'e [ConfigEntry], key: &str) -> Option<&'e String> {
+    entries.iter().find(|entry| entry.name == key)?.value.as_ref()
+}
+
 /// Returns a topic's effective limit.
 fn effective_limit(entries: &[ConfigEntry], key: &str) -> i64 {
-    let value = |key| entries.iter().find(|entry| entry.name == key)?.value.as_ref();
-    match value(TIMESTAMP_TYPE).map(String::as_str) {
+    match value(entries, TIMESTAMP_TYPE).map(String::as_str) {
         // The broker overwrites the record timestamps.
-        Some("LogAppendTime") if key == TIMESTAMP_AFTER_MAX => i64::MAX,
-        _ => number(value(key)),
+        Some("LogAppendTime") if key != MAX_MESSAGE_BYTES => i64::MAX,
+        _ => number(value(entries, key)),
     }
 }
 

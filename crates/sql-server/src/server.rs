@@ -206,7 +206,10 @@ impl Server {
         processing_log::create_topic(config, &admin).await.map_err(failed)?;
         let now = Arc::clone(&engine.function_context.now);
         engine.reporter = Some(processing_log::start(config, producer.clone(), now));
-        engine.limits = Some(limits::start(admin.clone(), config.producer_limits()));
+        engine.limits = Some(limits::start(admin.clone()));
+        engine.compressed_size = Some(limits::compressed_size);
+        // Query numbers start at random, so that the IDs of push queries differ between servers.
+        let first_query_number = (engine.function_context.random)() >> 24;
         let initial_metastore =
             Metastore { engine, statements: BTreeMap::new(), waiting: BTreeMap::new() };
         let server = Arc::new(Self {
@@ -226,7 +229,7 @@ impl Server {
             outcomes: Mutex::default(),
             applied: watch::Sender::new(0),
             background_tasks: Mutex::default(),
-            next_query_number: AtomicU64::new(1),
+            next_query_number: AtomicU64::new(first_query_number),
             peers: Peers::default(),
         });
         *started_server = Some(Arc::clone(&server));
@@ -316,7 +319,7 @@ impl Server {
         format!("{protocol}://{host}")
     }
 
-    /// Returns a query number that is unique on this server.
+    /// Returns a query number that is unique on this server, and very likely in the service.
     pub fn next_query_number(&self) -> u64 {
         self.next_query_number.fetch_add(1, Ordering::Relaxed)
     }

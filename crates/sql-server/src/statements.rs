@@ -6,6 +6,8 @@
 //! - `distribute`: writing state-changing statements to the command topic
 //! - `insert`: `INSERT … VALUES`
 //! - `show`, `describe`: `SHOW`, `DESCRIBE` and `EXPLAIN`
+//! - `queries`: the list of persistent and push queries
+//! - `topics`: creating the topic of a stream or table
 //! - `repair`: queries from earlier releases that miss join matches
 //! - `access`: read-only and unauthorized topics
 //! - `assert`: waiting for topics and schemas
@@ -21,9 +23,11 @@ mod connectors;
 mod describe;
 mod distribute;
 pub(crate) mod insert;
+mod queries;
 mod repair;
 mod session;
 mod show;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -189,6 +193,12 @@ async fn dry_run(
             {
                 continue;
             }
+            if let Statement::Terminate(Some(id)) | Statement::ExplainQuery(id) =
+                &statement.statement
+                && queries::is_push_id(&dry_run_engine, id)
+            {
+                continue;
+            }
             let owned_server = session.apply_to(&mut dry_run_engine);
             access::check_deletable(&dry_run_engine, &statement.statement).map_err(to_error)?;
             let outcome =
@@ -246,6 +256,14 @@ async fn execute(
                 None
             }
             Statement::Assert(assertion) => Some(assert::run(server, assertion, session).await?),
+            Statement::Terminate(Some(id))
+                if queries::is_push_id(&server.metastore().engine, id) =>
+            {
+                Some(queries::terminate_push(server, session, id, &parsed.text).await?)
+            }
+            Statement::ExplainQuery(id) if queries::is_push_id(&server.metastore().engine, id) => {
+                Some(queries::explain_push(server, session, id, &parsed.text).await?)
+            }
             Statement::Explain(_) | Statement::ExplainQuery(_) => {
                 Some(describe::explain(server, parsed, session).await?)
             }

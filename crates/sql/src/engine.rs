@@ -38,14 +38,14 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use crate::catalog::Catalog;
 use crate::error::{Error, Result, refuse};
-use crate::expression::Settings;
+use crate::expression::{Settings, TypedExpr};
 use crate::functions::{FunctionContext, FunctionRegistry};
-use crate::limits::LimitsLookup;
+use crate::limits::{CompressedSize, LimitsLookup};
 use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
 pub use crate::plan::PlanVersion;
 use crate::plan::QueryShape;
-use crate::processing_errors::ErrorReporter;
+use crate::processing_errors::{ErrorReporter, HANDLER};
 use crate::schemas::Schemas;
 use crate::time::{UTC, parse_server_zone, server_zone};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
@@ -156,6 +156,8 @@ pub struct Engine {
     pub reporter: Option<ErrorReporter>,
     /// Limits of the topics that queries write to.
     pub limits: Option<LimitsLookup>,
+    /// Measures records that fit their topic only if they compress well.
+    pub compressed_size: Option<CompressedSize>,
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
@@ -183,6 +185,8 @@ struct QueryLayout {
     /// Numbers in the names of the query's state stores and internal topics.
     node_numbers: BTreeMap<String, u32>,
     version: PlanVersion,
+    /// The `HAVING` conditions of an aggregation and of all its predecessors, by their text.
+    conditions: BTreeMap<String, Option<TypedExpr>>,
     /// Source topics for any of the query's joins whose sides are not co-partitioned.
     mispartitioned_topics: Vec<String>,
 }
@@ -200,6 +204,7 @@ impl Engine {
             running: BTreeMap::new(),
             reporter: None,
             limits: None,
+            compressed_size: None,
             zone: UTC.to_owned(),
             variables: HashMap::new(),
             next_query_number: 0,
@@ -245,6 +250,14 @@ impl Engine {
             .map(|(key, value)| (key.strip_prefix("ksql.streams.").unwrap_or(key), value));
         all.filter(|(key, _)| !SERVER_SETTING_PREFIXES.iter().any(|start| key.starts_with(start)))
             .map(|(key, value)| (key, value.as_str()))
+    }
+
+    /// Returns the Streams configuration for a query that returns its rows to a client.
+    pub fn client_config(&self) -> StreamsConfig {
+        let handler = ("default.deserialization.exception.handler", HANDLER);
+        StreamsConfig::new(
+            [("application.id", "push"), handler].into_iter().chain(self.application_settings()),
+        )
     }
 
     /// Validates and executes a statement.

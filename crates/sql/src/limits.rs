@@ -1,58 +1,40 @@
-//! Topic limits on record size and timestamp. Brokers reject a record that is too large or too far
-//! in the future, and a query that kept retrying that record would never reach the next.
+//! The rules that a record must meet to be written to a topic. Brokers and producers reject other
+//! records, and a query that kept retrying such a record would never reach the next.
 
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
+
+use ottla_streams_core::gate::LeavingRecord;
+use ottla_streams_core::record::Header;
 
 /// Size of a record batch header.
 const BATCH_HEADER_BYTES: usize = 61;
 /// Maximum per-record overhead: four single-byte fields and three lengths of up to ten bytes each.
 const RECORD_HEADER_BYTES_MAX: usize = 34;
 
+/// Maximum per-record overhead that a producer assumes in addition to the record's size.
+const PRODUCER_OVERHEAD_BYTES: i64 = 21;
+
 /// A topic's known limits. They may change while queries run.
 #[derive(Debug)]
 pub struct TopicLimits {
-    /// Maximum size of a record batch.
+    /// Maximum size of a record batch, after compression.
     bytes: AtomicI64,
     /// How far a record's timestamp may be in the future, in milliseconds.
     future_ms_max: AtomicI64,
+    /// How far a record's timestamp may be in the past, in milliseconds.
+    past_ms_max: AtomicI64,
+    is_compacted: AtomicBool,
 }
 
 impl Default for TopicLimits {
     fn default() -> Self {
-        Self { bytes: AtomicI64::new(i64::MAX), future_ms_max: AtomicI64::new(i64::MAX) }
-    }
-}
-
-/// Looks up a topic's limits.
-pub type LimitsLookup = Arc<dyn Fn(&str) -> Arc<TopicLimits> + Send + Sync>;
-
-/// Limits for all topics that a query writes to, including its internal topics.
-#[derive(Clone)]
-pub(crate) struct QueryLimits {
-    lookup: LimitsLookup,
-    /// Set once the query's topology has been built.
-    all: Arc<OnceLock<Vec<Arc<TopicLimits>>>>,
-}
-
-impl QueryLimits {
-    pub fn new(lookup: LimitsLookup) -> Self {
-        Self { lookup, all: Arc::default() }
-    }
-
-    /// Returns a topic's limits.
-    pub fn for_topic(&self, topic: &str) -> Arc<TopicLimits> {
-        (self.lookup)(topic)
-    }
-
-    /// Sets the topics that the query writes to.
-    pub fn set_topics<'t>(&self, topics: impl IntoIterator<Item = &'t str>) {
-        self.all.get_or_init(|| topics.into_iter().map(|topic| self.for_topic(topic)).collect());
-    }
-
-    /// Returns the reason if any of the topics would reject this timestamp at time `now`.
-    pub fn timestamp_error(&self, timestamp: i64, now: i64) -> Option<String> {
-        self.all.get()?.iter().find_map(|limits| limits.timestamp_error(timestamp, now))
+        Self {
+            bytes: AtomicI64::new(i64::MAX),
+            future_ms_max: AtomicI64::new(i64::MAX),
+            past_ms_max: AtomicI64::new(i64::MAX),
+            is_compacted: AtomicBool::new(false),
+        }
     }
 }
 
@@ -64,8 +46,18 @@ impl TopicLimits {
         self.future_ms_max.store(future_ms_max, Ordering::Relaxed);
     }
 
-    /// Returns the reason if the topic would reject this timestamp at time `now`.
-    pub fn timestamp_error(&self, timestamp: i64, now: i64) -> Option<String> {
+    /// Sets how many milliseconds a timestamp may be in the past.
+    pub fn set_past_ms_max(&self, past_ms_max: i64) {
+        self.past_ms_max.store(past_ms_max, Ordering::Relaxed);
+    }
+
+    /// Sets whether the topic is compacted, and therefore requires keys.
+    pub fn set_compacted(&self, is_compacted: bool) {
+        self.is_compacted.store(is_compacted, Ordering::Relaxed);
+    }
+
+    /// Returns the reason if this timestamp is too far in the future at time `now`.
+    fn future_error(&self, timestamp: i64, now: i64) -> Option<String> {
         let future_ms_max = self.future_ms_max.load(Ordering::Relaxed);
         (timestamp.saturating_sub(now) > future_ms_max).then(|| {
             format!(
@@ -75,22 +67,163 @@ impl TopicLimits {
         })
     }
 
-    /// Returns the reason if the topic would reject a record with these key and value sizes.
-    pub fn size_error(&self, key: Option<usize>, value: Option<usize>) -> Option<String> {
-        let bytes_max = self.bytes.load(Ordering::Relaxed);
-        // Most records are far from the limit: their exact size does not matter.
-        let content = key.unwrap_or(0).saturating_add(value.unwrap_or(0));
-        let longest = content.saturating_add(BATCH_HEADER_BYTES + RECORD_HEADER_BYTES_MAX);
-        if i64::try_from(longest).is_ok_and(|longest| longest <= bytes_max) {
-            return None;
+    /// Returns the reason if this timestamp is too far in the past at time `now`.
+    fn past_error(&self, timestamp: i64, now: i64) -> Option<String> {
+        let past_ms_max = self.past_ms_max.load(Ordering::Relaxed);
+        (now.saturating_sub(timestamp) > past_ms_max).then(|| {
+            format!(
+                "the timestamp {timestamp} is more than {past_ms_max} ms in the past, which \
+                 exceeds message.timestamp.before.max.ms"
+            )
+        })
+    }
+}
+
+/// Looks up a topic's limits.
+pub type LimitsLookup = Arc<dyn Fn(&str) -> Arc<TopicLimits> + Send + Sync>;
+
+/// Returns the size of data after compression with the named codec, or `None` if it is unknown.
+pub type CompressedSize = fn(&str, &[u8]) -> Option<usize>;
+
+/// The settings of a query's producer that affect which records can be written.
+#[derive(Clone, Debug)]
+pub(crate) struct ProducerLimits {
+    /// Maximum size of a record batch, before compression.
+    bytes_max: i64,
+    /// The `compression.type` and its size function, if batches are compressed.
+    compression: Option<(Arc<str>, CompressedSize)>,
+}
+
+impl Default for ProducerLimits {
+    fn default() -> Self {
+        Self { bytes_max: i64::MAX, compression: None }
+    }
+}
+
+impl ProducerLimits {
+    /// Reads the limits from a query's settings, which `setting` looks up.
+    pub fn new<'s>(
+        setting: impl Fn(&str) -> Option<&'s str>,
+        compressed_size: Option<CompressedSize>,
+    ) -> Self {
+        let setting =
+            |key: &str| setting(&format!("producer.{key}")).or_else(|| setting(key)).map(str::trim);
+        let bytes =
+            |key, default: i64| setting(key).and_then(|text| text.parse().ok()).unwrap_or(default);
+        let bytes_max = bytes("max.request.size", 1 << 20).min(bytes("buffer.memory", 32 << 20));
+        let codec = setting("compression.type").filter(|codec| *codec != "none");
+        Self {
+            bytes_max: bytes_max.saturating_sub(PRODUCER_OVERHEAD_BYTES),
+            compression: codec.map(Arc::from).zip(compressed_size),
         }
-        let part = |bytes: Option<usize>| bytes.unwrap_or(0) + length_bytes(bytes.unwrap_or(0));
-        // The attributes, timestamp delta, offset delta and header count take one byte each.
-        let record = 4 + part(key) + part(value);
-        let size = BATCH_HEADER_BYTES + length_bytes(record) + record;
+    }
+}
+
+/// Limits for all topics that a query writes to, including its internal topics.
+#[derive(Clone)]
+pub(crate) struct QueryLimits {
+    lookup: LimitsLookup,
+    producer: ProducerLimits,
+    /// Set once the query's topology has been built.
+    all: Arc<OnceLock<Vec<Arc<TopicLimits>>>>,
+}
+
+impl QueryLimits {
+    pub fn new(lookup: LimitsLookup, producer: ProducerLimits) -> Self {
+        Self { lookup, producer, all: Arc::default() }
+    }
+
+    /// Returns the limits for the query's records in a topic.
+    pub fn for_topic(&self, topic: &str) -> RecordLimits {
+        RecordLimits { topic: (self.lookup)(topic), producer: self.producer.clone() }
+    }
+
+    /// Sets the topics that the query writes to.
+    pub fn set_topics<'t>(&self, topics: impl IntoIterator<Item = &'t str>) {
+        self.all.get_or_init(|| topics.into_iter().map(|topic| (self.lookup)(topic)).collect());
+    }
+
+    /// Returns the reason if this timestamp is too far in the future for any of the topics.
+    pub fn timestamp_error(&self, timestamp: i64, now: i64) -> Option<String> {
+        self.all.get()?.iter().find_map(|limits| limits.future_error(timestamp, now))
+    }
+}
+
+/// The limits for the records that one query writes to one topic.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RecordLimits {
+    topic: Arc<TopicLimits>,
+    producer: ProducerLimits,
+}
+
+impl RecordLimits {
+    /// Returns the reason if the producer or the broker would reject a row or a tombstone. `content`
+    /// returns the record's key and value.
+    pub fn rejection(
+        &self,
+        record: &LeavingRecord<'_>,
+        content: &dyn Fn() -> Vec<u8>,
+    ) -> Option<String> {
+        if record.key_bytes.is_none() && self.topic.is_compacted.load(Ordering::Relaxed) {
+            return Some("the key is null, but the topic is compacted".to_owned());
+        }
+        let LeavingRecord { key_bytes, value_bytes, headers, timestamp, now, .. } = *record;
+        self.topic
+            .future_error(timestamp, now)
+            .or_else(|| self.topic.past_error(timestamp, now))
+            .or_else(|| self.size_error(key_bytes, value_bytes, headers))
+            .or_else(|| self.compressed_size_error(record, content))
+    }
+
+    /// Returns the reason if a record with these key and value sizes is too large before compression.
+    pub fn size_error(
+        &self,
+        key: Option<usize>,
+        value: Option<usize>,
+        headers: &[Header],
+    ) -> Option<String> {
+        let mut bytes_max = self.producer.bytes_max;
+        if self.producer.compression.is_none() {
+            bytes_max = bytes_max.min(self.topic.bytes.load(Ordering::Relaxed));
+        }
+        let size = batch_bytes(key, value, headers);
         (i64::try_from(size).unwrap_or(i64::MAX) > bytes_max)
             .then(|| format!("the result is {size} bytes, but the topic's limit is {bytes_max}"))
     }
+
+    fn compressed_size_error(
+        &self,
+        record: &LeavingRecord<'_>,
+        content: &dyn Fn() -> Vec<u8>,
+    ) -> Option<String> {
+        let (codec, compressed_size) = self.producer.compression.as_ref()?;
+        let bytes_max =
+            usize::try_from(self.topic.bytes.load(Ordering::Relaxed)).unwrap_or(usize::MAX);
+        // The margin covers the codec's framing, and the record's framing around the content.
+        let with_margin = |size: usize| size.saturating_add(size / 64 + RECORD_HEADER_BYTES_MAX);
+        if with_margin(batch_bytes(record.key_bytes, record.value_bytes, record.headers))
+            <= bytes_max
+        {
+            return None;
+        }
+        let size =
+            with_margin(batch_bytes(None, compressed_size(codec, &content()), record.headers));
+        (size > bytes_max).then(|| {
+            format!("the result is about {size} bytes after compression, but the topic's limit is {bytes_max}")
+        })
+    }
+}
+
+/// Returns the size of an uncompressed batch with one record.
+fn batch_bytes(key: Option<usize>, value: Option<usize>, headers: &[Header]) -> usize {
+    let part = |bytes: Option<usize>| bytes.unwrap_or(0) + length_bytes(bytes.unwrap_or(0));
+    let header = |(name, value): &Header| {
+        part(Some(name.len())) + part(value.as_ref().map(|value| value.len()))
+    };
+    let header_bytes = length_bytes(headers.len()) + headers.iter().map(header).sum::<usize>();
+    // The attributes, timestamp delta and offset delta take one byte each.
+    let record = 3 + part(key) + part(value) + header_bytes;
+    BATCH_HEADER_BYTES + length_bytes(record) + record
 }
 
 /// Returns the size of a length encoded as a zigzag varint.
@@ -105,21 +238,22 @@ mod tests {
 
     #[test]
     fn unknown_limits_reject_nothing() {
-        let limits = TopicLimits::default();
-        assert_eq!(limits.timestamp_error(i64::MAX, 0), None);
-        assert_eq!(limits.size_error(None, Some(usize::MAX / 4)), None);
+        let limits = RecordLimits::default();
+        assert_eq!(limits.topic.future_error(i64::MAX, 0), None);
+        assert_eq!(limits.size_error(None, Some(usize::MAX / 8), &[]), None);
     }
 
     #[test]
     fn records_beyond_the_limits_are_rejected() {
-        let limits = TopicLimits::default();
-        limits.set(100, 10);
-        assert_eq!(limits.timestamp_error(15, 5), None);
-        assert!(limits.timestamp_error(16, 5).is_some());
+        let limits = RecordLimits::default();
+        limits.topic.set(100, 10);
+        assert_eq!(limits.topic.future_error(15, 5), None);
+        assert!(limits.topic.future_error(16, 5).is_some());
         // The batch header takes 61 bytes, and the record overhead is 1 + 4 + 1 + 1 bytes.
-        assert_eq!(limits.size_error(None, Some(32)), None);
-        assert!(limits.size_error(None, Some(33)).is_some());
-        assert!(limits.size_error(Some(1), Some(32)).is_some());
+        assert_eq!(limits.size_error(None, Some(32), &[]), None);
+        assert!(limits.size_error(None, Some(33), &[]).is_some());
+        assert!(limits.size_error(Some(1), Some(32), &[]).is_some());
+        assert!(limits.size_error(None, Some(30), &[("a".to_owned(), None)]).is_some());
         assert_eq!([0, 63, 64, 8191, 8192].map(length_bytes), [1, 1, 2, 2, 3]);
     }
 }

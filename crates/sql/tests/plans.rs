@@ -461,3 +461,22 @@ fn topics_that_others_use_are_not_deleted() {
     assert_eq!(rejection(&[A, B, "DROP STREAM a;"]), None);
     assert_eq!(rejection(&[A, B, "DROP STREAM a;", "DROP STREAM b DELETE TOPIC;"]), None);
 }
+
+#[test]
+fn integer_columns_can_be_widened_unless_an_aggregate_stores_them() {
+    let source = |kind: &str, format: &str| {
+        format!(
+            "CREATE OR REPLACE STREAM a (id INT KEY, x {kind}) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='{format}');"
+        )
+    };
+    let narrow = source("INT", "JSON");
+    let wide = source("BIGINT", "JSON");
+    let copy = "CREATE OR REPLACE STREAM b AS SELECT * FROM a;";
+    assert_eq!(rejection(&[&narrow, copy, &wide, copy]), None);
+    assert!(rejection(&[&wide, &narrow]).is_some());
+    assert!(rejection(&[&source("INT", "KAFKA"), &source("BIGINT", "KAFKA")]).is_some());
+    let sum = "CREATE OR REPLACE TABLE b AS SELECT id, SUM(x) AS total FROM a GROUP BY id;";
+    let error =
+        rejection(&[&narrow, sum, &wide, sum]).expect("the stored sums are 32-bit integers");
+    assert!(error.contains("must have matching input column types"), "{error}");
+}

@@ -2,6 +2,8 @@
 
 #[path = "queries/ksqldb.rs"]
 mod ksqldb;
+#[path = "queries/rejected.rs"]
+mod rejected;
 
 use std::sync::{Arc, Mutex};
 

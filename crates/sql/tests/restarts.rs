@@ -4,8 +4,12 @@
 #[path = "cases/rest/cluster.rs"]
 #[allow(dead_code, reason = "the cases need more of it")]
 mod cluster;
+#[path = "restarts/push.rs"]
+mod push;
 #[path = "restarts/repairs.rs"]
 mod repairs;
+#[path = "restarts/replacements.rs"]
+mod replacements;
 #[path = "restarts/topics.rs"]
 mod topics;
 

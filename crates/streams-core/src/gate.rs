@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind};
-use crate::record::RecordMetadata;
+use crate::record::{Header, RecordMetadata};
 
 /// A record about to be written to a topic.
 #[derive(Clone, Copy, Debug)]
@@ -16,6 +16,8 @@ pub struct LeavingRecord<'a> {
     pub key_bytes: Option<usize>,
     /// Size of the serialized value in bytes, or `None` for null.
     pub value_bytes: Option<usize>,
+    /// The record's headers.
+    pub headers: &'a [Header],
     /// The record's timestamp, in milliseconds since the Unix epoch.
     pub timestamp: i64,
     /// The current wall-clock time, in milliseconds since the Unix epoch.
@@ -32,6 +34,13 @@ pub struct LeavingRecord<'a> {
 pub trait Gate: Send + Sync {
     /// Returns true if the topic would accept the record.
     fn takes(&self, record: &LeavingRecord<'_>) -> bool;
+
+    /// Like [`takes`](Self::takes), for a gate that may have to compress the record to decide.
+    /// `content` returns the serialized key and value, concatenated. Tasks call this method.
+    fn takes_content(&self, record: &LeavingRecord<'_>, content: &dyn Fn() -> Vec<u8>) -> bool {
+        let _ = content;
+        self.takes(record)
+    }
 
     /// Returns true to drop a record that failed to serialize, or false to raise the error.
     fn leaves_out(&self, error: &Error, source: Option<&RecordMetadata>) -> bool;

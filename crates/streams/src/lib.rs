@@ -64,7 +64,7 @@ pub use metadata::{KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};
 pub use ottla_client::TopicPartition;
 pub use ottla_streams_core::*;
 pub use queries::*;
-pub use settings::KEY_PREFIXES;
+pub use settings::{KEY_PREFIXES, main_consumer_config};
 pub use state::State;
 pub use streams::{CloseOptions, ExceptionResponse, KafkaStreams};
 

@@ -196,6 +196,14 @@ impl Settings {
     }
 }
 
+/// Returns the settings that an application's stream threads read their input with.
+///
+/// # Errors
+/// Fails if a consumer setting is invalid.
+pub fn main_consumer_config(config: &StreamsConfig) -> Result<ConsumerConfig> {
+    consumer(config, "main.consumer.", exactly_once(config), &mut ClientWarnings::default())
+}
+
 fn is_true(config: &StreamsConfig, key: &str) -> bool {
     config.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }

@@ -30,13 +30,15 @@ const LOG_TOPIC: &str = "ksql.logging.processing.topic.name";
 pub struct Catalog {
     /// Persistent queries, by ID.
     pub queries: Vec<Query>,
+    /// Queries that return rows to a client, by ID. They have no group, sinks or errors.
+    pub push_queries: Vec<Query>,
     /// Streams and tables, by name.
     pub sources: Vec<Source>,
     /// Name of the processing log topic, which exists only if the log is enabled.
     pub processing_log: String,
 }
 
-/// A persistent query.
+/// A persistent query or a push query.
 #[derive(Clone, Debug, Default)]
 pub struct Query {
     pub id: String,
@@ -144,15 +146,18 @@ impl Catalog {
             let listed = all("queries").find(|listed| listed["id"] == described["id"]);
             Query::from_json(described, listed.unwrap_or(&Value::Null), &sources, service_id)
         };
-        let persistent = all("queryDescriptions").filter(|query| query["queryType"] != "PUSH");
-        let mut queries: Vec<_> = persistent.map(query).collect();
-        queries.sort_by(|item, other| item.id.cmp(&other.id));
+        let mut described: Vec<_> = all("queryDescriptions").collect();
+        described.sort_by_key(|described| described["id"].as_str());
+        let (push, persistent): (Vec<_>, Vec<_>) =
+            described.into_iter().partition(|described| described["queryType"] == "PUSH");
+        let queries = persistent.into_iter().map(query).collect();
+        let push_queries = push.into_iter().map(query).collect();
         let log = all("properties")
             .find(|property| property["name"] == LOG_TOPIC)
             .map(|property| text(&property["value"]))
             .filter(|name| !name.is_empty());
         let processing_log = log.unwrap_or_else(|| format!("{service_id}ksql_processing_log"));
-        Self { queries, sources, processing_log }
+        Self { queries, push_queries, sources, processing_log }
     }
 }
 
@@ -202,6 +207,7 @@ mod tests {
         assert!(query.has_failed() && query.sinks[0].is_table);
         assert_eq!((query.cause.as_deref(), query.topics()), (Some("new"), vec!["a".to_owned()]));
         assert_eq!(query.group, "_confluent-ksql-shop_query_CSAS_B_1");
+        assert_eq!(catalog.push_queries[0].id, "transient_1");
         assert_eq!(catalog.processing_log, "shop_ksql_processing_log");
     }
 }

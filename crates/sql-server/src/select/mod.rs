@@ -6,6 +6,7 @@
 //! - `table`: reads local state stores
 //! - `forward`: reads from other servers
 //! - `print`: `PRINT`
+//! - `running`: the list of running queries
 //! - `warnings`: counts the records that a query skips
 //! - `backlog`: limits the bytes buffered for a slow client
 //! - `output`: response formats
@@ -16,31 +17,35 @@ pub(crate) mod output;
 mod print;
 mod pull;
 mod push;
+mod running;
 mod table;
 mod warnings;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::{Cluster, TopicPartition};
+use ottla_client::{Cluster, ConsumerConfig, TopicPartition};
 use ottla_sql::datum::Row;
 use ottla_sql::engine::ResultRow;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::types::Column;
-use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use ottla_streams::StreamsConfig;
+use tokio::sync::mpsc;
 
-use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT, TOO_MANY_QUERIES};
+use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT};
 use crate::keys;
 use crate::server::Server;
 use crate::statements::Session;
 pub(crate) use print::PrintedTopic;
+use running::Registration;
+pub(crate) use running::{ClientQueries, ClientQueryDescription};
 use warnings::Warning;
 
 /// Maximum number of rows queued for a client.
 const QUEUE_CAPACITY: usize = 1000;
+/// How long a push query waits for records before it checks for other work.
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long to wait for a newly created topic to appear in the metadata.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -102,55 +107,6 @@ pub(crate) enum QueryOutput {
     Printed(PrintedTopic),
 }
 
-/// The running client queries, each with its cancellation signal.
-#[derive(Default)]
-pub(crate) struct ClientQueries(Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>);
-
-/// A running query's registration, which is removed on drop.
-pub(super) struct Registration {
-    client_queries: Arc<Mutex<BTreeMap<String, watch::Sender<bool>>>>,
-    id: String,
-    /// Becomes true when the query must stop.
-    pub cancelled: watch::Receiver<bool>,
-}
-
-impl Drop for Registration {
-    fn drop(&mut self) {
-        self.client_queries.lock().remove(&self.id);
-    }
-}
-
-impl ClientQueries {
-    fn register(&self, id: &str, limit: usize) -> Result<Registration, ApiError> {
-        let mut running = self.0.lock();
-        if running.len() >= limit {
-            return Err(ApiError::new(
-                TOO_MANY_QUERIES,
-                format!(
-                    "Maximum number of push queries exceeded: {limit}. Set ksql.max.push.queries to allow more."
-                ),
-            ));
-        }
-        let (cancel, cancelled) = watch::channel(false);
-        running.insert(id.to_owned(), cancel);
-        Ok(Registration { client_queries: Arc::clone(&self.0), id: id.to_owned(), cancelled })
-    }
-
-    /// Stops a query. Returns false if no query has this ID.
-    pub fn cancel(&self, id: &str) -> bool {
-        let cancel = self.0.lock().remove(id);
-        cancel.is_some_and(|cancel| cancel.send(true).is_ok())
-    }
-
-    pub fn cancel_all(&self) {
-        self.0.lock().clear();
-    }
-
-    pub fn count(&self) -> usize {
-        self.0.lock().len()
-    }
-}
-
 /// Runs a request's single `SELECT` or `PRINT` statement.
 pub(crate) async fn run(
     server: &Arc<Server>,
@@ -191,8 +147,8 @@ pub(crate) async fn run(
             }
             _ => Err(not_a_query(&parsed.text)),
         },
-        Some(Parsed::Request(Request::Print(print), _)) => {
-            print::run(server, &print).await.map(QueryOutput::Printed)
+        Some(Parsed::Request(Request::Print(print), text)) => {
+            print::run(server, &print, &text, &session).await.map(QueryOutput::Printed)
         }
         Some(other) => Err(not_a_query(other.text())),
         None => Err(ApiError::new(BAD_REQUEST, "The request has no statement")),
@@ -216,7 +172,19 @@ async fn select(
     if query.emit.is_none() && metastore.engine.reads_table(query) {
         return pull::run(server, owned_query, text, owned_session).await;
     }
-    push::run(server, owned_query, owned_session).await
+    push::run(server, owned_query, text, owned_session).await
+}
+
+/// Returns the consumer settings of a persistent query with this configuration, without its group.
+/// The consumer has its own connections, because other requests would wait for its long polls.
+fn consumer_config(server: &Server, config: &StreamsConfig) -> Result<ConsumerConfig, ApiError> {
+    let mut consumer = ottla_streams::main_consumer_config(config)
+        .map_err(|error| ApiError::new(BAD_REQUEST, error.message()))?;
+    consumer.client.client_id.clone_from(&server.config.client.client_id);
+    consumer.group_id = None;
+    consumer.group_instance_id = None;
+    consumer.fetch_wait_max = consumer.fetch_wait_max.min(POLL_TIMEOUT);
+    Ok(consumer)
 }
 
 /// Returns the partitions of a topic that may have just been created, or an empty list if it does

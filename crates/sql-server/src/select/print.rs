@@ -22,6 +22,7 @@ use super::backlog::Backlog;
 use super::{QUEUE_CAPACITY, Registration, partitions_of, push_queries_max};
 use crate::error::{ApiError, BAD_REQUEST};
 use crate::server::Server;
+use crate::statements::Session;
 use format::{Data, Format};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -51,7 +52,12 @@ struct Field {
     is_announced: bool,
 }
 
-pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTopic, ApiError> {
+pub(super) async fn run(
+    server: &Arc<Server>,
+    print: &Print,
+    statement: &str,
+    session: &Session,
+) -> Result<PrintedTopic, ApiError> {
     let topics = server.topics().await?;
     if !topics.contains_key(&print.topic) {
         let suggestion = nearest(&print.topic, topics.keys().map(String::as_str));
@@ -64,15 +70,15 @@ pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTo
         );
         return Err(ApiError::new(BAD_REQUEST, message));
     }
+    let mut engine = server.metastore().engine.clone();
+    session.apply_to(&mut engine);
     let mut consumer = Consumer::new(ConsumerConfig {
-        client: server.config.client.clone(),
         offset_reset: if print.is_from_beginning {
             OffsetReset::Earliest
         } else {
             OffsetReset::Latest
         },
-        create_topics: false,
-        ..ConsumerConfig::new("", None)
+        ..super::consumer_config(server, &engine.client_config())?
     })?;
     let partitions = partitions_of(consumer.cluster(), &print.topic).await?;
     let starts = if print.is_from_beginning {
@@ -85,7 +91,8 @@ pub(super) async fn run(server: &Arc<Server>, print: &Print) -> Result<PrintedTo
         consumer.seek(&partition, offset)?;
     }
     let id = format!("print_{}", server.next_query_number());
-    let registration = server.client_queries.register(&id, push_queries_max(server))?;
+    let description = super::ClientQueryDescription::new(id, statement);
+    let registration = server.client_queries.register(description, push_queries_max(server))?;
     let (sender, lines) = mpsc::channel(QUEUE_CAPACITY);
     let printer = Printer::new(&server.metastore().engine, &print.topic);
     tokio::spawn(print_records(consumer, print.clone(), printer, sender, registration));

@@ -14,14 +14,19 @@ mod tasks;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_sql::engine::{ResultRow, RowReceiver};
 use ottla_sql::parser::syntax::Query;
+use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
 use super::warnings::WarningCollector;
-use super::{QUEUE_CAPACITY, QueryResult, Registration, ResultItem, RowStream, push_queries_max};
+use super::{
+    ClientQueryDescription, QUEUE_CAPACITY, QueryResult, Registration, ResultItem, RowStream,
+    push_queries_max,
+};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::server::Server;
 use crate::statements::Session;
@@ -37,6 +42,7 @@ struct PushExecution {
     tasks: Tasks,
     output: Output,
     warnings: WarningCollector,
+    reporter: ErrorReporter,
     backlog: Backlog,
     /// Number of rows left before the `LIMIT` is reached.
     rows_left: Option<usize>,
@@ -47,6 +53,7 @@ struct PushExecution {
 pub(super) async fn run(
     server: &Arc<Server>,
     query: Query,
+    statement: &str,
     session: Session,
 ) -> Result<QueryResult, ApiError> {
     let is_bounded = query.emit.is_none();
@@ -54,15 +61,23 @@ pub(super) async fn run(
     session.apply_to(&mut engine);
     let id = engine.client_query_id(&query, server.next_query_number());
     let warnings = WarningCollector::default();
-    engine.reporter = Some(warnings.reporter(&id, engine.reporter.take()));
+    let reporter = warnings.reporter(&id, engine.reporter.take());
+    engine.reporter = Some(Arc::clone(&reporter));
     let output = Output::default();
     let receiver: RowReceiver = {
         let output = Arc::clone(&output);
         Arc::new(move |row| output.lock().push_back(row))
     };
+    let sources = query.sources().map(str::to_owned).collect();
     let query =
         run_blocking(move || engine.client_query(&query, receiver).map_err(|error| error.message))
             .await?;
+    let description = ClientQueryDescription {
+        columns: query.columns.clone(),
+        sources,
+        topology: query.topology.describe().to_string(),
+        ..ClientQueryDescription::new(id.clone(), statement)
+    };
     let inputs = Inputs::open(server, &query, is_bounded).await?;
     let counts = inputs.partition_counts();
     let now = server.admin.cluster().now_ms();
@@ -71,13 +86,14 @@ pub(super) async fn run(
             .map_err(|error| error.message().to_owned())
     })
     .await?;
-    let registration = server.client_queries.register(&id, push_queries_max(server))?;
+    let registration = server.client_queries.register(description, push_queries_max(server))?;
     let push = PushExecution {
         server: Arc::clone(server),
         inputs,
         tasks,
         output,
         warnings,
+        reporter,
         backlog: Backlog::default(),
         rows_left: query.limit,
     };
@@ -104,6 +120,9 @@ impl PushExecution {
             // The sender is dropped when the server stops.
             _ = registration.cancelled.changed() => Ok("Query Terminated"),
         };
+        // Free the query's state now, because a stalled client may never take the last item.
+        drop(self);
+        drop(registration);
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
             Err(message) => ResultItem::Error(message),
@@ -148,6 +167,16 @@ impl PushExecution {
             .update_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
         let records = self.inputs.poll().await.map_err(|error| error.to_string())?;
+        for message in self.inputs.take_gaps() {
+            // The reporter adds the query ID. An empty value counts as an unreadable record.
+            let raw_value = Some(Bytes::new());
+            (self.reporter)(ProcessingError {
+                query: String::new(),
+                message,
+                location: None,
+                raw_value,
+            });
+        }
         self.backlog.add(&records);
         tokio::task::block_in_place(|| self.tasks.add_records(records))
             .map_err(|error| format!("{error:?}"))

@@ -6,19 +6,17 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::ErrorCode;
-use ottla_client::admin::{CreateTopicsOptions, NewTopic, TopicRef};
+use ottla_client::admin::TopicRef;
 use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
-use ottla_sql::engine::{StatementPlan, TopicSize};
+use ottla_sql::engine::StatementPlan;
 use ottla_sql::json::Json;
-use ottla_sql::parser::property;
 use ottla_sql::parser::request::{Command as Parsed, Request};
-use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Properties, SourceKind, Statement};
+use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Statement};
 use ottla_sql::schemas::DryRunSchemas;
 use tokio::task::JoinError;
 
-use super::Session;
+use super::{Session, topics};
 use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
 use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
@@ -90,8 +88,10 @@ pub(super) async fn build_command(
         let mut dry_run = engine.clone();
         dry_run.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
         plan = plan_statement(dry_run, parsed).await?;
-        if let (Some(source), Some(properties)) = (&plan.source, properties(&parsed.statement)) {
-            topics = ensure_topic(server, parsed, source, properties).await?;
+        if let (Some(source), Some(properties)) =
+            (&plan.source, topics::properties(&parsed.statement))
+        {
+            topics = topics::ensure_topic(server, &engine, parsed, source, properties).await?;
             // As in ksqlDB, create the topic before registering its schemas, because topic creation
             // can be rejected.
             let format = &source.format;
@@ -245,78 +245,6 @@ fn finish_later(
             tracing::warn!(statement, message = error.message, "a queued statement was rejected");
         }
     })
-}
-
-fn properties(statement: &Statement) -> Option<&Properties> {
-    match statement {
-        Statement::Create(create) => Some(&create.properties),
-        Statement::CreateAs(create) => Some(&create.properties),
-        _ => None,
-    }
-}
-
-/// Creates a statement's topic if it does not exist, and returns the topic's size.
-async fn ensure_topic(
-    server: &Server,
-    parsed: &ParsedStatement,
-    source: &Source,
-    properties: &Properties,
-) -> Result<BTreeMap<String, TopicSize>, ApiError> {
-    let existing = server.topics().await?;
-    let topic = &source.format.topic;
-    let size = match existing.get(topic) {
-        Some(size) => *size,
-        None => {
-            // A query inherits its replication factor. Otherwise, the cluster's default applies.
-            let has_replicas = matches!(parsed.statement, Statement::CreateAs(_))
-                || property(properties, "REPLICAS").is_some();
-            let replicas = has_replicas.then_some(source.replicas);
-            create_topic(server, source, replicas, properties).await.map_err(|error| ApiError {
-                code: BAD_STATEMENT,
-                ..ApiError::for_statement(error.message, &parsed.text)
-            })?
-        }
-    };
-    Ok([(topic.clone(), size)].into())
-}
-
-async fn create_topic(
-    server: &Server,
-    source: &Source,
-    replicas: Option<i16>,
-    properties: &Properties,
-) -> Result<TopicSize, ApiError> {
-    let policy = match (source.kind, source.format.window) {
-        (SourceKind::Stream, _) => "delete",
-        (SourceKind::Table, None) => "compact",
-        (SourceKind::Table, Some(_)) => "compact,delete",
-    };
-    let mut configs = BTreeMap::from([("cleanup.policy".to_owned(), policy.to_owned())]);
-    if let Some(retention) = property(properties, "RETENTION_MS") {
-        configs.insert("retention.ms".to_owned(), retention.to_string());
-    }
-    let topic = NewTopic {
-        name: source.format.topic.clone(),
-        partitions: Some(source.partitions),
-        replication_factor: replicas,
-        configs,
-        ..NewTopic::default()
-    };
-    let created = server.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
-    let mut size = TopicSize { partitions: source.partitions, replicas: source.replicas };
-    for (name, outcome) in created {
-        match outcome {
-            Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
-                let message = format!("Could not create topic {name}: {error}");
-                return Err(ApiError::new(BAD_STATEMENT, message));
-            }
-            // The response has no replication factor without the permission to describe settings.
-            Ok(topic) if topic.replication_factor > 0 => size.replicas = topic.replication_factor,
-            _ => {}
-        }
-        tracing::info!(topic = name, source = source.name, "topic created");
-    }
-    Ok(size)
 }
 
 /// Deletes a dropped source's topic and schema registry subjects. Waits for its queries first,

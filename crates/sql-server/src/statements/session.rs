@@ -31,7 +31,7 @@ pub(crate) struct Session {
     pub variables: HashMap<String, String>,
     /// Offset of a command that must be applied before the request runs.
     pub command_offset: Option<i64>,
-    /// Whether a pull query reads only from this server.
+    /// Whether the request involves only this server.
     pub skips_forwarding: bool,
     /// Partitions that a forwarded pull query reads, or `None` for all.
     pub partitions: Option<BTreeSet<i32>>,

@@ -9,7 +9,7 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::Request;
 use ottla_sql::parser::syntax::SourceKind;
 
-use super::{Session, describe, list, repair};
+use super::{Session, describe, list, queries, repair};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{number, object, schema, strings, text};
 use crate::overrides::OverridePolicy;
@@ -36,19 +36,7 @@ pub(super) async fn run(
             let name = if *kind == SourceKind::Stream { "streams" } else { "tables" };
             list(name, name, all.map(|source| source_entry(source)).collect())
         }
-        Request::Queries { is_extended: false } => {
-            let queries = server.queries();
-            list(
-                "queries",
-                "queries",
-                queries.iter().map(|query| query_entry(server, query)).collect(),
-            )
-        }
-        Request::Queries { is_extended: true } => {
-            let queries = server.queries();
-            let described = queries.iter().map(|query| describe::query(server, query)).collect();
-            list("query_descriptions", "queryDescriptions", described)
-        }
+        Request::Queries { is_extended } => queries::show(server, session, *is_extended).await,
         Request::Topics { shows_internal, is_extended } => {
             let topics = server.topics().await?;
             let hidden = TopicFilter::hidden(&server.config.settings)

@@ -549,12 +549,20 @@ pub(super) fn check_replacement(existing: &Source, new: &Source) -> Result<()> {
     }
 }
 
-/// Describes an incompatible column change, if there is one. Key columns must be identical, and
-/// other columns may only be appended.
+/// Describes an incompatible column change, if there is one. Key columns must be identical.
+/// Other columns may be appended, or widened from `INTEGER` to `BIGINT`.
 fn changed_columns(existing: &Source, new: &Source) -> Option<String> {
+    let is_widened = |old: &Column, new: &Column| {
+        (old.role == ColumnRole::Value && old.kind == SqlType::Integer)
+            && *new == Column::value(&old.name, SqlType::Bigint)
+            // The two types have different sizes in this format.
+            && existing.format.value.kind != FormatKind::Kafka
+    };
+    let is_kept = |old: &Column, new: &Column| old == new || is_widened(old, new);
     let different = |old: Vec<&Column>, new: Vec<&Column>| -> Vec<Column> {
         let indexed = old.into_iter().enumerate();
-        let changed = indexed.filter(|(index, column)| new.get(*index) != Some(column));
+        let changed = indexed
+            .filter(|(index, column)| !new.get(*index).is_some_and(|new| is_kept(column, new)));
         changed.map(|(_, column)| column.clone()).collect()
     };
     let list = |columns: Vec<Column>, kind: &str| {

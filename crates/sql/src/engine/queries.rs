@@ -15,7 +15,7 @@ use crate::formats::registered;
 use crate::functions::signature::widens;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
-use crate::plan::{PlannedQuery, Planner, QueryShape, Target};
+use crate::plan::{PlannedQuery, Planner, QueryShape, Step, Target};
 use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::topology::{Materialization, Sink};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
@@ -210,7 +210,18 @@ impl Engine {
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let (streams, mut config) = self.new_application(&id)?;
         let builder = self.builder(&streams, &id, self.query_sources(query))?;
-        builder.write(&Sink { source: sink, planned }).map_err(to_error)?;
+        let replaced = self.layouts.get(&id).filter(|_| self.running.contains_key(&id));
+        let mut conditions = replaced.map(|layout| layout.conditions.clone()).unwrap_or_default();
+        let having =
+            planned.expanded_query.having.as_ref().map(ToString::to_string).unwrap_or_default();
+        conditions.remove(&having);
+        let earlier_conditions: &Vec<_> = &conditions.values().cloned().collect();
+        builder.write(&Sink { source: sink, planned, earlier_conditions }).map_err(to_error)?;
+        let condition = match &*planned.rows.step {
+            Step::Filter(_, condition) if query.having.is_some() => Some(condition.clone()),
+            _ => None,
+        };
+        conditions.insert(having, condition);
         let topology = streams.build().map_err(to_error)?;
         builder.install_gates(&topology, &mut config).map_err(to_error)?;
         let numbers = builder.numbers.take().planned;
@@ -244,7 +255,13 @@ impl Engine {
         let mispartitioned_topics = planned.rows.mispartitioned_topics();
         self.layouts.insert(
             id.clone(),
-            QueryLayout { shape, node_numbers: numbers, version, mispartitioned_topics },
+            QueryLayout {
+                shape,
+                node_numbers: numbers,
+                version,
+                conditions,
+                mispartitioned_topics,
+            },
         );
         self.next_query_number += 1;
         Ok(PersistentQuery {

@@ -10,7 +10,7 @@ use super::Engine;
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_enabled;
-use crate::limits::QueryLimits;
+use crate::limits::{ProducerLimits, QueryLimits};
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
 use crate::plan::{Planner, Relation, Step, TABLE_FIRST};
 use crate::processing_errors::{HANDLER, ReportingHandler};
@@ -63,7 +63,9 @@ impl Engine {
             _ if query.emit.is_some() => "transient",
             _ => "query",
         };
-        format!("{prefix}_{}_{number}", source.map_or("", |source| &source.format.topic))
+        // `TERMINATE` and `EXPLAIN` accept the ID without quotes.
+        let topic = source.map_or("", |source| &source.format.topic).replace(['.', '-'], "_");
+        format!("{prefix}_{topic}_{number}")
     }
 
     /// Builds a push query or a pull query on a stream. The query reports processing errors without
@@ -80,11 +82,7 @@ impl Engine {
         };
         let planned = planner.plan_for_client(query)?;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
-        let handler = ("default.deserialization.exception.handler", HANDLER);
-        let mut config = StreamsConfig::new([("application.id", "push"), handler]);
-        for (key, value) in self.application_settings() {
-            config.set(key, value);
-        }
+        let mut config = self.client_config();
         let reporter = self.reporter.clone().unwrap_or_else(|| Arc::new(|_| {}));
         let handler = ReportingHandler { query: String::new(), reporter };
         config.register_handler(HANDLER, Arc::new(handler));
@@ -205,6 +203,13 @@ impl Engine {
         let throws = self.setting("ksql.timestamp.throw.on.invalid");
         let reporter = self.reporter.clone();
         let has_extractor = |(key, _): (&str, &str)| key == "default.timestamp.extractor";
+        let setting = |name: &str| {
+            self.application_settings()
+                .filter(|(key, _)| *key == name)
+                .last()
+                .map(|(_, value)| value)
+        };
+        let producer = ProducerLimits::new(setting, self.compressed_size);
         Ok(TopologyBuilder {
             streams,
             application_id: self.application_id(id),
@@ -215,7 +220,7 @@ impl Engine {
             resets: ResetPolicies::new(&self.settings)?,
             checks_timestamps: reporter.is_some()
                 && !self.application_settings().any(has_extractor),
-            limits: self.limits.clone().map(QueryLimits::new),
+            limits: self.limits.clone().map(|lookup| QueryLimits::new(lookup, producer)),
             reporting: reporter.map(|own| (id.to_owned(), own)),
             numbers: RefCell::new(NodeNumbers::new(self.node_numbers.clone())),
         })

@@ -1,6 +1,5 @@
 //! The `DELIMITED` format: delimiter-separated values, quoted as in Apache Commons CSV.
 
-use std::borrow::Cow;
 use std::iter::Peekable;
 use std::str::Chars;
 
@@ -10,7 +9,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use ottla_java::decimal::Decimal;
 
 use super::codec::{ADDED_COLUMNS, Codec};
-use super::{DELIMITER, Format, FormatKind};
+use super::{DELIMITER, Format, FormatKind, exact};
 use crate::datum::{Datum, Row};
 use crate::error::{Result, refuse};
 use crate::types::SqlType;
@@ -104,8 +103,8 @@ struct CsvReader<'t> {
 }
 
 impl CsvReader<'_> {
-    /// Returns the fields of the first non-empty line. Also fails if a later line is malformed.
-    fn first(text: &str, delimiter: char) -> std::result::Result<Vec<String>, String> {
+    /// Returns the fields of the only non-empty line.
+    fn fields(text: &str, delimiter: char) -> std::result::Result<Vec<String>, String> {
         let mut lines = CsvReader { characters: text.chars().peekable(), delimiter };
         let mut first = None;
         loop {
@@ -113,8 +112,9 @@ impl CsvReader<'_> {
             if lines.characters.peek().is_none() {
                 return first.ok_or_else(|| "No fields in record".to_owned());
             }
-            let line = lines.line()?;
-            first.get_or_insert(line);
+            if first.replace(lines.line()?).is_some() {
+                return Err("the record has more than one line".to_owned());
+            }
         }
     }
 
@@ -179,19 +179,17 @@ fn is_blank(character: char) -> bool {
 
 fn parse(text: &str, kind: &SqlType) -> Option<Datum> {
     Some(match kind {
-        SqlType::Boolean => Datum::Boolean(text.eq_ignore_ascii_case("true")),
+        SqlType::Boolean => exact::parse_boolean(text)?,
         SqlType::Integer => Datum::Integer(text.parse().ok()?),
         SqlType::Bigint => Datum::Bigint(text.parse().ok()?),
-        SqlType::Double => Datum::Double(text.trim().parse().ok()?),
+        SqlType::Double => exact::parse_double(text)?,
         SqlType::Decimal(precision, scale) => {
-            let number = Decimal::parse(text.trim())?;
-            let fitted = number.fit(*precision, *scale).filter(|fitted| *fitted == number)?;
-            Datum::Decimal(fitted)
+            exact::decimal(&Decimal::parse(text.trim())?, *precision, *scale)?
         }
         SqlType::String => Datum::string(text),
         SqlType::Bytes => Datum::Bytes(STANDARD.decode(text).ok()?.into()),
         SqlType::Date => Datum::Date(text.parse().ok()?),
-        SqlType::Time => Datum::Time(text.parse().ok()?),
+        SqlType::Time => exact::time(text.parse().ok()?)?,
         SqlType::Timestamp => Datum::Timestamp(text.parse().ok()?),
         _ => return None,
     })
@@ -208,15 +206,12 @@ fn format_value(value: &Datum) -> String {
 
 impl DelimitedCodec {
     fn read_line(&self, bytes: &Bytes, used: Option<&[bool]>) -> std::result::Result<Row, String> {
-        let line = match std::str::from_utf8(bytes) {
-            Ok(line) => Cow::Borrowed(line),
-            Err(_) => String::from_utf8_lossy(bytes),
-        };
+        let line = exact::text(bytes)?;
         // Most lines have no quotes.
         if !line.is_empty() && !has_quotes_or_line_breaks(line.as_bytes(), None) {
             return self.row(line.split(self.delimiter), used);
         }
-        let values = CsvReader::first(&line, self.delimiter)?;
+        let values = CsvReader::fields(line, self.delimiter)?;
         self.row(values.iter().map(String::as_str), used)
     }
 
@@ -295,7 +290,7 @@ impl Codec for DelimitedCodec {
         if let ([(_, SqlType::String)], [false]) = (&self.columns[..], used)
             && self.has_one_value(bytes)
         {
-            return Ok(Row::new());
+            return exact::text(bytes).map(|_| Row::new());
         }
         self.read_line(bytes, Some(used))
     }
@@ -332,7 +327,7 @@ mod tests {
 
     #[test]
     fn lines_are_read_as_apache_commons_csv_reads_them() {
-        let read = |line: &str, delimiter: char| CsvReader::first(line, delimiter).ok();
+        let read = |line: &str, delimiter: char| CsvReader::fields(line, delimiter).ok();
         for (line, delimiter, expected) in [
             ("\"b\" ,2", ',', Some(vec!["b", "2"])),
             ("\"b\"\t \r\n", ',', Some(vec!["b"])),
@@ -341,7 +336,9 @@ mod tests {
             ("\"b\u{a0}\"\u{a0},2", ',', None),
             ("a \"b\", \"c\"", ',', Some(vec!["a \"b\"", " \"c\""])),
             ("\"a\nb\",", ',', Some(vec!["a\nb", ""])),
-            ("\n\r\na\nb", ',', Some(vec!["a"])),
+            ("\n\r\na\n", ',', Some(vec!["a"])),
+            // Apache Commons CSV would drop the second line.
+            ("a\nb", ',', None),
             ("a\n\"b", ',', None),
             ("\"\"", ',', Some(vec![""])),
             ("\"\"\"\"", ',', Some(vec!["\""])),

@@ -61,7 +61,8 @@ impl JsonSchemaCodec {
         let model = writer.as_ref().and_then(|schema| parse_model(schema).ok());
         Ok(Self {
             unions: model.filter(has_unions),
-            json: JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped),
+            json: JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped)
+                .with_exact_integers(),
             writer: writer.map(|schema| schema.id),
             write_error,
             extra_properties,

@@ -12,12 +12,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use num_bigint::BigInt;
-use ottla_java::decimal::Decimal;
+use ottla_java::decimal::{Decimal, Rounding};
 use ottla_registry::decoding::Budget;
 use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
 use self::writer::{write_object, write_value};
 use super::codec::Codec;
+use super::exact;
 use super::infer::{are_union_fields, union_field_index};
 use crate::datum::{Datum, Row};
 use crate::json::Json;
@@ -36,6 +37,7 @@ pub struct JsonCodec {
     is_unwrapped: bool,
     /// True if the fast path for flat objects applies to the columns.
     is_flat: bool,
+    truncates_fractions: bool,
 }
 
 impl JsonCodec {
@@ -43,7 +45,12 @@ impl JsonCodec {
     pub fn new(columns: Vec<(String, SqlType)>, is_unwrapped: bool) -> Self {
         let is_unwrapped = is_unwrapped && columns.len() == 1;
         let is_flat = !is_unwrapped && flat::supports(&columns);
-        Self { columns, is_unwrapped, is_flat }
+        Self { columns, is_unwrapped, is_flat, truncates_fractions: true }
+    }
+
+    /// Rejects a fraction in an integer column. By default, the fraction is dropped, as in ksqlDB.
+    pub(super) fn with_exact_integers(self) -> Self {
+        Self { truncates_fractions: false, ..self }
     }
 
     /// Converts a row to JSON.
@@ -72,7 +79,8 @@ impl JsonCodec {
         scales: &Scales,
         budget: Budget,
     ) -> Result<Row, String> {
-        self.read_columns(document, Reader { scales, budget }, &|_| true)
+        let reader = Reader { scales, budget, truncates_fractions: self.truncates_fractions };
+        self.read_columns(document, reader, &|_| true)
     }
 
     /// Parses a JSON document into a row and sets unused columns to null.
@@ -86,7 +94,11 @@ impl JsonCodec {
         {
             return Ok(row);
         }
-        let reader = Reader { scales: &Scales::new(), budget: Budget::for_json(text)? };
+        let reader = Reader {
+            scales: &Scales::new(),
+            budget: Budget::for_json(text)?,
+            truncates_fractions: self.truncates_fractions,
+        };
         self.read_columns(&Json::parse_exact(text)?, reader, is_used)
     }
 
@@ -191,9 +203,9 @@ fn coerce_to_string(value: &Json) -> Cow<'_, str> {
     }
 }
 
-/// Parses a number and returns its integer part, wrapped to 64 bits as in Java.
+/// Parses a number that is a 64-bit integer.
 fn parse_integer(text: &str) -> Option<i64> {
-    text.parse().ok().or_else(|| Decimal::parse(text.trim()).map(|number| number.to_bigint()))
+    text.parse().ok().or_else(|| exact::decimal_to_integer(&Decimal::parse(text.trim())?))
 }
 
 /// Returns true if the fields represent a union's branches and the value is a bare branch value. A
@@ -207,6 +219,7 @@ fn is_branch(value: &Json, fields: &[(String, SqlType)]) -> bool {
 struct Reader<'a> {
     scales: &'a Scales,
     budget: Budget,
+    truncates_fractions: bool,
 }
 
 impl Reader<'_> {
@@ -283,30 +296,29 @@ impl Reader<'_> {
     }
 
     fn integer(&self, value: &Json) -> Option<i64> {
-        match value {
-            Json::Number(text) => parse_integer(text),
-            _ => self.number(value).map(|number| number.to_bigint()),
+        if let Json::Number(text) = value
+            && let Ok(integer) = text.parse()
+        {
+            return Some(integer);
         }
+        let mut number = self.number(value)?;
+        if self.truncates_fractions {
+            number = number.with_scale(0, Rounding::Down);
+        }
+        exact::decimal_to_integer(&number)
     }
 
     fn scalar(&self, value: &Json, kind: &SqlType) -> Option<Datum> {
         match (kind, value) {
             (SqlType::Boolean, Json::Boolean(value)) => Some(Datum::Boolean(*value)),
-            #[expect(clippy::cast_possible_truncation, reason = "numbers are truncated as in Java")]
-            (SqlType::Integer, _) => Some(Datum::Integer(self.integer(value)? as i32)),
+            (SqlType::Integer, _) => Some(Datum::Integer(self.integer(value)?.try_into().ok()?)),
             (SqlType::Bigint, _) => Some(Datum::Bigint(self.integer(value)?)),
             (SqlType::Double, _) if self.scales.contains_key(&std::ptr::from_ref(value)) => {
                 Some(Datum::Double(self.number(value)?.to_double()))
             }
-            (SqlType::Double, Json::Number(text) | Json::String(text)) => {
-                text.trim().parse().ok().map(Datum::Double)
-            }
+            (SqlType::Double, Json::Number(text) | Json::String(text)) => exact::parse_double(text),
             (SqlType::Decimal(precision, scale), _) => {
-                let number = self.number(value)?;
-                number
-                    .fit(*precision, *scale)
-                    .filter(|fitted| *fitted == number)
-                    .map(Datum::Decimal)
+                exact::decimal(&self.number(value)?, *precision, *scale)
             }
             (SqlType::Bytes, Json::String(text)) => {
                 STANDARD.decode(text).ok().map(|bytes| Datum::Bytes(bytes.into()))
@@ -356,10 +368,10 @@ fn instant(value: &Json, kind: &SqlType) -> Option<Datum> {
             Some(number) => i32::try_from(number).ok()?,
             None => time::parse_date(text)?,
         }),
-        SqlType::Time => Datum::Time(match number {
-            Some(number) => i32::try_from(number).ok()?,
-            None => time::parse_time(text)?,
-        }),
+        SqlType::Time => match number {
+            Some(number) => exact::time(number)?,
+            None => Datum::Time(time::parse_time(text)?),
+        },
         _ => Datum::Timestamp(number.or_else(|| time::parse_timestamp(text))?),
     })
 }
@@ -382,11 +394,19 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_truncated_and_wrapped() {
-        for (text, expected) in
-            [("-0", 0), ("-1.9", -1), ("1e3", 1000), ("9223372036854775808", i64::MIN)]
-        {
+    fn integers_are_truncated_but_never_wrapped() {
+        for (text, expected) in [("-0", 0), ("-1.9", -1), ("1e3", 1000)] {
             assert_eq!(read_bigint("N", &format!(r#"{{"n":{text}}}"#)), Some(expected), "{text}");
+        }
+        for (kind, text) in [
+            (SqlType::Bigint, "9223372036854775808"),
+            (SqlType::Integer, "4294967297"),
+            (SqlType::array(SqlType::Integer), r#"["4294967297"]"#),
+            (SqlType::Timestamp, "18446744073709551617"),
+            (SqlType::Time, "86400000"),
+        ] {
+            let codec = JsonCodec::new(vec![("N".to_owned(), kind)], false);
+            assert!(codec.parse_row(format!(r#"{{"n":{text}}}"#).as_bytes()).is_err(), "{text}");
         }
     }
 }

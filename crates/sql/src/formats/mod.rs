@@ -5,12 +5,14 @@
 //! - `json_text`, `delimited`, `plain`: formats without schemas
 //! - `avro`, `protobuf`, `json_schema`: formats that use the schema registry
 //! - [`registered`]: code shared by those formats
+//! - `exact`: conversions that never change a value
 //! - `infer`: inferring columns from a schema
 //! - [`support`]: the column types that each format supports
 
 pub mod avro;
 pub mod codec;
 pub mod delimited;
+mod exact;
 mod infer;
 pub mod json_schema;
 pub mod json_text;

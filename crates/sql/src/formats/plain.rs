@@ -3,6 +3,7 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::codec::{ADDED_COLUMNS, Codec};
+use super::exact;
 use crate::datum::{Datum, Row};
 use crate::types::SqlType;
 
@@ -65,8 +66,8 @@ impl Codec for KafkaCodec {
     fn read_used(&self, _: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> Result<Row, String> {
         match self.kind {
             _ if used.contains(&true) => self.read(bytes),
-            // Any byte sequence is valid for these types.
-            Some(SqlType::String | SqlType::Bytes) => Ok(Row::new()),
+            Some(SqlType::Bytes) => Ok(Row::new()),
+            Some(SqlType::String) => exact::text(bytes).map(|_| Row::new()),
             _ => self.read(bytes).map(|_| Row::new()),
         }
     }
@@ -85,9 +86,6 @@ fn column(kind: &SqlType, bytes: &Bytes) -> Result<Datum, String> {
             Datum::Double(f64::from_be_bytes(bytes[..].try_into().map_err(invalid)?))
         }
         SqlType::Bytes => Datum::Bytes(bytes.clone()),
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => Datum::string(text),
-            Err(_) => Datum::string(String::from_utf8_lossy(bytes)),
-        },
+        _ => Datum::string(exact::text(bytes)?),
     })
 }

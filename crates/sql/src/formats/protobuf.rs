@@ -79,6 +79,8 @@ pub struct ProtobufCodec {
     structs: StructNames,
     name: Option<String>,
     writer: Option<(Option<u32>, MessageDescriptor)>,
+    /// The message that `PROTOBUF_NOSR` records are read with.
+    reader: Option<MessageDescriptor>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
     schemas: Arc<dyn Schemas>,
@@ -90,11 +92,17 @@ impl ProtobufCodec {
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
         let name = format.property(FULL_SCHEMA_NAME);
         let mut write_error = None;
+        let generate_message = |layout: &Layout<'_>| {
+            let schema = ProtobufSchema::parse(&generate_schema(layout, format), &[])
+                .map_err(|error| Error::new(error.to_string()))?;
+            find_message(&schema, name).map_err(Error::new)
+        };
+        let mut reader = None;
         let writer = match format.kind {
             FormatKind::ProtobufNosr => {
-                let schema = ProtobufSchema::parse(&generate_schema(layout, format), &[])
-                    .map_err(|error| Error::new(error.to_string()))?;
-                Some((None, find_message(&schema, name).map_err(Error::new)?))
+                let columns = &widen_columns(layout.columns);
+                reader = Some(generate_message(&Layout { columns, ..*layout })?);
+                Some((None, generate_message(layout)?))
             }
             _ => match writer_schema(format, layout.subject, &**schemas)? {
                 Some(schema) => {
@@ -110,6 +118,7 @@ impl ProtobufCodec {
             structs: StructNames::new(layout.columns, writer.as_ref().map(|(_, message)| message)),
             name: name.map(str::to_owned),
             writer,
+            reader,
             write_error,
             schemas: schemas.clone(),
             readers: Mutex::default(),
@@ -125,6 +134,22 @@ impl ProtobufCodec {
         let reader = Arc::new(parse(&schema)?);
         readers.insert(id, reader.clone());
         Ok(reader)
+    }
+}
+
+/// Replaces `INTEGER` with `BIGINT`. Both have the same encoding, and an `int32` field would drop
+/// the high bits of a value whose writer has widened the field.
+fn widen_columns(columns: &[(String, SqlType)]) -> Columns {
+    columns.iter().map(|(name, kind)| (name.clone(), widen(kind))).collect()
+}
+
+fn widen(kind: &SqlType) -> SqlType {
+    match kind {
+        SqlType::Integer => SqlType::Bigint,
+        SqlType::Array(element) => SqlType::array(widen(element)),
+        SqlType::Map(key, value) => SqlType::map((**key).clone(), widen(value)),
+        SqlType::Struct(fields) => SqlType::Struct(widen_columns(fields)),
+        other => other.clone(),
     }
 }
 
@@ -144,9 +169,9 @@ impl Codec for ProtobufCodec {
     }
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> CodecResult<Row> {
-        let (message, body) = match &self.writer {
-            Some((None, message)) => (message.clone(), &bytes[..]),
-            _ => {
+        let (message, body) = match &self.reader {
+            Some(message) => (message.clone(), &bytes[..]),
+            None => {
                 let framed = parse_framing(id, bytes)?;
                 let schema = self.reader(framed.id)?;
                 let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;

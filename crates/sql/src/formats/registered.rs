@@ -12,10 +12,9 @@ use ottla_registry::schema::SchemaType;
 
 use super::codec::Layout;
 use super::infer::root_type;
-use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, json_schema, protobuf};
+use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, exact, json_schema, protobuf};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::expression::cast::convert;
 use crate::plan::PlanVersion;
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, SqlType, column_list};
@@ -203,8 +202,8 @@ pub(crate) fn writer_schema(
     found.map_err(|reason| Error::new(format!("{OUTAGE}: {reason}")))
 }
 
-/// Converts a deserialized value to a column's type. Matches field names case-insensitively and
-/// widens numbers.
+/// Converts a deserialized value to a column's type. Matches field names case-insensitively, and
+/// fails if a value does not fit.
 fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Result<Datum, String> {
     Ok(match (value, kind) {
         (Datum::Null, _) => Datum::Null,
@@ -243,7 +242,7 @@ fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Resu
         }
         (value @ Datum::String(_), SqlType::String) => value,
         (value, kind) => {
-            let converted = convert(&value, kind)?;
+            let converted = exact::convert(&value, kind)?;
             if let Datum::String(text) = &converted {
                 budget.spend(text.len())?;
             }

@@ -135,6 +135,7 @@ fn aggregate_shape(step: &AggregateStep, formatter: &QueryFormatter<'_>) -> Vec<
     let aggregate = vec![
         ("columns not part of aggregate", formatter.columns()),
         ("aggregate functions", formatter.aggregates()),
+        ("input column types", input_types(step)),
     ];
     let group = if step.keeps_key {
         StepShape { name: "StreamGroupByKey", properties: Some(Vec::new()) }
@@ -144,6 +145,14 @@ fn aggregate_shape(step: &AggregateStep, formatter: &QueryFormatter<'_>) -> Vec<
         StepShape { name: "StreamGroupBy", properties }
     };
     vec![StepShape { name: "StreamAggregate", properties: Some(aggregate) }, group]
+}
+
+/// Lists the types of the columns that the aggregates read. The stored states have these types.
+fn input_types(step: &AggregateStep) -> String {
+    let arguments = step.calls.iter().flat_map(|call| &call.arguments);
+    let indexes = arguments.flat_map(|argument| argument.used_columns.iter());
+    let columns = indexes.filter_map(|index| step.input.columns.get(*index));
+    format!("[{}]", columns.map(|(_, kind)| kind.to_string()).collect::<Vec<_>>().join(", "))
 }
 
 /// Formats parts of a query without source qualifiers.

@@ -19,7 +19,7 @@ use super::{StreamOrTable, TopologyBuilder, row_mapper, split_key};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::{Datum, Row};
 use crate::expression::TypedExpr;
-use crate::limits::TopicLimits;
+use crate::limits::RecordLimits;
 use crate::parser::syntax::{WindowClause, WindowKind};
 use crate::plan::{AggregateCall, AggregateStep, Relation, Step, evaluate_or_null};
 use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
@@ -48,7 +48,7 @@ struct ErrorContext {
     reporting: (String, ErrorReporter),
     location_columns: LocationColumns,
     /// The changelog topic's limits.
-    limits: Arc<TopicLimits>,
+    limits: RecordLimits,
 }
 
 /// Encoded size of a numeric state, which never grows.
@@ -201,7 +201,7 @@ impl Aggregation {
         let len =
             |row: &[Datum]| row.iter().map(value_len).sum::<usize>() + CHANGELOG_OVERHEAD_BYTES;
         let error =
-            error_context.limits.size_error(Some(len(split_key(group).0)), Some(len(states)));
+            error_context.limits.size_error(Some(len(split_key(group).0)), Some(len(states)), &[]);
         let Some(error) = error else { return Ok(()) };
         for (number, state) in states.iter_mut().enumerate() {
             let fallback = fallback(number);

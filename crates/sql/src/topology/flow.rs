@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use ottla_registry::framing::{KEY_HEADER, VALUE_HEADER};
 use ottla_streams_core::dsl::Stream;
 use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::Nullable;
@@ -152,16 +151,16 @@ impl Steps {
         timestamp: i64,
         headers: &Headers,
     ) -> Result<Option<ProcessedRecord>> {
-        let Some(mut value) = value else { return Ok(self.without_value(key, timestamp)) };
-        let mut key_index = None;
-        if let Some(to_row) = &self.to_row {
-            key_index = to_row.key_only_index().filter(|_| self.projection.is_some());
-            if key_index.is_none() {
-                value = to_row.fill(context, value, key, timestamp, headers)?;
+        let to_row = self.to_row.as_ref();
+        let key_index =
+            to_row.and_then(RowConverter::key_only_index).filter(|_| self.projection.is_some());
+        let value = match to_row {
+            Some(to_row) => {
+                to_row.admit(context, key, value, timestamp, headers, key_index.is_none())?
             }
-            // Results have their own schema IDs but keep all other headers.
-            headers.remove_all(&[KEY_HEADER, VALUE_HEADER]);
-        }
+            None => value,
+        };
+        let Some(value) = value else { return Ok(self.without_value(key, timestamp)) };
         let columns: &[Datum] = value.cast::<RowValue>()?;
         let row = match key_index {
             Some(location) => RowRef::joined(columns, location, split_key(key).0),

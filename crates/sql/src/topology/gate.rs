@@ -8,12 +8,12 @@ use ottla_streams_core::record::RecordMetadata;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::TopologyBuilder;
-use crate::limits::TopicLimits;
+use crate::limits::RecordLimits;
 use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
 
 struct TopicGate {
     topic: String,
-    limits: Arc<TopicLimits>,
+    limits: RecordLimits,
     /// Query ID and the callback for processing errors.
     reporting: (String, ErrorReporter),
 }
@@ -53,9 +53,11 @@ impl TopicGate {
 
 impl Gate for TopicGate {
     fn takes(&self, record: &LeavingRecord<'_>) -> bool {
-        let error = self.limits.timestamp_error(record.timestamp, record.now);
-        let by_size = || self.limits.size_error(record.key_bytes, record.value_bytes);
-        let error = error.or_else(by_size);
+        self.takes_content(record, &Vec::new)
+    }
+
+    fn takes_content(&self, record: &LeavingRecord<'_>, content: &dyn Fn() -> Vec<u8>) -> bool {
+        let error = self.limits.rejection(record, content);
         error.inspect(|reason| self.report(record.source, reason)).is_none()
     }
 

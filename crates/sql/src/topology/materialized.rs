@@ -75,10 +75,18 @@ impl Materialization {
     ) -> crate::error::Result<Self> {
         let round_trip = round_trip_converter(sink, schemas)?;
         let Some((conditions, step)) = aggregate_below(&planned.rows) else {
+            let kinds: Vec<_> = sink.value().map(|column| column.kind.clone()).collect();
+            // A predecessor may have stored the row before a column was widened.
+            let widen = |(value, kind): (&Datum, &SqlType)| match (value, kind) {
+                (Datum::Integer(number), SqlType::Bigint) => Datum::Bigint(i64::from(*number)),
+                _ => value.clone(),
+            };
             return Ok(Self {
                 store: RESULT_STORE.to_owned(),
                 window: None,
-                values: Arc::new(move |_, _, row| Some(round_trip(row.clone()))),
+                values: Arc::new(move |_, _, row| {
+                    Some(round_trip(row.iter().zip(&kinds).map(widen).collect()))
+                }),
                 has_all_columns: false,
             });
         };

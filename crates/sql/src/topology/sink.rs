@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_streams_core::dsl::{Materialized, Produced, Table};
 use ottla_streams_core::error::Result;
-use ottla_streams_core::functions::Nullable;
+use ottla_streams_core::functions::{Nullable, Predicate};
 use ottla_streams_core::serde::SerdeRef;
 
 use super::aggregate::Aggregation;
@@ -13,12 +13,14 @@ use super::materialized::{RESULT_STORE, aggregate_below};
 use super::serdes::{CodecSerde, windowed};
 use super::source::topology_error;
 use super::used_columns::UsedColumns;
-use super::{StreamOrTable, TopologyBuilder};
+use super::{StreamOrTable, TableUse, TopologyBuilder, predicate};
 use crate::catalog::Source;
+use crate::datum::Datum;
+use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
 use crate::formats::codec::{Layout, codec};
 use crate::parser::syntax::SourceKind;
-use crate::plan::{PlannedQuery, Relation, Step};
+use crate::plan::{PlannedQuery, Relation, Step, evaluate_or_null};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde};
 
@@ -26,6 +28,9 @@ use crate::stored::{RowSerde, SourceRowSerde};
 pub(crate) struct Sink<'s> {
     pub source: &'s Source,
     pub planned: &'s PlannedQuery,
+    /// The other `HAVING` conditions that the query had before it was replaced. `None` stands for a
+    /// predecessor without a condition.
+    pub earlier_conditions: &'s [Option<TypedExpr>],
 }
 
 impl TopologyBuilder<'_> {
@@ -59,7 +64,7 @@ impl TopologyBuilder<'_> {
             && (format.is_value_unwrapped && format.value.kind.can_unwrap()
                 || format.value.kind == FormatKind::Kafka);
         let projection = Projection { values, can_be_null, groups: None };
-        let mut flow = self.projected(&sink.planned.rows, projection)?;
+        let mut flow = self.projected(sink, projection)?;
         if let Some(timestamp) = &sink.source.timestamp {
             let keys = sink.source.key().map(|column| &column.name);
             let mut names = columns.iter().map(|(name, _)| name).chain(keys);
@@ -76,7 +81,8 @@ impl TopologyBuilder<'_> {
     }
 
     /// Builds a relation and applies the final projection.
-    fn projected(&self, rows: &Relation, projection: Projection) -> Result<Flow> {
+    fn projected(&self, sink: &Sink<'_>, projection: Projection) -> Result<Flow> {
+        let rows = &sink.planned.rows;
         let used = if is_replaceable(rows) {
             UsedColumns::all(rows.columns.len())
         } else {
@@ -101,10 +107,26 @@ impl TopologyBuilder<'_> {
             {
                 return self.join_and_project(left, right, &used, *kind, by, projection);
             }
+            Step::Filter(input, condition)
+                if rows.kind == SourceKind::Table
+                    && (aggregate_below(rows).is_none() || !sink.earlier_conditions.is_empty()) =>
+            {
+                let used = used.union(self.used_by(input, [condition]).indexes());
+                let mut table = self.table(input, &used, TableUse::Rows)?;
+                if aggregate_below(rows).is_some() {
+                    table = table.filter(
+                        may_be_emitted(condition, sink.earlier_conditions),
+                        None,
+                        None,
+                    )?;
+                }
+                let condition = self.with_error_reporting(condition, &input.columns);
+                return self.projected_table(rows, &table, Some(predicate(&condition)), projection);
+            }
             _ => match self.build_relation(rows, &used)? {
                 StreamOrTable::Stream(flow) => flow,
                 StreamOrTable::Table(table) => {
-                    return self.projected_table(rows, &table, projection);
+                    return self.projected_table(rows, &table, None, projection);
                 }
             },
         };
@@ -113,16 +135,24 @@ impl TopologyBuilder<'_> {
         Ok(flow)
     }
 
-    /// Applies the final projection to a table. The result is materialized for pull queries unless
-    /// an aggregation's store already serves them.
+    /// Applies the final filter and projection to a table. The result is materialized for pull
+    /// queries unless an aggregation's store already serves them. The result's store decides whether
+    /// a filtered row needs a tombstone, because the query may have had another filter before.
     fn projected_table(
         &self,
         rows: &Relation,
         table: &Table,
+        filter: Option<Predicate>,
         projection: Projection,
     ) -> Result<Flow> {
         let width = projection.values.len();
+        let has_filter = filter.is_some();
         let project = Arc::new(move |key: Nullable<'_>, value: Nullable<'_>| {
+            if let Some(filter) = &filter
+                && !filter(key, value)?
+            {
+                return Ok(None);
+            }
             Ok(RowValue::columns(value).and_then(|row| projection.project(key, row)))
         });
         let is_stored = aggregate_below(rows).is_some();
@@ -131,8 +161,25 @@ impl TopologyBuilder<'_> {
             value_serde: Some(SourceRowSerde::shared(width, width)),
             ..Materialized::named(RESULT_STORE)
         });
-        table.map_values(project, store, None)?.to_stream(None).map(Flow::new)
+        let result = if has_filter {
+            table.filter_map_values(project, store, None)?
+        } else {
+            table.map_values(project, store, None)?
+        };
+        result.to_stream(None).map(Flow::new)
     }
+}
+
+/// Returns a predicate for the groups that the query or a predecessor emits. An aggregation's result
+/// has no store that would tell which groups are in the topic.
+fn may_be_emitted(condition: &TypedExpr, earlier: &[Option<TypedExpr>]) -> Predicate {
+    let conditions: Option<Vec<_>> =
+        earlier.iter().cloned().chain([Some(condition.clone())]).collect();
+    Arc::new(move |_, value| {
+        let row = RowValue::columns(value).unwrap_or_default();
+        let passes = |condition| evaluate_or_null(condition, row) == Datum::Boolean(true);
+        Ok(conditions.as_ref().is_none_or(|conditions| conditions.iter().any(passes)))
+    })
 }
 
 /// Returns true for a table query that can be replaced. The replacement may read different columns

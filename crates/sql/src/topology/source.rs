@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use ottla_registry::framing::{KEY_HEADER, VALUE_HEADER};
 use ottla_streams_core::dsl::{Consumed, Stream, Table};
 use ottla_streams_core::error::{Error, ErrorKind, Result};
 use ottla_streams_core::extractor::{ConsumedRecord, TimestampExtractor};
@@ -226,8 +227,30 @@ impl RowConverter {
         self.added.iter().all(is_key).then_some(self.first_key_index)
     }
 
+    /// Admits a source record, a row or a tombstone, into the query. Extends the value to a full row
+    /// if `needs_full_row` is true.
+    pub fn admit(
+        &self,
+        context: &ProcessorContext<'_>,
+        key: Nullable<'_>,
+        value: Option<Value>,
+        timestamp: i64,
+        headers: &Headers,
+        needs_full_row: bool,
+    ) -> Result<Option<Value>> {
+        let value = match value {
+            Some(value) if needs_full_row => {
+                Some(self.fill(context, value, key, timestamp, headers)?)
+            }
+            value => value,
+        };
+        // Results have their own schema IDs but keep all other headers.
+        headers.remove_all(&[KEY_HEADER, VALUE_HEADER]);
+        Ok(value)
+    }
+
     /// Extends a record's value to a full row.
-    pub fn fill(
+    fn fill(
         &self,
         context: &ProcessorContext<'_>,
         mut value: Value,

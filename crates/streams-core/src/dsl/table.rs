@@ -116,6 +116,18 @@ impl Table {
         self.derive(RowStep::Map(mapper), materialized, name, "KTABLE-MAPVALUES-")
     }
 
+    /// Maps each row to a new value, and drops the rows that map to null. If the options name a
+    /// store, a tombstone is emitted only for a row that is in that store. Unlike with
+    /// [`filter`](Self::filter), this stays correct if `mapper` changes between deployments.
+    pub fn filter_map_values(
+        &self,
+        mapper: Mapper,
+        materialized: Option<Materialized>,
+        name: Option<&str>,
+    ) -> Result<Self> {
+        self.derive(RowStep::FilterMap(mapper), materialized, name, "KTABLE-MAPVALUES-")
+    }
+
     /// Maps each row to a new value, with access to the named stores. `mapper` is also called for
     /// tombstones.
     pub fn transform_values(

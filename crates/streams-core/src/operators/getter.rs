@@ -13,6 +13,8 @@ pub(crate) enum RowStep {
     /// Keeps the rows for which the predicate returns the given value.
     Filter(Predicate, bool),
     Map(Mapper),
+    /// Maps rows, and drops those that map to null.
+    FilterMap(Mapper),
     /// Maps rows with access to other stores. Also called for tombstones.
     Transform {
         mapper: RowMapper,
@@ -54,7 +56,7 @@ impl RowStep {
             (Self::Filter(predicate, expected), Some(value)) => {
                 Ok((predicate(key, Some(value))? == *expected).then(|| value.clone()))
             }
-            (Self::Map(mapper), _) => mapper(key, value),
+            (Self::Map(mapper) | Self::FilterMap(mapper), _) => mapper(key, value),
         }
     }
 }

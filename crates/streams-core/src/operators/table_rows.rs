@@ -25,6 +25,13 @@ impl Operator for TableRows {
         let change = Change::from_value(record.value.as_ref())?;
         let key = record.key.as_ref();
         let new = self.step.apply(context, key, change.new.as_ref())?;
+        // The store knows whether the row was emitted, even by an earlier version of the mapper.
+        if let (RowStep::FilterMap(_), None, Some(store), Some(key)) =
+            (&self.step, &new, &self.store, key)
+            && store.get(context, key)?.is_none()
+        {
+            return Ok(());
+        }
         let old = match (&self.store, key) {
             _ if !self.sends_old => None,
             (Some(store), Some(key)) => store.get(context, key)?.map(|row| row.value),

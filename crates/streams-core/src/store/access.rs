@@ -94,29 +94,45 @@ impl ProcessorContext<'_> {
         written
     }
 
-    /// Fails if the changelog's gate rejects the row.
-    pub(super) fn check_row(&self, store: usize, key: &[u8], value: &RowValue) -> Result<()> {
+    /// Fails if the changelog's gate rejects the row or tombstone.
+    pub(super) fn check_row(
+        &self,
+        store: usize,
+        key: &[u8],
+        value: Option<&RowValue>,
+    ) -> Result<()> {
         let slot = &self.state.stores[store];
         let record = self.state.record.as_ref();
         let (Some(gate), Some(topic)) = (&slot.gate, &slot.changelog) else { return Ok(()) };
-        let is_accepted = gate.takes(&LeavingRecord {
+        let leaving = LeavingRecord {
             key_bytes: Some(key.len()),
-            value_bytes: Some(value.len()),
-            timestamp: match value {
-                _ if !slot.is_timestamped => record.map_or(0, |record| record.timestamp),
-                RowValue::Bytes(bytes) => split_timestamp(bytes).0,
-                RowValue::Value { timestamp, .. } => *timestamp,
+            value_bytes: value.map(RowValue::len),
+            headers: &[],
+            timestamp: match value.filter(|_| slot.is_timestamped) {
+                None => record.map_or(0, |record| record.timestamp),
+                Some(RowValue::Bytes(bytes)) => split_timestamp(bytes).0,
+                Some(RowValue::Value { timestamp, .. }) => *timestamp,
             },
             now: self.state.wall_clock,
             source: record.map(|record| &record.metadata),
-        });
-        if is_accepted { Ok(()) } else { Err(dropped_record_error(topic)) }
+        };
+        let content = || match value {
+            None => key.to_vec(),
+            Some(RowValue::Bytes(bytes)) => [key, bytes].concat(),
+            // A serialization error is raised when the row is written.
+            Some(RowValue::Value { value, timestamp, .. }) => {
+                [key, &slot.value_bytes(value, *timestamp).unwrap_or_default()].concat()
+            }
+        };
+        if gate.takes_content(&leaving, &content) {
+            Ok(())
+        } else {
+            Err(dropped_record_error(topic))
+        }
     }
 
     fn write_row(&mut self, store: usize, store_key: &[u8], value: Option<RowValue>) -> Result<()> {
-        if let Some(value) = &value {
-            self.check_row(store, store_key, value)?;
-        }
+        self.check_row(store, store_key, value.as_ref())?;
         let slot = &mut self.state.stores[store];
         let record = &self.state.record;
         if let Some(context) = record {

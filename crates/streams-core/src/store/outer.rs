@@ -54,7 +54,7 @@ impl ProcessorContext<'_> {
         let mut values = slot.rows.get(store_key)?.as_ref().map(read_list).unwrap_or_default();
         values.push(value.into());
         let values = write_list(&values);
-        self.check_row(store, store_key, &RowValue::Bytes(values.clone()))?;
+        self.check_row(store, store_key, Some(&RowValue::Bytes(values.clone())))?;
         self.outer_set(store, store_key, Some(values));
         Ok(())
     }

@@ -125,13 +125,18 @@ impl SinkNode {
     /// Returns true unless the topic's gate rejects the record.
     fn accepts(&self, context: &ProcessorContext<'_>, record: &ProducerRecord) -> bool {
         let Some(gate) = &self.gate else { return true };
-        gate.takes(&LeavingRecord {
+        let content = || {
+            [&record.key, &record.value].map(|part| part.as_deref().unwrap_or_default()).concat()
+        };
+        let leaving = LeavingRecord {
             key_bytes: record.key.as_ref().map(Bytes::len),
             value_bytes: record.value.as_ref().map(Bytes::len),
+            headers: &record.headers,
             timestamp: record.timestamp.unwrap_or_default(),
             now: context.state.wall_clock,
             source: context.state.record.as_ref().map(|record| &record.metadata),
-        })
+        };
+        gate.takes_content(&leaving, &content)
     }
 
     /// Returns the partitions chosen by the custom partitioner, or `None` to partition by key.

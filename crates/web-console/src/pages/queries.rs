@@ -1,4 +1,4 @@
-//! `/queries`: the SQL editor, persistent queries, streams and tables.
+//! `/queries`: the SQL editor, queries, streams and tables.
 //!
 //! # Layout
 //! - `editor`: runs statements and shows their results
@@ -52,7 +52,7 @@ async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> P
         (results)
         @if !is_empty { div.bar.apart { (context.filter_box("Filter queries, streams and tables", &[])) } }
         div id=(LIST) data-late[is_loading] {
-            @if !is_empty { (queries) (sources(context, &catalog.sources)) }
+            @if !is_empty { (queries) (push_queries(context, catalog)) (sources(context, &catalog.sources)) }
             @else if !context.request.is_post {
                 p.empty {
                     "No streams or tables yet. Create one on a topic: "
@@ -100,6 +100,25 @@ async fn queries(context: &RequestContext, catalog: &Catalog) -> (bool, Markup) 
         is_loading,
         html! { h2 { "Persistent queries" } (table("Persistent queries", head, rows)) (pager) },
     )
+}
+
+fn push_queries(context: &RequestContext, catalog: &Catalog) -> Markup {
+    let queries: Vec<_> =
+        catalog.push_queries.iter().filter(|query| context.passes_filter(&query.id)).collect();
+    let rows = html! {
+        @for query in &queries {
+            tr {
+                td.name { (link(&context.urls().query(&query.id), &query.id)) }
+                td.name { code data-syntax="sql" { (visible_lines(&truncate_statement(&query.statement))) } }
+            }
+        }
+    };
+    html! {
+        @if !queries.is_empty() {
+            h2 { "Push queries" }
+            (table("Push queries", html! { th { "Query" } th { "Text" } }, rows))
+        }
+    }
 }
 
 fn truncate_statement(statement: &str) -> String {

@@ -39,7 +39,9 @@ impl StatementResult {
         let messages =
             warnings.iter().chain([status]).filter_map(|item| item.get("message")?.as_str());
         self.notes.extend(messages.map(str::to_owned));
-        if let Some(id) = status.get("queryId").and_then(Json::as_str) {
+        if let Some(id) =
+            entity.get("commandStatus").and_then(|status| status.get("queryId")?.as_str())
+        {
             self.query = Some(id.to_owned());
         }
         if status.get("message").is_none() {

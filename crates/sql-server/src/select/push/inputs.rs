@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
 use ottla_sql::engine::{ClientQuery, InputTopic};
@@ -13,11 +12,9 @@ use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
 use crate::error::{ApiError, BAD_REQUEST};
-use crate::select::partitions_of;
+use crate::select::{POLL_TIMEOUT, consumer_config, partitions_of};
 use crate::server::Server;
 
-const POLL_TIMEOUT: Duration = Duration::from_millis(200);
-const POLL_RECORDS_MAX: usize = 2000;
 /// Default for `buffered.records.per.partition`.
 const BUFFERED_RECORDS: i64 = 1000;
 
@@ -61,24 +58,9 @@ impl Inputs {
         let buffered_max = setting("buffered.records.per.partition")?.unwrap_or(BUFFERED_RECORDS);
         let idle_ms = u64::try_from(setting("max.task.idle.ms")?.unwrap_or(0)).ok();
         let is_join = query.topics.len() > 1;
-        let isolation = if server.config.is_exactly_once() {
-            IsolationLevel::ReadCommitted
-        } else {
-            IsolationLevel::ReadUncommitted
-        };
-        let mut client = server.config.client.clone();
-        if let Some(age_ms) = setting("metadata.max.age.ms")? {
-            client.metadata_max_age = Duration::from_millis(u64::try_from(age_ms).unwrap_or(0));
-        }
-        // The consumer has its own connections, because other requests would have to wait for its long polls.
         let consumer = Consumer::new(ConsumerConfig {
-            client,
             offset_reset: OffsetReset::Earliest,
-            isolation,
-            poll_records_max: POLL_RECORDS_MAX,
-            create_topics: false,
-            fetch_wait_max: POLL_TIMEOUT,
-            ..ConsumerConfig::new("", None)
+            ..consumer_config(server, &query.config)?
         })?;
         let mut inputs = Self {
             consumer,
@@ -216,6 +198,11 @@ impl Inputs {
             }
         }
         Ok(records)
+    }
+
+    /// Describes the records and topics that were deleted unread since the last call.
+    pub fn take_gaps(&mut self) -> Vec<String> {
+        self.consumer.take_discontinuities().iter().map(ToString::to_string).collect()
     }
 
     /// Partitions whose next record must be fetched before records from other partitions can be

@@ -92,12 +92,16 @@ fn convert(token: Token<'_>, kind: &SqlType) -> Option<Datum> {
         (Token::String(text), SqlType::String) => return Some(Datum::string(text)),
         (Token::Integer(number), SqlType::Bigint) => return Some(Datum::Bigint(number)),
         (Token::Integer(number), SqlType::Timestamp) => return Some(Datum::Timestamp(number)),
-        (Token::Integer(number), SqlType::Integer) => return Some(Datum::Integer(number as i32)),
+        (Token::Integer(number), SqlType::Integer) => {
+            return number.try_into().ok().map(Datum::Integer);
+        }
         (Token::String(text), _) => Json::from(text),
         (Token::Integer(number), _) => Json::Number(number.to_string()),
         (Token::Other(source), _) => Json::parse_exact(source).ok()?,
     };
-    Reader { scales: &Scales::new(), budget: Budget::unlimited() }.read(&value, kind).ok()
+    Reader { scales: &Scales::new(), budget: Budget::unlimited(), truncates_fractions: false }
+        .read(&value, kind)
+        .ok()
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use protox::prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
 };
 
+use super::super::exact;
 use super::super::registered::{decimal, member};
 use super::oneof::{StructNames, oneofs};
 use super::{COLLECTION, CodecResult, LIST_VALUE};
@@ -48,7 +49,7 @@ pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> CodecResult<
     }
     if is_wrapper(message) || !matches!(value, Datum::Struct(_)) {
         let field = message.fields().next().ok_or_else(invalid)?;
-        encoded.set_field(&field, field_value(&field, value)?);
+        set_field(&mut encoded, &field, value)?;
         return Ok(encoded);
     }
     let Datum::Struct(fields) = value else { return Err(invalid()) };
@@ -70,10 +71,19 @@ fn set_fields(
 ) -> CodecResult<()> {
     for field in fields {
         if let Some(value) = member(values, field.name()).filter(|value| !value.is_null()) {
-            message.set_field(&field, field_value(&field, value)?);
+            set_field(message, &field, value)?;
         }
     }
     Ok(())
+}
+
+fn set_field(
+    message: &mut DynamicMessage,
+    field: &FieldDescriptor,
+    value: &Datum,
+) -> CodecResult<()> {
+    let set = message.try_set_field(field, field_value(field, value)?);
+    set.map_err(|_| format!("Invalid value for field {}: {value}", field.name()))
 }
 
 /// Returns the fields of the well-known messages for dates, times, timestamps and decimals.
@@ -81,11 +91,7 @@ fn well_known_fields(
     message: &MessageDescriptor,
     value: &Datum,
 ) -> CodecResult<Option<Vec<(&'static str, Value)>>> {
-    let integer = || match value {
-        Datum::Decimal(number) => Some(number.to_bigint()),
-        Datum::String(text) => text.parse().ok(),
-        other => other.as_i64(),
-    };
+    let integer = || exact::integer::<i64>(value);
     let int32 = |number: i64| Value::I32(i32::try_from(number).unwrap_or_default());
     let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
     Ok(Some(match meaning(message) {
@@ -101,7 +107,7 @@ fn well_known_fields(
             vec![("year", int32(date.year)), ("month", int32(date.month)), ("day", int32(date.day))]
         }
         Some(Meaning::Time(_)) => {
-            let time = integer().ok_or_else(invalid)?.rem_euclid(DAY);
+            let time = integer().filter(|time| (0..DAY).contains(time)).ok_or_else(invalid)?;
             vec![
                 ("hours", int32(time / 3_600_000)),
                 ("minutes", int32(time / 60_000 % 60)),
@@ -160,24 +166,22 @@ fn kind_value(kind: &Kind, value: &Datum) -> CodecResult<Value> {
     if value.is_null() {
         return Ok(Value::default_value(kind));
     }
-    let number = || match value {
-        Datum::String(text) => Decimal::parse(text.trim()),
-        other => other.as_decimal(),
-    };
-    let integer = || number().map(|number| number.to_bigint()).ok_or_else(invalid);
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "numbers wrap as in Java"
-    )]
     Ok(match (kind, value) {
         (Kind::Double, Datum::String(text)) => Value::F64(text.parse().map_err(|_| invalid())?),
         (Kind::Double, _) => Value::F64(value.as_f64().ok_or_else(invalid)?),
-        (Kind::Float, _) => Value::F32(value.as_f64().ok_or_else(invalid)? as f32),
-        (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => Value::I32(integer()? as i32),
-        (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => Value::I64(integer()?),
-        (Kind::Uint32 | Kind::Fixed32, _) => Value::U32(integer()? as u32),
-        (Kind::Uint64 | Kind::Fixed64, _) => Value::U64(integer()? as u64),
+        (Kind::Float, _) => {
+            // A float field asks for the nearest float, which must not be infinity.
+            let fits = |number: &f64| (*number as f32).is_finite() == number.is_finite();
+            Value::F32(value.as_f64().filter(fits).ok_or_else(invalid)? as f32)
+        }
+        (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => {
+            Value::I32(exact::integer(value).ok_or_else(invalid)?)
+        }
+        (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => {
+            Value::I64(exact::integer(value).ok_or_else(invalid)?)
+        }
+        (Kind::Uint32 | Kind::Fixed32, _) => Value::U32(exact::integer(value).ok_or_else(invalid)?),
+        (Kind::Uint64 | Kind::Fixed64, _) => Value::U64(exact::integer(value).ok_or_else(invalid)?),
         (Kind::Bool, Datum::Boolean(value)) => Value::Bool(*value),
         (Kind::String, _) => Value::String(value.to_string()),
         (Kind::Bytes, Datum::Bytes(bytes)) => Value::Bytes(bytes.clone()),
@@ -206,24 +210,27 @@ fn integer_field(message: &DynamicMessage, name: &str) -> i64 {
     }
 }
 
-/// Converts a message to a value.
+/// Converts a message to a value. A date or time that is out of range becomes a plain number, which
+/// no date or time column accepts.
 pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
     let descriptor = message.descriptor();
     let part = |name: &str| integer_field(message, name);
     let int32 = |number: i64| i32::try_from(number).unwrap_or_default();
     match meaning(&descriptor) {
         Some(Meaning::Timestamp(_)) => {
-            let whole_ms = part("seconds").saturating_mul(1000);
-            return Datum::Timestamp(whole_ms.saturating_add(part("nanos") / 1_000_000));
+            let time = i128::from(part("seconds")) * 1000 + i128::from(part("nanos") / 1_000_000);
+            return i64::try_from(time).map_or_else(|_| decimal(time.into(), 0), Datum::Timestamp);
         }
         Some(Meaning::Date) => {
             let month = part("month").max(1);
             let day = part("day").max(1);
-            return Datum::Date(int32(days(part("year"), month, day)));
+            let date = days(part("year"), month, day);
+            return i32::try_from(date).map_or(Datum::Bigint(date), Datum::Date);
         }
         Some(Meaning::Time(_)) => {
             let seconds = (part("hours") * 60 + part("minutes")) * 60 + part("seconds");
-            return Datum::Time(int32(seconds * 1000 + part("nanos") / 1_000_000));
+            let time = seconds * 1000 + part("nanos") / 1_000_000;
+            return exact::time(time).unwrap_or(Datum::Bigint(time));
         }
         Some(Meaning::Decimal { .. }) => {
             let unscaled = match message.get_field_by_name("value").as_deref() {
@@ -259,13 +266,18 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
     Datum::Struct(descriptor.fields().map(column).chain(unions).collect())
 }
 
+/// Converts an unsigned number, which is a decimal if it is too large for a `BIGINT`.
+fn unsigned(number: u64) -> Datum {
+    i64::try_from(number).map_or_else(|_| Datum::Decimal(Decimal::new(number, 0)), Datum::Bigint)
+}
+
 fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum {
     match value {
         Value::Bool(value) => Datum::Boolean(*value),
         Value::I32(number) => Datum::Integer(*number),
         Value::I64(number) => Datum::Bigint(*number),
         Value::U32(number) => Datum::Bigint(i64::from(*number)),
-        Value::U64(number) => Datum::Bigint(number.cast_signed()),
+        Value::U64(number) => unsigned(*number),
         Value::F32(number) => Datum::Double(f64::from(*number)),
         Value::F64(number) => Datum::Double(*number),
         Value::String(text) => Datum::string(text),
@@ -295,7 +307,7 @@ fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum
                 MapKey::I32(number) => Datum::Integer(*number),
                 MapKey::I64(number) => Datum::Bigint(*number),
                 MapKey::U32(number) => Datum::Bigint(i64::from(*number)),
-                MapKey::U64(number) => Datum::Bigint(number.cast_signed()),
+                MapKey::U64(number) => unsigned(*number),
             };
             Datum::map(
                 entries.iter().map(|(name, value)| (key(name), datum(&field, value, structs))),

@@ -1,4 +1,4 @@
-//! `/queries?id=`: one persistent query.
+//! `/queries?id=`: one query.
 
 use futures_util::future::join;
 use maud::{Markup, html};
@@ -28,6 +28,9 @@ const SKIPPED_MAX: usize = 50;
 const REFRESH_SECONDS: u8 = 10;
 
 pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) -> PageResult {
+    if let Some(query) = catalog.push_queries.iter().find(|query| query.id == id) {
+        return show_push(context, query);
+    }
     let query = find(catalog, id)?;
     let topics = query.topics();
     let (positions, skipped) = join(
@@ -60,6 +63,20 @@ pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) 
     })
 }
 
+fn show_push(context: &RequestContext, query: &Query) -> PageResult {
+    context.page(
+        &query.id,
+        html! {
+            p.facts { span { "push query" } (sources(context, "reads", &query.sources)) }
+            pre.statement data-syntax="sql" { (visible_lines(&query.statement)) }
+            (context.collapsed_form("Terminate", TERMINATE, html! {
+                p.full { "This stops the query and ends its client's results." }
+                (context.confirmation(&query.id, "Terminate the query"))
+            }))
+        },
+    )
+}
+
 pub(super) async fn submit(context: &RequestContext, service: &Service, id: &str) -> PageResult {
     let (keyword, result, next) = match context.action() {
         PAUSE => ("PAUSE", "Paused", context.current_url()),
@@ -81,7 +98,7 @@ pub(super) async fn submit(context: &RequestContext, service: &Service, id: &str
 }
 
 fn find<'a>(catalog: &'a Catalog, id: &str) -> Result<&'a Query, PageError> {
-    let query = catalog.queries.iter().find(|query| query.id == id);
+    let query = catalog.queries.iter().chain(&catalog.push_queries).find(|query| query.id == id);
     query.ok_or_else(|| PageError::not_found(format!("There is no query {id}.")))
 }
 

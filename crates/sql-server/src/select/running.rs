@@ -1,0 +1,100 @@
+//! The queries that stream rows to this server's clients: push queries, pull queries on streams, and
+//! `PRINT`. All of them count toward `ksql.max.push.queries`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_sql::types::Column;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::error::{ApiError, TOO_MANY_QUERIES};
+
+/// Prefixes of the IDs of client queries, in uppercase.
+const ID_PREFIXES: [&str; 4] = ["TRANSIENT_", "SCALABLE_PUSH_QUERY_", "QUERY_", "PRINT_"];
+
+/// What `SHOW QUERIES` and `EXPLAIN` show about a client query.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClientQueryDescription {
+    pub id: String,
+    /// Statement text, including the semicolon.
+    pub statement: String,
+    pub columns: Vec<Column>,
+    /// Streams and tables that the query reads.
+    pub sources: Vec<String>,
+    pub topology: String,
+}
+
+impl ClientQueryDescription {
+    pub fn new(id: String, statement: &str) -> Self {
+        Self { id, statement: format!("{statement};"), ..Self::default() }
+    }
+}
+
+struct Entry {
+    description: ClientQueryDescription,
+    cancel: watch::Sender<bool>,
+}
+
+/// The running client queries. They are keyed by their ID in uppercase, as the parser returns it.
+#[derive(Clone, Default)]
+pub(crate) struct ClientQueries(Arc<Mutex<BTreeMap<String, Entry>>>);
+
+/// A running query's registration, which is removed on drop.
+pub(super) struct Registration {
+    client_queries: ClientQueries,
+    key: String,
+    /// Becomes true when the query must stop.
+    pub cancelled: watch::Receiver<bool>,
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.client_queries.0.lock().remove(&self.key);
+    }
+}
+
+impl ClientQueries {
+    /// Returns true if a client query on this or another server could have this ID.
+    pub fn is_possible_id(id: &str) -> bool {
+        ID_PREFIXES.iter().any(|prefix| id.to_uppercase().starts_with(prefix))
+    }
+
+    pub(super) fn register(
+        &self,
+        description: ClientQueryDescription,
+        limit: usize,
+    ) -> Result<Registration, ApiError> {
+        let mut running = self.0.lock();
+        if running.len() >= limit {
+            return Err(ApiError::new(
+                TOO_MANY_QUERIES,
+                format!(
+                    "Maximum number of push queries exceeded: {limit}. Set ksql.max.push.queries to allow more."
+                ),
+            ));
+        }
+        let (cancel, cancelled) = watch::channel(false);
+        let key = description.id.to_uppercase();
+        running.insert(key.clone(), Entry { description, cancel });
+        Ok(Registration { client_queries: self.clone(), key, cancelled })
+    }
+
+    pub fn descriptions(&self) -> Vec<ClientQueryDescription> {
+        self.0.lock().values().map(|entry| entry.description.clone()).collect()
+    }
+
+    /// Stops a query. Returns false if no query has this ID.
+    pub fn cancel(&self, id: &str) -> bool {
+        let entry = self.0.lock().remove(&id.to_uppercase());
+        entry.is_some_and(|entry| entry.cancel.send(true).is_ok())
+    }
+
+    pub fn cancel_all(&self) {
+        self.0.lock().clear();
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.lock().len()
+    }
+}

@@ -1,0 +1,161 @@
+//! Creates the topic of a stream or table, or checks an existing topic against the statement.
+
+use std::collections::BTreeMap;
+
+use ottla_client::admin::{CreateTopicsOptions, NewTopic};
+use ottla_client::{Error, ErrorCode};
+use ottla_sql::Engine;
+use ottla_sql::catalog::Source;
+use ottla_sql::engine::TopicSize;
+use ottla_sql::parser::property;
+use ottla_sql::parser::syntax::{Parsed, Properties, SourceKind, Statement};
+
+use crate::error::{ApiError, BAD_STATEMENT};
+use crate::server::Server;
+
+const RETENTION: &str = "retention.ms";
+
+/// Returns the `WITH` clause of a statement that creates a stream or table.
+pub(super) fn properties(statement: &Statement) -> Option<&Properties> {
+    match statement {
+        Statement::Create(create) => Some(&create.properties),
+        Statement::CreateAs(create) => Some(&create.properties),
+        _ => None,
+    }
+}
+
+/// Creates a statement's topic if it does not exist, and returns the topic's size. `engine` has the
+/// catalog before the statement.
+pub(super) async fn ensure_topic(
+    server: &Server,
+    engine: &Engine,
+    parsed: &Parsed,
+    source: &Source,
+    properties: &Properties,
+) -> Result<BTreeMap<String, TopicSize>, ApiError> {
+    let existing = server.topics().await?;
+    let topic = &source.format.topic;
+    // A queries file runs at every startup, so its statements must survive changes to the topic.
+    let replaced = engine.catalog.sources.get(&source.name).filter(|_| server.log.is_some());
+    let size = match (existing.get(topic), replaced) {
+        (Some(size), None) => Ok(*size),
+        (Some(size), Some(replaced)) => {
+            check_unchanged(server, replaced, *size, properties).await.map(|()| *size)
+        }
+        (None, _) => {
+            let query = parsed.statement.query();
+            let input = query.and_then(|query| engine.catalog.sources.get(&query.from.name));
+            let input = input
+                .map(|input| &input.format.topic[..])
+                .filter(|input| existing.contains_key(*input));
+            create_topic(server, &parsed.statement, source, input, properties).await
+        }
+    };
+    let size = size.map_err(|error| ApiError {
+        code: BAD_STATEMENT,
+        ..ApiError::for_statement(error.message, &parsed.text)
+    })?;
+    Ok([(topic.clone(), size)].into())
+}
+
+/// Rejects a replacement that asks for other topic settings, because it does not change the topic.
+async fn check_unchanged(
+    server: &Server,
+    replaced: &Source,
+    size: TopicSize,
+    properties: &Properties,
+) -> Result<(), ApiError> {
+    let topic = &replaced.format.topic;
+    let requested =
+        |name| property(properties, name).map(|value| value.to_string().trim().to_owned());
+    let rejection = |name: &str, current: &str, requested: &str| {
+        let message = format!(
+            "CREATE OR REPLACE cannot change {name} of topic {topic} from {current} to {requested}. \
+             Change the topic first, or remove the property."
+        );
+        Err(ApiError::new(BAD_STATEMENT, message))
+    };
+    // The original statement stays valid after the topic has been resized.
+    for (name, current, original) in [
+        ("PARTITIONS", size.partitions, replaced.partitions),
+        ("REPLICAS", size.replicas.into(), replaced.replicas.into()),
+    ] {
+        if let Some(requested) = requested(name)
+            && requested.parse() != Ok(current)
+            && requested.parse() != Ok(original)
+        {
+            return rejection(name, &current.to_string(), &requested);
+        }
+    }
+    if let Some(requested) = requested("RETENTION_MS")
+        && let Some(current) = retention_ms(server, topic).await?
+        && requested.parse() != Ok(current)
+    {
+        return rejection("RETENTION_MS", &current.to_string(), &requested);
+    }
+    Ok(())
+}
+
+/// Creates a source's topic. `input` is the topic of its query's first source.
+async fn create_topic(
+    server: &Server,
+    statement: &Statement,
+    source: &Source,
+    input: Option<&str>,
+    properties: &Properties,
+) -> Result<TopicSize, ApiError> {
+    let policy = match (source.kind, source.format.window) {
+        (SourceKind::Stream, _) => "delete",
+        (SourceKind::Table, None) => "compact",
+        (SourceKind::Table, Some(_)) => "compact,delete",
+    };
+    let mut configs = BTreeMap::from([("cleanup.policy".to_owned(), policy.to_owned())]);
+    if let Some(retention) = property(properties, "RETENTION_MS") {
+        configs.insert(RETENTION.to_owned(), retention.to_string());
+    } else if let Some(input) = input.filter(|_| policy != "compact") {
+        let window = statement.query().and_then(|query| query.window.as_ref()?.retention);
+        let retentions = retention_ms(server, input).await?.into_iter().chain(window);
+        // A negative retention is unlimited.
+        let longest = retentions.max_by_key(|retention| retention.cast_unsigned());
+        configs.extend(longest.map(|retention| (RETENTION.to_owned(), retention.to_string())));
+    }
+    // A query inherits its replication factor. Otherwise, the cluster's default applies.
+    let has_replicas = statement.query().is_some() || property(properties, "REPLICAS").is_some();
+    let topic = NewTopic {
+        name: source.format.topic.clone(),
+        partitions: Some(source.partitions),
+        replication_factor: has_replicas.then_some(source.replicas),
+        configs,
+        ..NewTopic::default()
+    };
+    let created = server.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
+    let mut size = TopicSize { partitions: source.partitions, replicas: source.replicas };
+    for (name, outcome) in created {
+        match outcome {
+            Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
+                let message = format!("Could not create topic {name}: {error}");
+                return Err(ApiError::new(BAD_STATEMENT, message));
+            }
+            // The response has no replication factor without the permission to describe settings.
+            Ok(topic) if topic.replication_factor > 0 => size.replicas = topic.replication_factor,
+            _ => {}
+        }
+        tracing::info!(topic = name, source = source.name, "topic created");
+    }
+    Ok(size)
+}
+
+/// Returns a topic's retention, or `None` if the server may not describe the topic's settings.
+async fn retention_ms(server: &Server, topic: &str) -> Result<Option<i64>, Error> {
+    match ottla_state_topic::configs(&server.admin, topic, &[RETENTION]).await {
+        Ok(configs) => Ok(configs.get(RETENTION).and_then(|retention| retention.parse().ok())),
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            tracing::warn!(
+                topic,
+                "cannot inherit or check a topic's retention without the DescribeConfigs permission"
+            );
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,121 @@
+//! Conversions between a record's values and a column's type. Unlike `CAST`, they never wrap,
+//! truncate or round: a value that does not fit is an error, and its record is skipped.
+
+use ottla_java::decimal::Decimal;
+
+use crate::datum::Datum;
+use crate::expression::cast;
+use crate::time::DAY;
+use crate::types::SqlType;
+
+/// Converts a scalar to a column's type, or any value to a string.
+pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
+    let converted = match (to, value) {
+        (SqlType::Integer, _) => integer(value).map(Datum::Integer),
+        (SqlType::Bigint, _) => integer(value).map(Datum::Bigint),
+        (SqlType::Decimal(precision, scale), _) => {
+            number(value).and_then(|number| decimal(&number, *precision, *scale))
+        }
+        (SqlType::Double, Datum::Double(_)) => Some(value.clone()),
+        (SqlType::Double, Datum::String(text)) => parse_double(text),
+        (SqlType::Double, _) => double(value),
+        (SqlType::Boolean, Datum::String(text)) => parse_boolean(text),
+        (SqlType::Time, Datum::Time(millis)) => time(i64::from(*millis)),
+        (SqlType::Time, Datum::Timestamp(millis)) => time(*millis),
+        (SqlType::Date, Datum::Timestamp(millis)) if millis % DAY != 0 => None,
+        _ => return cast::convert(value, to),
+    };
+    converted.ok_or_else(|| format!("Cannot convert '{value}' to {to} without changing it"))
+}
+
+/// Converts a number or a numeric string to an integer type that holds it exactly.
+pub(super) fn integer<T: TryFrom<i128>>(value: &Datum) -> Option<T> {
+    match value {
+        // A cast saturates, and no target type holds the limits of `i128`.
+        Datum::Double(number) if number.fract() == 0.0 => T::try_from(*number as i128).ok(),
+        Datum::Decimal(_) | Datum::String(_) => decimal_to_integer(&number(value)?),
+        other => T::try_from(other.as_i64()?.into()).ok(),
+    }
+}
+
+/// Converts a decimal to an integer type that holds it exactly.
+pub(super) fn decimal_to_integer<T: TryFrom<i128>>(number: &Decimal) -> Option<T> {
+    T::try_from(i128::try_from(number.with_exact_scale(0)?.unscaled).ok()?).ok()
+}
+
+/// Converts a number to a decimal type that holds all its digits.
+pub(super) fn decimal(number: &Decimal, precision: u32, scale: u32) -> Option<Datum> {
+    number.fit(precision, scale).filter(|fitted| fitted == number).map(Datum::Decimal)
+}
+
+/// Converts milliseconds since midnight to a time.
+pub(super) fn time(millis: i64) -> Option<Datum> {
+    i32::try_from(millis).ok().filter(|_| (0..DAY).contains(&millis)).map(Datum::Time)
+}
+
+/// Parses the nearest double. A finite number must not become infinite.
+pub(super) fn parse_double(text: &str) -> Option<Datum> {
+    let number: f64 = text.trim().parse().ok()?;
+    let has_overflowed = number.is_infinite() && text.bytes().any(|byte| byte.is_ascii_digit());
+    (!has_overflowed).then_some(Datum::Double(number))
+}
+
+/// Parses `true` or `false`, ignoring case and surrounding whitespace.
+pub(super) fn parse_boolean(text: &str) -> Option<Datum> {
+    let is = |word: &str| text.trim().eq_ignore_ascii_case(word);
+    (is("true") || is("false")).then(|| Datum::Boolean(is("true")))
+}
+
+/// Decodes a string. Replacing invalid bytes would make different values equal.
+pub(super) fn text(bytes: &[u8]) -> Result<&str, String> {
+    str::from_utf8(bytes).map_err(|error| format!("The text is not valid UTF-8: {error}"))
+}
+
+fn number(value: &Datum) -> Option<Decimal> {
+    match value {
+        Datum::String(text) => Decimal::parse(text.trim()),
+        other => other.as_decimal(),
+    }
+}
+
+/// Converts an integer or a decimal to a double that identifies it.
+fn double(value: &Datum) -> Option<Datum> {
+    let converted = Datum::Double(value.as_f64()?);
+    let is_same = match value.as_i64() {
+        Some(number) => integer(&converted) == Some(number),
+        None => converted.as_decimal() == value.as_decimal(),
+    };
+    is_same.then_some(converted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_kept_or_rejected() {
+        let number = |text| Datum::Decimal(Decimal::parse(text).expect("a number"));
+        for (value, to, expected) in [
+            (Datum::Bigint(7), SqlType::Integer, Some("7")),
+            (Datum::Bigint(4_294_967_297), SqlType::Integer, None),
+            (Datum::Double(2.0), SqlType::Integer, Some("2")),
+            (Datum::Double(2.9), SqlType::Bigint, None),
+            (Datum::Double(1e19), SqlType::Bigint, None),
+            (Datum::Double(f64::NAN), SqlType::Bigint, None),
+            (number("18446744073709551617"), SqlType::Bigint, None),
+            (number("1.50"), SqlType::Decimal(2, 1), Some("1.5")),
+            (number("1.55"), SqlType::Decimal(2, 1), None),
+            (number("0.1"), SqlType::Double, Some("0.1")),
+            (Datum::Bigint((1 << 53) + 1), SqlType::Double, None),
+            (Datum::string("1.5"), SqlType::Integer, None),
+            (Datum::string("1e999"), SqlType::Double, None),
+            (Datum::string("maybe"), SqlType::Boolean, None),
+            (Datum::Timestamp(DAY), SqlType::Date, Some("1970-01-02")),
+            (Datum::Timestamp(DAY + 1), SqlType::Date, None),
+            (Datum::Timestamp(DAY + 1), SqlType::Time, None),
+        ] {
+            let converted = convert(&value, &to).ok().map(|value| value.to_string());
+            assert_eq!(converted.as_deref(), expected, "{value} as {to}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Records that do not fit a column or a topic. They are skipped and reported, and never altered.
+
+use ottla_sql::datum::Datum;
+use ottla_sql::formats::codec::{Layout, codec};
+use ottla_sql::formats::{Format, FormatKind};
+use ottla_sql::types::SqlType;
+use ottla_streams_core::record::Header;
+
+use super::*;
+
+/// Writes a value with one column type and reads it with another.
+fn read_as(
+    kind: FormatKind,
+    value: &Datum,
+    written: SqlType,
+    read: SqlType,
+) -> Result<Datum, String> {
+    let format = Format::from(kind);
+    let schemas: Arc<dyn Schemas> = Arc::new(MemorySchemas::default());
+    let [writer, reader] = [written, read].map(|column| {
+        let layout = Layout {
+            columns: &[("V".to_owned(), column)],
+            is_unwrapped: false,
+            subject: "t-value",
+        };
+        if kind.uses_registry() {
+            ottla_sql::formats::registered::ensure_registered(
+                &format, &layout, "R", &*schemas, false,
+            )
+            .expect("a schema");
+        }
+        codec(&format, &layout, &schemas).expect("a codec")
+    });
+    let bytes = writer.write(std::slice::from_ref(value)).expect("a valid value");
+    reader.read(&bytes).map(|mut row| row.remove(0))
+}
+
+#[test]
+fn no_format_alters_a_value_that_does_not_fit() {
+    let small = Datum::Bigint(-7);
+    let large = Datum::Bigint(4_294_967_297);
+    for kind in
+        FormatKind::all().filter(|kind| !matches!(kind, FormatKind::None | FormatKind::Kafka))
+    {
+        assert_eq!(
+            read_as(kind, &small, SqlType::Bigint, SqlType::Integer),
+            Ok(Datum::Integer(-7)),
+            "{kind}"
+        );
+        let read = read_as(kind, &large, SqlType::Bigint, SqlType::Integer);
+        assert!(read.is_err(), "{kind}: {read:?}");
+        if kind != FormatKind::Delimited {
+            let [written, read] = [SqlType::Bigint, SqlType::Integer].map(SqlType::array);
+            let read = read_as(kind, &Datum::array([large.clone()]), written, read);
+            assert!(read.is_err(), "{kind}: {read:?}");
+        }
+        let read = read_as(kind, &Datum::Double(2.9), SqlType::Double, SqlType::Integer);
+        // ksqlDB's own tests require that JSON without a schema drops the fraction.
+        assert_eq!(read.ok(), (kind == FormatKind::Json).then_some(Datum::Integer(2)), "{kind}");
+    }
+    let binary = Datum::Bytes(Bytes::from_static(b"\xff"));
+    assert!(read_as(FormatKind::Kafka, &binary, SqlType::Bytes, SqlType::String).is_err());
+}
+
+fn header(name: &str, value: impl Into<Bytes>) -> Header {
+    (name.to_owned(), Some(value.into()))
+}
+
+#[test]
+fn schema_id_headers_are_removed_from_rows_and_tombstones() {
+    let query = run(&mut engine(), "CREATE TABLE t AS SELECT * FROM users;").expect("a query");
+    let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+    for value in [Some(Bytes::from("{}")), None] {
+        let headers = vec![header("__key_schema_id", "id"), header("trace", "1")];
+        driver
+            .pipe_input("users", (Some(Bytes::from("0001")), value), 0, headers)
+            .expect("a record");
+    }
+    let headers: Vec<_> =
+        driver.read_output("T").into_iter().map(|record| record.headers).collect();
+    assert_eq!(headers, [[header("trace", "1")], [header("trace", "1")]]);
+}
+
+#[test]
+fn records_that_the_sink_would_reject_are_skipped() {
+    let (mut engine, reported) = reporting_engine();
+    engine.limits = Some(Arc::new(|_| {
+        let limits = TopicLimits::default();
+        limits.set(300, i64::MAX);
+        limits.set_past_ms_max(10);
+        limits.set_compacted(true);
+        Arc::new(limits)
+    }));
+    let query =
+        run(&mut engine, "CREATE STREAM s AS SELECT page, user_id FROM clicks;").expect("a query");
+    let mut driver =
+        TopologyTestDriver::new(&query.topology, &query.config, 100).expect("a driver");
+    let key = Some(Bytes::from("/a"));
+    for (key, timestamp, headers) in [
+        (None, 100, Vec::new()),
+        (key.clone(), 89, Vec::new()),
+        (key.clone(), 100, vec![header("trace", vec![0; 300])]),
+        (key, 100, Vec::new()),
+    ] {
+        driver
+            .pipe_input("clicks", (key, Some(Bytes::from("{}"))), timestamp, headers)
+            .expect("a record");
+    }
+    assert_eq!(driver.read_output("S").len(), 1);
+    let reported = reported.lock().expect("not poisoned");
+    assert_eq!(reported.len(), 3, "{reported:?}");
+    for (message, reason) in reported.iter().zip(["is compacted", "in the past", "limit is 300"]) {
+        assert!(message.contains(reason), "{message}");
+    }
+}
+
+#[test]
+fn tombstone_that_is_too_large_for_the_changelog_is_skipped() {
+    let (mut engine, reported) = limited_engine(300, i64::MAX);
+    let statements = "CREATE TABLE pages (page STRING PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
+                      CREATE TABLE t AS SELECT * FROM pages;";
+    let query = run(&mut engine, statements).expect("a query");
+    let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+    driver
+        .pipe_input("clicks", (Some(vec![b'x'; 300].into()), None), 0, Vec::new())
+        .expect("a record");
+    assert_eq!(driver.produced_topic_names(), Vec::<String>::new());
+    assert_eq!(reported.lock().expect("not poisoned").len(), 1);
+}
+
+#[test]
+fn size_limits_follow_the_querys_producer_settings() {
+    let written = |setting: (&str, &str), keys: [Vec<u8>; 2]| {
+        let (mut engine, _) = limited_engine(1000, i64::MAX);
+        engine.settings.insert(setting.0.to_owned(), setting.1.to_owned());
+        // Only runs of `x` can be compressed.
+        engine.compressed_size =
+            Some(|_, content| Some(content.iter().filter(|byte| **byte != b'x').count()));
+        let query = run(&mut engine, "CREATE STREAM s AS SELECT page, user_id FROM clicks;")
+            .expect("a query");
+        let record =
+            |key: Vec<u8>| ("clicks".to_owned(), (Some(key.into()), Some(Bytes::from("{}")), 0));
+        output(&query, keys.map(record))
+            .into_iter()
+            .map(|(key, ..)| key.expect("a key")[0])
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        written(("producer.max.request.size", "300"), [vec![b'x'; 400], vec![b'y'; 10]]),
+        b"y"
+    );
+    assert_eq!(written(("compression.type", "lz4"), [vec![b'x'; 2000], vec![b'y'; 2000]]), b"x");
+}
