@@ -2,11 +2,11 @@
 
 use super::aggregate::Fold;
 use super::drop_record;
-use super::windowed::{Emitter, TimeCell};
+use super::windowed::Emitter;
 use crate::error::Result;
 use crate::functions::Combiner;
 use crate::record::{Headers, Record};
-use crate::task::{Operator, ProcessorContext};
+use crate::task::{Operator, ProcessorContext, TimeCell};
 use crate::value::Value;
 use crate::windows::{SessionWindows, Window, WindowedKey};
 
@@ -75,7 +75,7 @@ impl SessionAggregate {
 
 impl Operator for SessionAggregate {
     fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
-        self.emitter.init(context, self.windows.grace + self.windows.gap)
+        self.emitter.init(context, &self.observed_time, self.windows.grace + self.windows.gap)
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {

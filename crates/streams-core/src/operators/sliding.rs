@@ -6,10 +6,10 @@
 
 use super::aggregate::Fold;
 use super::drop_record;
-use super::windowed::{Emitter, TimeCell, put_window};
+use super::windowed::{Emitter, put_window};
 use crate::error::{Error, Result};
 use crate::record::Record;
-use crate::task::{Operator, ProcessorContext};
+use crate::task::{Operator, ProcessorContext, TimeCell};
 use crate::value::{Stamped, Value};
 use crate::windows::{SlidingWindows, Window, WindowedKey};
 
@@ -281,7 +281,7 @@ impl SlidingAggregate {
 
 impl Operator for SlidingAggregate {
     fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
-        self.emitter.init(context, self.windows.grace)
+        self.emitter.init(context, &self.observed_time, self.windows.grace)
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {

@@ -7,13 +7,12 @@
 use std::sync::{Arc, OnceLock};
 
 use super::drop_record;
-use super::windowed::TimeCell;
 use crate::error::Result;
 use crate::functions::{Combiner, Nullable};
 use crate::record::Record;
 use crate::serde::LazySerde;
 use crate::store::{OuterEntry, Side};
-use crate::task::{Operator, ProcessorContext, StoreRef};
+use crate::task::{Operator, ProcessorContext, StoreRef, TimeCell, TimeKind};
 use crate::value::Value;
 use crate::windows::JoinWindows;
 
@@ -207,8 +206,11 @@ impl StreamJoin {
 impl Operator for StreamJoin {
     fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
         let time = context.state.join_times.entry(self.join.clone()).or_default();
-        self.time.get_or_init(|| time.clone());
-        Ok(())
+        let time = self.time.get_or_init(|| time.clone());
+        context.resume_time(TimeKind::OldestUnmatched, &self.join, &time.oldest);
+        // The two sides together cover both stores.
+        let other = self.other.id(context)?;
+        context.resume_operator_time(&self.join, &time.stream_time, other)
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
@@ -271,6 +273,11 @@ impl SelfJoin {
 }
 
 impl Operator for SelfJoin {
+    fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
+        let store = self.store.id(context)?;
+        context.resume_operator_time(self.store.name(), &self.stream_time.stream_time, store)
+    }
+
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let (Some(key), Some(value)) = (&record.key, &record.value) else {
             return drop_record(context);

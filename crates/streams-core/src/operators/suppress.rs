@@ -1,11 +1,10 @@
 //! The suppress operator, which buffers table updates until a time limit expires or a window
 //! closes.
 
-use super::windowed::TimeCell;
 use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::store::Buffered;
-use crate::task::{Operator, ProcessorContext, StoreRef};
+use crate::task::{Operator, ProcessorContext, StoreRef, TimeCell, TimeKind};
 use crate::value::Change;
 use crate::windows::WindowedKey;
 
@@ -55,6 +54,11 @@ impl Suppress {
 }
 
 impl Operator for Suppress {
+    fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
+        context.resume_time(TimeKind::Operator, self.buffer.name(), &self.observed_time);
+        Ok(())
+    }
+
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {
         let store = self.buffer.id(context)?;
         let Some(key) = &record.key else {

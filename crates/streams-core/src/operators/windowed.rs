@@ -1,37 +1,13 @@
 //! Aggregates a stream by key and time window, and implements the emit strategies.
 
-use std::sync::atomic::{AtomicI64, Ordering};
-
 use super::aggregate::Fold;
 use super::drop_record;
 use crate::error::Result;
 use crate::record::Record;
 use crate::store::FlushListener;
-use crate::task::{Operator, ProcessorContext, StoreRef};
+use crate::task::{Operator, ProcessorContext, StoreRef, TimeCell};
 use crate::value::{Change, Stamped, Value};
 use crate::windows::{EmitStrategy, FixedWindows, Window, WindowedKey};
-
-/// A mutable timestamp that only its own task updates.
-pub(super) struct TimeCell(AtomicI64);
-
-impl TimeCell {
-    pub fn new(time: i64) -> Self {
-        Self(AtomicI64::new(time))
-    }
-
-    pub fn get(&self) -> i64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub fn set(&self, time: i64) {
-        self.0.store(time, Ordering::Relaxed);
-    }
-
-    /// Advances to `time` if that is later, and returns the resulting time.
-    pub fn advance(&self, time: i64) -> i64 {
-        self.0.fetch_max(time, Ordering::Relaxed).max(time)
-    }
-}
 
 /// Emits windowed results: either every update, or only the final result when a window closes.
 pub(crate) struct Emitter {
@@ -53,10 +29,16 @@ impl Emitter {
         self.store.id(context)
     }
 
-    /// Initializes the emitter. `wait` is how far the window close time trails stream time, in
-    /// milliseconds.
-    pub fn init(&self, context: &mut ProcessorContext<'_>, wait: i64) -> Result<()> {
+    /// Initializes the emitter and resumes its operator's `observed_time`. `wait` is how far the
+    /// window close time trails that time, in milliseconds.
+    pub fn init(
+        &self,
+        context: &mut ProcessorContext<'_>,
+        observed_time: &TimeCell,
+        wait: i64,
+    ) -> Result<()> {
         let id = self.store(context)?;
+        context.resume_operator_time(self.store.name(), observed_time, id)?;
         if self.strategy == EmitStrategy::OnWindowUpdate {
             let listener = FlushListener { node: context.node, sends_old: self.sends_old };
             context.slot(id).set_listener(listener);
@@ -70,11 +52,7 @@ impl Emitter {
         // emitted everything except the last emit interval. If there is no stream time either,
         // nothing was committed and all records will be reprocessed.
         let interval = context.state.settings.emit_interval;
-        let latest = match context.current_stream_time_ms() {
-            -1 => None,
-            _ => context.slot(id).latest_record()?,
-        };
-        self.mark_emitted(context, latest.map_or(-1, |latest| (latest - wait - interval).max(-1)));
+        self.mark_emitted(context, (observed_time.get() - wait - interval).max(-1));
         Ok(())
     }
 
@@ -280,7 +258,7 @@ impl WindowAggregate {
 
 impl Operator for WindowAggregate {
     fn init(&self, context: &mut ProcessorContext<'_>) -> Result<()> {
-        self.emitter.init(context, self.windows.grace())
+        self.emitter.init(context, &self.observed_time, self.windows.grace())
     }
 
     fn process(&self, context: &mut ProcessorContext<'_>, record: Record) -> Result<()> {

@@ -161,6 +161,32 @@ impl StoreInstance {
         Ok(latest)
     }
 
+    /// Returns the highest entry time in a windowed store, or `None` if it is empty.
+    pub fn latest_entry(&self) -> Result<Option<i64>> {
+        let Some((layout, _)) = self.windows() else { return Ok(None) };
+        let mut rows = self.rows.range((Bound::Unbounded, Bound::Unbounded));
+        rows.try_fold(None, |latest, row| Ok(latest.max(Some(layout.read(&row?.0).time))))
+    }
+
+    /// Returns true if the store's behavior depends on the latest time that it has seen.
+    pub fn has_time(&self) -> bool {
+        self.windows().is_some()
+            || matches!(self.shape, StoreShape::Versioned { .. } | StoreShape::JoinBuffer { .. })
+    }
+
+    /// Advances the store's time. A windowed store drops its expired segments and returns the first
+    /// segment that it keeps.
+    pub fn observe(&mut self, time: i64) -> Option<i64> {
+        self.rows.observed_time = self.rows.observed_time.max(time);
+        let (layout, retention) = self.windows()?;
+        let oldest = layout.segment(self.rows.observed_time - retention);
+        let first = if layout == KeyLayout::Memory { oldest + 1 } else { oldest };
+        if first > 0 {
+            self.rows.drop_before(&first.to_be_bytes());
+        }
+        Some(first)
+    }
+
     /// Reads a row from the underlying store. Expired windows are treated as absent.
     pub fn stored(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
         if self.oldest().is_some_and(|(layout, oldest)| layout.read(key).time < oldest) {
@@ -185,21 +211,12 @@ impl StoreInstance {
     /// Writes a row to the underlying store. Returns false if its window has expired.
     pub fn store(&mut self, key: &[u8], value: Option<Bytes>) -> bool {
         let value = value.map(|value| self.to_stored(value));
-        if let Some((layout, retention)) = self.windows() {
+        if let Some((layout, _)) = self.windows() {
             let entry = layout.read(key);
             let time = entry.time;
-            self.rows.observed_time = self.rows.observed_time.max(time);
-            let oldest = layout.segment(self.rows.observed_time - retention);
-            let is_expired = match layout {
-                KeyLayout::Memory => time <= oldest,
-                _ => layout.segment(time) < oldest,
-            };
-            if is_expired {
+            let first = self.observe(time).expect("the store is windowed");
+            if layout.segment(time) < first {
                 return false;
-            }
-            let first = if layout == KeyLayout::Memory { oldest + 1 } else { oldest };
-            if first > 0 {
-                self.rows.drop_before(&first.to_be_bytes());
             }
             self.probes.invalidate(entry.key);
             if let Some(segments) = &mut self.segments

@@ -11,6 +11,7 @@ mod heap;
 mod id;
 mod meters;
 mod node;
+mod observed_times;
 mod punctuation;
 mod queue;
 #[cfg(test)]
@@ -31,6 +32,8 @@ pub(crate) use node::{
     Node, NodeRole, Operator, SinkNode, SourceNode, SourceTopics, UserFixedKeyProcessor,
     UserProcessor,
 };
+pub use observed_times::ObservedTimes;
+pub(crate) use observed_times::{TimeCell, TimeKind};
 pub use punctuation::{Cancellable, PunctuationType, Punctuator};
 pub use queue::InputRecord;
 pub use run::{Offsets, Task};

@@ -66,6 +66,13 @@ impl Punctuations {
         None
     }
 
+    /// Reschedules the punctuations that are due, without calling them.
+    pub fn skip_due(&mut self, now: i64) {
+        while let Some((time, schedule)) = self.take_due(now) {
+            self.repeat(time, now, schedule);
+        }
+    }
+
     /// Reschedules a punctuation at its next interval boundary, skipping any missed intervals.
     pub fn repeat(&mut self, time: i64, now: i64, schedule: Schedule) {
         if schedule.handle.is_cancelled() {

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_sim::{SeedGuard, SimRng};
 
-use super::{InputRecord, ProducerRecord, PunctuationType, Task};
+use super::{InputRecord, ObservedTimes, ProducerRecord, PunctuationType, Task};
 use crate::topology::TaskOptions;
 use crate::typed::{KStream, KTable, StreamsBuilder};
 use crate::windows::{EmitStrategy, JoinWindows, SessionWindows, SlidingWindows, TimeWindows};
-use crate::{BufferConfig, Materialized, StreamsConfig, Suppressed, Topology};
+use crate::{
+    BufferConfig, Materialized, Processor, ProcessorContext, Record, Result, StreamsConfig,
+    Suppressed, Topology,
+};
 
 /// A task with its changelogs.
 struct Run<'a> {
@@ -51,9 +54,14 @@ impl<'a> Run<'a> {
     }
 
     fn restart(&mut self) {
+        self.restart_with(&self.task.observed_times());
+    }
+
+    fn restart_with(&mut self, times: &ObservedTimes) {
         let options = TaskOptions { wall_clock: self.now, ..TaskOptions::default() };
         let mut task = self.topology.task(&self.config, &options).expect("a task");
         task.add_processor_metadata(self.task.processor_metadata());
+        task.add_observed_times(times);
         for topic in ["left", "right"] {
             if task.reads(topic) {
                 task.set_partition_time(topic, self.task.partition_time(topic));
@@ -116,45 +124,94 @@ fn unmatched_join_rows_are_emitted_after_a_restart() {
     assert_eq!(keys, [Some(Bytes::from_static(b"a"))]);
 }
 
-/// Returns the output, sorted so that comparisons ignore order.
-fn sorted(run: &Run<'_>) -> Vec<(Option<Bytes>, Option<Bytes>, Option<i64>)> {
-    let mut rows: Vec<_> =
-        run.output.iter().map(|row| (row.key.clone(), row.value.clone(), row.timestamp)).collect();
-    rows.sort();
-    rows
+/// Requires that restarts at random points do not change the output. A third of the records are
+/// late.
+fn assert_restarts_change_nothing(name: &str, topology: &Topology) {
+    for seed in 0..60 {
+        let _shown = SeedGuard(seed);
+        let dice = SimRng::new(seed);
+        let mut steady = Run::new(topology);
+        let mut restarted = Run::new(topology);
+        let mut latest = 100;
+        for _ in 0..40 {
+            latest += dice.between(0, 6);
+            let time = if dice.one_in(3) { latest - dice.between(0, 60) } else { latest };
+            let topic = dice.pick(&["left", "right"]);
+            let key = dice.pick(&["a", "b", "c"]);
+            steady.feed(topic, key, time);
+            if dice.one_in(4) {
+                restarted.restart();
+            }
+            restarted.feed(topic, key, time);
+            assert_eq!(steady.output, restarted.output, "{name}, seed {seed}, time {time}");
+        }
+        assert!(!steady.output.is_empty(), "{name}, seed {seed}");
+    }
 }
 
-/// As in Kafka Streams, restarts affect when unmatched records are emitted. A new task checks for
-/// them immediately, while a running task only checks if it knows of an old enough record.
 #[test]
-fn outer_joins_lose_and_repeat_nothing_in_a_restart() {
+fn results_of_stream_joins_do_not_depend_on_restarts() {
     for grace in [0_i64, 10] {
-        let topology = build_topology(|left, right| {
-            let windows = JoinWindows::of_time_difference_and_grace(5_i64, grace).expect("valid");
+        let windows = JoinWindows::of_time_difference_and_grace(5_i64, grace).expect("valid");
+        let outer = build_topology(|left, right| {
             left.outer_join(right, |l, r| format!("{l:?}{r:?}"), windows).to("out");
         });
-        for seed in 0..60 {
-            let _shown = SeedGuard(seed);
-            let dice = SimRng::new(seed);
-            let mut steady = Run::new(&topology);
-            let mut restarted = Run::new(&topology);
-            let mut time = 0;
-            for _ in 0..40 {
-                time += dice.between(0, 6);
-                let topic = dice.pick(&["left", "right"]);
-                let key = dice.pick(&["a", "b", "c"]);
-                steady.feed(topic, key, time);
-                if dice.one_in(4) {
-                    restarted.restart();
-                }
-                restarted.feed(topic, key, time);
-            }
-            // By then all windows have closed.
-            steady.feed("left", "last", time + 1000);
-            restarted.feed("left", "last", time + 1000);
-            assert_eq!(sorted(&steady), sorted(&restarted), "grace {grace}, seed {seed}");
+        assert_restarts_change_nothing("outer join", &outer);
+        let left = build_topology(|left, right| {
+            left.left_join(right, |l, r| format!("{l:?}{r:?}"), windows).to("out");
+        });
+        assert_restarts_change_nothing("left join", &left);
+    }
+}
+
+/// Counts in windows of 10 ms. The aggregation never sees the key `c`, so its time can trail the
+/// stream time.
+fn filtered_window_count() -> Topology {
+    build_topology(|left, right| {
+        let windows = TimeWindows::of_size_and_grace(10_i64, 5_i64).expect("valid");
+        let kept = left.merge(right).filter(|key, _| key != "c");
+        let count = kept.group_by_key().windowed_by(windows).count();
+        count.to_stream_with_key(|key, _| key.key.to_owned()).to("out");
+    })
+}
+
+#[test]
+fn windows_stay_closed_if_only_the_stream_time_was_committed() {
+    let topology = filtered_window_count();
+    let mut run = Run::new(&topology);
+    for (key, time) in [("a", 1), ("a", 19), ("c", 1000)] {
+        run.feed("left", key, time);
+    }
+    run.restart_with(&ObservedTimes::new());
+    run.output.clear();
+    run.feed("left", "a", 2);
+    assert_eq!(run.output, []);
+    run.feed("left", "a", 18);
+    assert_eq!(run.output.len(), 1, "the second window is still open");
+}
+
+#[test]
+fn stream_time_punctuations_are_not_repeated_after_a_restart() {
+    struct Ticker;
+    impl Processor<String, String, String, String> for Ticker {
+        fn init(&mut self, context: &mut ProcessorContext<'_, String, String>) -> Result<()> {
+            let tick = |context: &mut ProcessorContext<'_, String, String>, time| {
+                context.forward(Record::new("tick".to_owned(), String::new(), time))
+            };
+            context.schedule(10_i64, PunctuationType::StreamTime, tick).map(drop)
+        }
+
+        fn process(
+            &mut self,
+            _: &mut ProcessorContext<'_, String, String>,
+            _: Record<String, String>,
+        ) -> Result<()> {
+            Ok(())
         }
     }
+    let topology =
+        build_topology(|left, right| left.merge(right).process(|| Ticker, &[]).to("out"));
+    assert_restarts_change_nothing("punctuations", &topology);
 }
 
 #[test]
@@ -198,6 +255,7 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
         left.to_table().outer_join(&right, |l, r| format!("{l:?}{r:?}")).to_stream().to("out");
     });
     let topologies = [
+        ("filtered windows", filtered_window_count()),
         ("sessions", sessions),
         ("suppressed", suppressed),
         ("final windows", windows),
@@ -206,23 +264,6 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
         ("tables", tables),
     ];
     for (name, topology) in topologies {
-        for seed in 0..60 {
-            let _shown = SeedGuard(seed);
-            let dice = SimRng::new(seed);
-            let mut steady = Run::new(&topology);
-            let mut restarted = Run::new(&topology);
-            let mut time = 0;
-            for _ in 0..40 {
-                time += dice.between(0, 6);
-                let topic = dice.pick(&["left", "right"]);
-                let key = dice.pick(&["a", "b", "c"]);
-                steady.feed(topic, key, time);
-                if dice.one_in(4) {
-                    restarted.restart();
-                }
-                restarted.feed(topic, key, time);
-                assert_eq!(steady.output, restarted.output, "{name}, seed {seed}, time {time}");
-            }
-        }
+        assert_restarts_change_nothing(name, &topology);
     }
 }

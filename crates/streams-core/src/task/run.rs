@@ -8,6 +8,7 @@ use super::context::{NO_NODE, ProcessorContext};
 use super::heap::TimeHeap;
 use super::meters::{MetricsReader, Stopwatch};
 use super::node::{Node, NodeRole, SourceNode, SourceTopics};
+use super::observed_times::ObservedTimes;
 use super::punctuation::PunctuationType;
 use super::queue::{self, DecodedRecord, Head, InputRecord, ReadOutcome, RecordQueue};
 use super::sink::{PartitionCount, ProducerRecord};
@@ -61,6 +62,7 @@ impl Task {
 
     /// Initializes the processors. Call this before processing the first record.
     pub fn init(&mut self) -> Result<()> {
+        self.context().resume_store_times()?;
         for id in 0..self.nodes.len() {
             let mut context = self.context();
             context.node = id;
@@ -71,6 +73,10 @@ impl Task {
                 })?;
             }
         }
+        self.state.times.finish_resuming();
+        // The task's previous run has already called the punctuations that are due.
+        let stream_time = self.state.stream_time;
+        self.state.punctuations(PunctuationType::StreamTime).skip_due(stream_time);
         Ok(())
     }
 
@@ -200,6 +206,18 @@ impl Task {
             let known = self.state.processor_metadata.entry(store.clone()).or_insert(*time);
             *known = (*known).max(*time);
         }
+    }
+
+    /// Returns the times that decide which records the operators and stores consider late. Commit
+    /// them with the offsets, after calling [`commit`](Self::commit).
+    pub fn observed_times(&self) -> ObservedTimes {
+        self.state.observed_times()
+    }
+
+    /// Merges in committed [`observed_times`](Self::observed_times). Call this before
+    /// [`init`](Self::init).
+    pub fn add_observed_times(&mut self, committed: &ObservedTimes) {
+        self.state.times.add_committed(committed);
     }
 
     /// Initializes every store's position from a committed offset. `next` is the offset after the

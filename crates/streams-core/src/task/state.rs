@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 
 use super::meters::TaskMeters;
+use super::observed_times::TaskTimes;
 use super::punctuation::{PunctuationType, Punctuations};
 use super::sink::{Arena, PartitionCount, ProducerRecord};
 use crate::config::StreamsConfig;
@@ -64,6 +65,7 @@ pub(crate) struct TaskState {
     pub captured: Option<Vec<(Record, Option<String>)>>,
     /// Processor times committed with the offsets, by store name.
     pub processor_metadata: BTreeMap<String, i64>,
+    pub times: TaskTimes,
     /// Times shared by both sides of a stream join, by join name.
     pub join_times: HashMap<String, Arc<TimeTracker>>,
 }
@@ -94,6 +96,7 @@ impl TaskState {
             is_global: false,
             captured: None,
             processor_metadata: BTreeMap::new(),
+            times: TaskTimes::default(),
             join_times: HashMap::new(),
         }
     }
