@@ -42,6 +42,9 @@ pub struct TaskPlan {
 impl TaskPlan {
     /// Computes the plan from the partition counts of the existing topics. Fails if a source topic
     /// is missing or copartitioned topics have different counts.
+    ///
+    /// An existing repartition topic keeps its count unless it is joined with a source topic, so
+    /// the state behind it stays valid when a source topic gains partitions.
     pub fn new(subtopologies: &[SubtopologyTopics], existing: &PartitionCounts) -> Result<Self> {
         let subtopologies = with_patterns(subtopologies, existing)?;
         let counts = resolve_partition_counts(&subtopologies, existing)?;
@@ -114,8 +117,8 @@ fn with_patterns(
     Ok(found)
 }
 
-/// Returns the partition counts of all source topics. Repartition topics derive their counts from
-/// upstream topics.
+/// Returns the partition counts of all source topics. New repartition topics derive their counts
+/// from upstream topics.
 fn resolve_partition_counts(
     subtopologies: &[SubtopologyTopics],
     existing: &PartitionCounts,
@@ -126,7 +129,7 @@ fn resolve_partition_counts(
     let mut missing = BTreeSet::new();
     for topic in subtopologies.iter().flat_map(|subtopology| &subtopology.sources) {
         let partitions = match repartitions.get(topic) {
-            Some(explicit) => *explicit,
+            Some(explicit) => explicit.or_else(|| existing.get(topic).copied()),
             None => {
                 let partitions = existing.get(topic).copied();
                 missing.extend(partitions.is_none().then(|| topic.clone()));
@@ -161,7 +164,7 @@ fn resolve_partition_counts(
         }
     }
     for group in merged_groups(subtopologies) {
-        copartition(&group, &repartitions, &mut counts)?;
+        copartition(&group, &repartitions, existing, &mut counts)?;
     }
     Ok(counts)
 }
@@ -196,6 +199,7 @@ fn upstream_partition_count(
 fn copartition(
     group: &BTreeSet<Arc<str>>,
     repartitions: &BTreeMap<Arc<str>, Option<i32>>,
+    existing: &PartitionCounts,
     counts: &mut PartitionCounts,
 ) -> Result<()> {
     let counted = |predicate: &dyn Fn(&Arc<str>) -> bool| -> BTreeMap<Arc<str>, i32> {
@@ -219,7 +223,10 @@ fn copartition(
             )));
         }
         Some(first) => *first,
-        None => counted(&|_| true).into_values().max().unwrap_or(0),
+        None => {
+            let kept = counted(&|topic| existing.contains_key(topic)).into_values().max();
+            kept.or_else(|| counted(&|_| true).into_values().max()).unwrap_or(0)
+        }
     };
     for topic in group.iter().filter(|topic| repartitions.contains_key(*topic)) {
         if let (true, Some(own)) =
@@ -278,6 +285,14 @@ mod tests {
         assert_eq!(created, [("again", 3), ("counts-changelog", 3)]);
         assert_eq!(plan.tasks.len(), 6);
         assert_eq!(plan.task_of("again", 2), Some(TaskId::new(1, 2)));
+    }
+
+    #[test]
+    fn existing_repartition_topics_keep_their_count_when_the_input_grows() {
+        let plan =
+            TaskPlan::new(&two_stages(), &counts(&[("in", 5), ("again", 3)])).expect("planned");
+        assert!(plan.internal_topics.iter().all(|topic| topic.partitions == 3), "{plan:?}");
+        assert_eq!(plan.task_of("in", 4), Some(TaskId::new(0, 4)));
     }
 
     #[test]

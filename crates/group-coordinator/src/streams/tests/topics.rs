@@ -44,6 +44,18 @@ fn tasks_wait_for_their_topics() {
 }
 
 #[test]
+fn repartition_topics_keep_their_count_when_the_source_grows() {
+    let mut harness = harness();
+    harness.set_topics(&[("in", 6), TOPICS[1], TOPICS[2]]);
+    let mut thread = Thread::new("m", "p");
+    let joined = harness.streams_heartbeat(thread.joining());
+    assert_eq!(statuses(&joined), []);
+    thread.take(&joined);
+    harness.settle_threads(&mut [&mut thread]);
+    assert_eq!(thread.active.len(), 6 + 4);
+}
+
+#[test]
 fn members_share_one_topology() {
     let mut harness = harness();
     let mut first = Thread::new("first", "p");

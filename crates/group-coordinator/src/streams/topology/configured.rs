@@ -11,7 +11,7 @@ use ottla_wire::messages::streams_group_describe_response::{
 use ottla_wire::messages::streams_group_heartbeat_response::Status;
 use ottla_wire::messages::streams_group_topology_value::{Subtopology, TopicInfo};
 
-use super::partition_counts::PartitionCounts;
+use super::partition_counts::{ExistingCount, PartitionCounts};
 use super::stored::Topology;
 use crate::group::Metadata;
 use crate::modern::GroupError;
@@ -76,7 +76,16 @@ pub(in crate::streams) fn configure(
         missing: Vec::new(),
         problem: Some(status),
     };
-    match try_configure(topology, metadata) {
+    // Unlike in Kafka, an application that regroups its records continues when a source topic gains
+    // partitions.
+    let configured =
+        try_configure(topology, metadata, ExistingCount::Derived).or_else(|error| match error {
+            TopologyError::Topics(_) => {
+                try_configure(topology, metadata, ExistingCount::Kept).or(Err(error))
+            }
+            TopologyError::Invalid(_) => Err(error),
+        });
+    match configured {
         Ok(configured) => Ok(configured),
         Err(TopologyError::Topics(status)) => Ok(unready(status)),
         Err(TopologyError::Invalid(error)) => Err(error),
@@ -86,9 +95,10 @@ pub(in crate::streams) fn configure(
 fn try_configure(
     topology: &Topology,
     metadata: &Metadata,
+    existing: ExistingCount,
 ) -> Result<ConfiguredTopology, TopologyError> {
     require_sources(topology, metadata)?;
-    let counts = PartitionCounts::decide(topology, metadata)?;
+    let counts = PartitionCounts::decide(topology, metadata, existing)?;
     let mut subtopologies = BTreeMap::new();
     for subtopology in &topology.subtopologies {
         let configured = ConfiguredSubtopology {

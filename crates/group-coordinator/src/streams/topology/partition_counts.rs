@@ -15,6 +15,15 @@ use crate::group::Metadata;
 use crate::modern::GroupError;
 use crate::streams::status::TopologyError;
 
+/// The partition count of an existing repartition topic for which the topology specifies none.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ExistingCount {
+    /// It must be the count that the topic would be created with, as in Kafka.
+    Derived,
+    /// The topic keeps its count, unless co-partitioning requires another.
+    Kept,
+}
+
 /// The partition counts of existing topics and internal topics.
 pub(super) struct PartitionCounts<'a> {
     metadata: &'a Metadata,
@@ -26,10 +35,11 @@ impl<'a> PartitionCounts<'a> {
     pub(super) fn decide(
         topology: &Topology,
         metadata: &'a Metadata,
+        existing: ExistingCount,
     ) -> Result<Self, TopologyError> {
         let groups = copartition_groups(topology)?;
         let mut counts = Self { metadata, decided: BTreeMap::new() };
-        counts.decided = counts.repartition_topics(topology)?;
+        counts.decided = counts.repartition_topics(topology, existing)?;
         for group in groups {
             let enforced = enforce(&group, topology, &counts)?;
             counts.decided.extend(enforced);
@@ -65,10 +75,19 @@ impl<'a> PartitionCounts<'a> {
     fn repartition_topics(
         &self,
         topology: &Topology,
+        existing: ExistingCount,
     ) -> Result<BTreeMap<String, i32>, TopologyError> {
-        let provided = topology.repartition_topics().filter(|topic| topic.partitions != 0);
-        let mut counts: BTreeMap<String, i32> =
-            provided.map(|topic| (topic.name.clone(), topic.partitions)).collect();
+        let mut counts = BTreeMap::new();
+        for topic in topology.repartition_topics() {
+            let count = match topic.partitions {
+                0 if existing == ExistingCount::Kept => {
+                    self.metadata.partition_count_of(&topic.name)
+                }
+                0 => None,
+                provided => Some(provided),
+            };
+            counts.extend(count.map(|count| (topic.name.clone(), count)));
+        }
         // Iterate, because a subtopology may itself read repartition topics whose counts must be
         // computed first.
         loop {
