@@ -6,18 +6,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::Admin;
+use ottla_client::consumer::OffsetReset;
 use ottla_client::{Cluster, Uuid};
 use ottla_streams_core::assignor::{ProcessId, RUNNING, UNKNOWN_OFFSET_SUM};
+use ottla_streams_core::dsl::AutoOffsetReset;
 use ottla_streams_core::task::{PartitionCount, TaskId};
+use ottla_streams_core::topology::FirstOffset;
 use ottla_streams_core::{Error, Result, StreamsConfig, Topology};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
 use crate::errors::{client_error, record_error, streams_error};
 use crate::global::{self, GlobalStores};
 use crate::group_member;
 use crate::listeners::Listeners;
+use crate::progress::ProgressTopic;
 use crate::settings::Settings;
 use crate::sources::KnownSources;
 use crate::state::{State, ThreadState};
@@ -39,7 +43,8 @@ pub(crate) struct Application {
     pub settings: Settings,
     /// Identifies the instance. The default client IDs are derived from it.
     pub process_id: ProcessId,
-    /// The state directory. `None` if there are no persistent stores or the instance is closed.
+    /// The state directory. `None` if the instance is closed, or if it has no persistent stores and
+    /// cannot use the directory.
     pub directory: Mutex<Option<Arc<StateDirectory>>>,
     pub client_id: String,
     pub admin: Admin,
@@ -54,6 +59,10 @@ pub(crate) struct Application {
     /// When assignments started failing on a missing source topic, if they still are.
     pub source_missing_since: Mutex<Option<Instant>>,
     pub sources: Mutex<KnownSources>,
+    pub progress: ProgressTopic,
+    /// Set once the group members of the instance's last run are being removed, or if there was no
+    /// such run.
+    pub predecessor_removed: OnceCell<()>,
     /// True while processing is paused. The threads keep running.
     pub is_paused: AtomicBool,
     /// True once any thread has received an assignment.
@@ -82,15 +91,15 @@ impl Application {
         let cluster = Cluster::new(settings.admin.clone()).map_err(|error| client_error(&error))?;
         let mut bytes = [0; 16];
         cluster.random().fill(&mut bytes);
-        let mut process_id = Uuid::from_random(bytes);
-        let mut directory = None;
-        if topology.has_stores_on_disk() {
-            let opened =
-                StateDirectory::open(&settings.state_dir, &settings.application_id, process_id)?;
-            opened.restrict_permissions(settings.is_group_writable);
-            process_id = opened.process_id;
-            directory = Some(Arc::new(opened));
+        let new_id = Uuid::from_random(bytes);
+        let opened = StateDirectory::open(&settings.state_dir, &settings.application_id, new_id);
+        // Without persistent stores, the directory only keeps the process ID across restarts.
+        let directory = if topology.has_stores_on_disk() { Some(opened?) } else { opened.ok() };
+        if let Some(directory) = &directory {
+            directory.restrict_permissions(settings.is_group_writable);
         }
+        let process_id = directory.as_ref().map_or(new_id, |directory| directory.process_id);
+        let predecessor_removed = OnceCell::new_with((process_id == new_id).then_some(()));
         let process_id = ProcessId(*process_id.as_bytes());
         let client_id = match &settings.client_id {
             Some(id) => id.clone(),
@@ -99,11 +108,13 @@ impl Application {
         let global = GlobalStores::new(topology.global_stores());
         Ok(Self {
             global,
+            progress: ProgressTopic::new(&settings.application_id),
+            predecessor_removed,
             topology,
             config,
             settings,
             process_id,
-            directory: Mutex::new(directory),
+            directory: Mutex::new(directory.map(Arc::new)),
             client_id,
             admin: Admin::new(cluster),
             runtime,
@@ -151,6 +162,27 @@ impl Application {
         self.remains_in_group.load(Ordering::Relaxed)
     }
 
+    /// Returns the source topics that the topology names, without repartition topics.
+    pub fn input_topics(&self) -> Result<BTreeSet<Arc<str>>> {
+        let mut topics = BTreeSet::new();
+        for subtopology in self.topology.topics(&self.config)? {
+            let sources = subtopology.sources.into_iter();
+            topics.extend(sources.filter(|topic| !subtopology.repartitions.contains_key(topic)));
+        }
+        Ok(topics)
+    }
+
+    /// Returns where the application first starts to read a source topic.
+    pub fn reset_policy(&self, topic: &str) -> OffsetReset {
+        match self.topology.first_offset(topic) {
+            Ok(Some(FirstOffset::Age(age))) => OffsetReset::ByDuration(age),
+            Ok(Some(FirstOffset::Policy(AutoOffsetReset::Earliest))) => OffsetReset::Earliest,
+            Ok(Some(FirstOffset::Policy(AutoOffsetReset::Latest))) => OffsetReset::Latest,
+            Ok(Some(FirstOffset::Policy(AutoOffsetReset::None))) => OffsetReset::None,
+            _ => self.settings.consumer.offset_reset,
+        }
+    }
+
     /// Returns a predicate that tests whether the application reads or writes a topic.
     pub fn used_topics(&self) -> Result<impl Fn(&str) -> bool> {
         let mut topics: BTreeSet<Arc<str>> = BTreeSet::new();
@@ -160,6 +192,7 @@ impl Application {
             topics.extend(subtopology.changelogs.into_iter().map(|changelog| changelog.topic));
         }
         topics.extend(self.topology.global_stores().into_iter().map(|store| store.topic));
+        topics.insert(Arc::clone(&self.progress.partition.topic));
         let patterns = self.topology.source_patterns()?;
         Ok(move |topic: &str| {
             topics.contains(topic) || patterns.iter().any(|pattern| pattern.is_match(topic))

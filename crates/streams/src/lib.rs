@@ -32,7 +32,8 @@
 //! - `group_member`: topology and identity for the streams group protocol
 //! - `task_timeout`: cluster outages and the timeout for operations that keep failing
 //! - `topics`: repartition and changelog topics in the cluster
-//! - `sources`: detection of changes to source topics
+//! - `progress`, `sources`, `gaps`: what the application knows about its source topics
+//! - `predecessor`: removal of the group members that a crash left behind
 //! - `global`: global stores
 //! - `listeners`: callbacks for restoration progress
 //! - `state_dir`: persistent stores
@@ -42,11 +43,14 @@
 
 mod application;
 mod errors;
+mod gaps;
 mod global;
 mod group_member;
 mod listeners;
 mod metadata;
 mod meters;
+mod predecessor;
+mod progress;
 mod queries;
 mod settings;
 mod sources;
@@ -59,9 +63,11 @@ mod thread;
 mod topics;
 mod warnings;
 
+pub use gaps::InputGap;
 pub use listeners::{StandbyUpdateListener, StateRestoreListener, SuspendReason};
 pub use metadata::{KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};
 pub use ottla_client::TopicPartition;
+pub use ottla_client::consumer::Discontinuity;
 pub use ottla_streams_core::*;
 pub use queries::*;
 pub use settings::{KEY_PREFIXES, main_consumer_config};

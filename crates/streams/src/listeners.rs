@@ -1,9 +1,11 @@
-//! Listeners for the progress of state restoration and standby updates.
+//! Listeners for the progress of state restoration and standby updates, and for gaps in the input.
 
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
 use parking_lot::RwLock;
+
+use crate::gaps::InputGap;
 
 /// Receives restoration progress for the stores of active tasks, like Kafka's interface of the same
 /// name.
@@ -67,14 +69,23 @@ pub enum SuspendReason {
     Promoted,
 }
 
+type GapListener = dyn Fn(&InputGap) + Send + Sync;
+
 /// An instance's listeners.
 #[derive(Default)]
 pub(crate) struct Listeners {
     pub restore: RwLock<Option<Arc<dyn StateRestoreListener>>>,
     pub standby: RwLock<Option<Arc<dyn StandbyUpdateListener>>>,
+    pub gap: RwLock<Option<Box<GapListener>>>,
 }
 
 impl Listeners {
+    pub fn gap(&self, gap: &InputGap) {
+        if let Some(listener) = &*self.gap.read() {
+            listener(gap);
+        }
+    }
+
     pub fn restore(&self, notify: impl FnOnce(&dyn StateRestoreListener)) {
         let listener = self.restore.read().clone();
         if let Some(listener) = listener {

@@ -1,7 +1,8 @@
 //! Remembers which source topics and partitions existed when the application started.
 //!
 //! A partition created later contains only records written after startup, so it is read from the
-//! beginning regardless of `auto.offset.reset`.
+//! beginning regardless of `auto.offset.reset`. This decides only where the progress topic does not:
+//! with `auto.offset.reset=none`, and if the application cannot use that topic.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

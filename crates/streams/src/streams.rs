@@ -11,10 +11,12 @@ use prometheus_client::registry::Registry;
 
 use crate::application::Application;
 use crate::errors::streams_error;
+use crate::gaps::InputGap;
 use crate::global;
 use crate::listeners::{StandbyUpdateListener, StateRestoreListener};
 use crate::metadata::{self, KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};
 use crate::meters::{self, StreamsCollector};
+use crate::progress;
 use crate::queries::{
     self, Query, QueryableStore, ReadOnlyStore, StateQueryRequest, StateQueryResult,
     StoreQueryParameters,
@@ -73,7 +75,8 @@ impl KafkaStreams {
 
     /// Makes this instance the successor of `previous`, a stopped instance of the same application.
     /// Partitions created since `previous` started, including those of recreated topics, are read
-    /// from the beginning even with `auto.offset.reset=latest`.
+    /// from the beginning even with `auto.offset.reset=none`, and even if the application cannot use
+    /// its progress topic.
     pub fn continue_from(&self, previous: &Self) {
         let sources = previous.application.sources.lock().clone();
         *self.application.sources.lock() = sources;
@@ -296,6 +299,43 @@ impl KafkaStreams {
                 streams_error(format!("the instance shut down before reaching state {state}"))
             })),
         }
+    }
+
+    /// Waits until the application has decided where it starts to read its source topics. With
+    /// `auto.offset.reset=latest`, all records that are written afterward will be processed, even if
+    /// the instance crashes. Also returns if the instance shuts down.
+    pub async fn wait_for_start_offsets(&self) {
+        let mut prepared = self.application.progress.is_prepared.subscribe();
+        let mut states = self.application.watch_state();
+        tokio::select! {
+            _ = prepared.wait_for(|is_prepared| *is_prepared) => {}
+            _ = states.wait_for(|state| state.has_completed_shutdown()) => {}
+        }
+    }
+
+    /// Returns the latest gaps in each input partition, newest first: those that this instance has
+    /// found, and those that were stored when it started or last called
+    /// [`load_input_gaps`](Self::load_input_gaps).
+    pub fn input_gaps(&self) -> Vec<InputGap> {
+        self.application.progress.gaps.lock().all().to_vec()
+    }
+
+    /// Adds the gaps that other instances have found to [`input_gaps`](Self::input_gaps). Fails if
+    /// the progress topic cannot be read.
+    pub async fn load_input_gaps(&self) -> Result<()> {
+        progress::load_gaps(&self.application).await
+    }
+
+    /// Sets a listener that is called when a task of this instance finds a gap in its input, before
+    /// it processes the records after the gap. The listener blocks the stream thread. Fails after
+    /// `start`.
+    pub fn set_input_gap_listener(
+        &self,
+        listener: impl Fn(&InputGap) + Send + Sync + 'static,
+    ) -> Result<()> {
+        self.check_created("InputGapListener")?;
+        *self.application.listeners.gap.write() = Some(Box::new(listener));
+        Ok(())
     }
 
     /// Sets a listener that is called with the new and the old state after each transition. Fails

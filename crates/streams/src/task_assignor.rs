@@ -177,10 +177,7 @@ impl TaskAssignor {
 
     /// Creates any missing internal topics and returns the tasks with their changelog end offsets.
     async fn group_tasks(&self) -> Result<GroupedTasks> {
-        let application = &self.application;
-        let subtopologies = application.topology.topics(&application.config)?;
-        let mut tasks =
-            topics::prepare(&application.admin, &subtopologies, &application.settings).await?;
+        let mut tasks = topics::prepare(&self.application).await?;
         if let Some(end_offsets) = self.changelog_end_offsets(&tasks).await {
             for task in tasks.tasks.values_mut() {
                 let end_offsets =

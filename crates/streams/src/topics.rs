@@ -6,9 +6,10 @@ use std::time::Duration;
 use ottla_client::admin::{Admin, CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
 use ottla_client::{ErrorCode, TopicPartition};
 use ottla_streams_core::assignor::GroupedTasks;
-use ottla_streams_core::topology::{InternalTopic, PartitionCounts, SubtopologyTopics, TaskPlan};
+use ottla_streams_core::topology::{InternalTopic, PartitionCounts, TaskPlan};
 use ottla_streams_core::{Error, ErrorKind, Result};
 
+use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::settings::Settings;
 
@@ -16,27 +17,53 @@ use crate::settings::Settings;
 pub(crate) const TOPIC_PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates any missing internal topics and returns all tasks.
-pub(crate) async fn prepare(
-    admin: &Admin,
-    subtopologies: &[SubtopologyTopics],
-    settings: &Settings,
-) -> Result<GroupedTasks> {
-    let existing = partition_counts(admin).await?;
-    let plan = TaskPlan::new(subtopologies, &existing)?;
-    let mut missing = Vec::new();
-    for topic in &plan.internal_topics {
-        match existing.get(&topic.name) {
-            Some(partitions) => check_partitions(topic, *partitions)?,
-            None => missing.push(topic),
-        }
-    }
+pub(crate) async fn prepare(application: &Application) -> Result<GroupedTasks> {
+    let Application { admin, settings, .. } = application;
+    let subtopologies = application.topology.topics(&application.config)?;
+    let (plan, existing) = plan(application).await?;
+    let missing = plan.internal_topics.iter().filter(|topic| !existing.contains_key(&topic.name));
     let is_repartition = |topic: &&InternalTopic| {
         subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(&topic.name))
     };
-    let missing =
-        missing.into_iter().map(|topic| new_topic(topic, is_repartition(&topic), settings));
+    let missing = missing.map(|topic| new_topic(topic, is_repartition(&topic), settings));
     create(admin, missing.collect(), settings).await?;
     Ok(GroupedTasks::of_plan(&plan))
+}
+
+/// Returns the tasks and internal topics, and the topics that exist. Fails if the partition counts
+/// do not fit each other.
+pub(crate) async fn plan(application: &Application) -> Result<(TaskPlan, PartitionCounts)> {
+    let subtopologies = application.topology.topics(&application.config)?;
+    let mut existing = partition_counts(&application.admin).await?;
+    // A source pattern must not match the progress topic.
+    existing.remove(&application.progress.partition.topic);
+    let plan = TaskPlan::new(&subtopologies, &existing).map_err(|error| match error.kind() {
+        ErrorKind::Topology => with_repair(&error, application),
+        _ => error,
+    })?;
+    for topic in &plan.internal_topics {
+        if let Some(actual) = existing.get(&topic.name) {
+            check_partitions(topic, *actual).map_err(|error| with_repair(&error, application))?;
+        }
+    }
+    Ok((plan, existing))
+}
+
+/// Adds the command that repairs the application to an error about partition counts. The SQL server
+/// replaces everything from "To repair it" with its own statements.
+pub(crate) fn with_repair(error: &Error, application: &Application) -> Error {
+    let topics = application.input_topics().unwrap_or_default();
+    let topics: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
+    let message = format!(
+        "{}. State and joins depend on the partition counts of the source topics, and joined topics \
+         must have equal counts. To repair it, stop all instances and run: ottla \
+         streams-application-reset --bootstrap-server {} --application-id {} --input-topics {}",
+        error.message().trim_end_matches('.'),
+        application.config.get("bootstrap.servers").unwrap_or_default(),
+        application.settings.application_id,
+        if topics.is_empty() { "TOPICS".to_owned() } else { topics.join(",") },
+    );
+    Error::new(error.kind(), message)
 }
 
 async fn partition_counts(admin: &Admin) -> Result<PartitionCounts> {
@@ -51,15 +78,18 @@ fn check_partitions(topic: &InternalTopic, actual: i32) -> Result<()> {
         return Ok(());
     }
     Err(streams_error(format!(
-        "Existing internal topic {} has invalid partitions: expected: {}; actual: {actual}. Use \
-         'org.apache.kafka.tools.StreamsResetter' tool to clean up invalid topics before processing.",
+        "Existing internal topic {} has invalid partitions: expected: {}; actual: {actual}.",
         topic.name, topic.partitions
     )))
 }
 
 /// Creates topics, tolerating concurrent creation by another instance. A topic that is still being
 /// deleted is retried for half of `max.poll.interval.ms`, as in Kafka Streams.
-async fn create(admin: &Admin, mut pending: Vec<NewTopic>, settings: &Settings) -> Result<()> {
+pub(crate) async fn create(
+    admin: &Admin,
+    mut pending: Vec<NewTopic>,
+    settings: &Settings,
+) -> Result<()> {
     let limit = settings.consumer.poll_interval_max / 2;
     let deadline = tokio::time::Instant::now() + limit;
     while !pending.is_empty() {

@@ -6,13 +6,18 @@ use serde_json::Value;
 
 use crate::kept::shop::Shop;
 
+/// Ends the name of an application's progress topic, which is created some time after an upgrade.
+pub const PROGRESS_SUFFIX: &str = "-ottla-progress-changelog";
+
 /// Returns the topics, groups, queries, schemas with their settings, and connectors.
 pub fn collect(shop: &Shop) -> Vec<String> {
     let mut lines = Vec::new();
     let mut add = |kind: &str, names: BTreeSet<String>| {
         lines.extend(names.into_iter().map(|name| format!("{kind} {name}")));
     };
-    add("topic", words(&shop.tool("topics", &["--list"])));
+    let mut topics = words(&shop.tool("topics", &["--list"]));
+    topics.retain(|topic| !topic.ends_with(PROGRESS_SUFFIX));
+    add("topic", topics);
     add("group", words(&shop.tool("consumer-groups", &["--list"])));
     let queries = shop.sql.run("SHOW QUERIES;").expect("the server responds");
     let ids = queries.lines().skip(1).filter_map(|line| line.split(',').next());

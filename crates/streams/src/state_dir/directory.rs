@@ -14,6 +14,8 @@ use super::task_state::TaskState;
 
 /// File that stores the process ID. A running instance holds a lock on it.
 const PROCESS_FILE: &str = "kafka-streams-process-metadata";
+/// Field of the process file that holds the file's creation time. Kafka Streams ignores it.
+const CREATED_FIELD: &str = "fileCreatedNanos";
 /// Suffix appended to a directory's name before it is deleted.
 const DELETED: &str = ".deleted";
 
@@ -26,7 +28,7 @@ pub(crate) struct StateDirectory {
 
 impl StateDirectory {
     /// Creates the directory if needed and locks it. A restarted instance reuses its process ID,
-    /// which lets it fence any transactions that it left open.
+    /// which lets it fence the transactions and remove the group members that it left behind.
     pub fn open(state_dir: &Path, application: &str, new_id: Uuid) -> Result<Self> {
         let path = state_dir.join(application);
         fs::create_dir_all(&path).map_err(|error| {
@@ -164,17 +166,27 @@ impl StateDirectory {
 }
 
 /// Reads the process ID from the file. If there is none, writes and returns `new_id`.
+///
+/// The file records its own creation time, so a copy of the directory gets a new ID. Two instances
+/// with the same ID would fence each other's transactions.
 fn process_id(file: &mut File, new_id: Uuid) -> io::Result<Uuid> {
     let mut text = String::new();
     file.read_to_string(&mut text)?;
-    let written = text.split('"').find_map(parse_uuid);
-    if let Some(id) = written {
-        return Ok(id);
+    // Some file systems have no creation times.
+    let created = file.metadata()?.created().ok();
+    let created = created.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+    let created = created.map(|time| format!(",\"{CREATED_FIELD}\":{}}}", time.as_nanos()));
+    let is_copy = text.contains(CREATED_FIELD)
+        && created.as_ref().is_some_and(|created| !text.contains(created));
+    let id = text.split('"').find_map(parse_uuid).filter(|_| !is_copy).unwrap_or(new_id);
+    let end = created.as_deref().unwrap_or("}");
+    let updated = format!("{{\"processId\":\"{}\",\"version\":1{end}", ProcessId(*id.as_bytes()));
+    if updated != text {
+        file.rewind()?;
+        file.set_len(0)?;
+        file.write_all(updated.as_bytes())?;
     }
-    file.rewind()?;
-    file.set_len(0)?;
-    write!(file, "{{\"processId\":\"{}\",\"version\":1}}", ProcessId(*new_id.as_bytes()))?;
-    Ok(new_id)
+    Ok(id)
 }
 
 fn parse_uuid(text: &str) -> Option<Uuid> {
@@ -218,6 +230,31 @@ mod tests {
         drop(directory);
         let again = StateDirectory::open(dir.path(), "app", second).expect("should be unlocked");
         assert_eq!(again.process_id, first);
+    }
+
+    #[test]
+    fn copied_directories_get_a_new_process_id() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let [first, second] = [7, 9].map(|byte| Uuid::from_bytes([byte; 16]));
+        let original = dir.path().join("app").join(PROCESS_FILE);
+        fs::create_dir(dir.path().join("app")).expect("created");
+        // The file of an earlier release has no creation time.
+        let earlier = format!("{{\"processId\":\"{}\",\"version\":1}}", ProcessId([7; 16]));
+        fs::write(&original, earlier).expect("written");
+        let directory = StateDirectory::open(dir.path(), "app", second).expect("opened");
+        assert_eq!(directory.process_id, first);
+        drop(directory);
+        let copy = dir.path().join("copy").join(PROCESS_FILE);
+        fs::create_dir(dir.path().join("copy")).expect("created");
+        let created = |path: &Path| fs::metadata(path).expect("exists").created().ok();
+        fs::copy(&original, &copy).expect("copied");
+        // The file system's clock is coarse.
+        while created(&copy).is_some() && created(&copy) == created(&original) {
+            fs::remove_file(&copy).expect("removed");
+            fs::copy(&original, &copy).expect("copied");
+        }
+        let copied = StateDirectory::open(dir.path(), "copy", second).expect("opened");
+        assert_eq!(copied.process_id, if created(&copy).is_some() { second } else { first });
     }
 
     #[test]

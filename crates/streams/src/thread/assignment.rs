@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ottla_client::admin::CommittedOffset;
-use ottla_client::{ErrorCode, TopicPartition, Uuid};
+use ottla_client::admin::TopicOffset;
+use ottla_client::{TopicPartition, Uuid};
 use ottla_streams_core::assignor::error_code;
 use ottla_streams_core::task::{Task, TaskId};
 use ottla_streams_core::topology::TaskOptions;
@@ -19,6 +19,7 @@ use crate::errors::{client_error, streams_error};
 use crate::state::ThreadState;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
+use crate::topics;
 
 /// A task's on-disk state, and what remains to be restored.
 struct LocalState {
@@ -30,7 +31,7 @@ impl Worker<'_> {
     /// Creates and closes tasks to match the latest assignment.
     pub async fn apply_assignment(&mut self) -> Result<()> {
         let ReceivedAssignment { partitions, info } = self.handle.assignment();
-        self.check_assignment_error(info.error_code)?;
+        self.check_assignment_error(info.error_code).await?;
         self.next_rebalance_ms = info.next_rebalance_ms;
         let active = info.tasks(&partitions)?;
         let standby = info.standby_tasks;
@@ -88,12 +89,10 @@ impl Worker<'_> {
             let created = self.create_task(*id, BTreeSet::new(), TaskRole::Standby).await?;
             self.waits_for_state |= created.is_none();
         }
+        self.start_partitions(uncommitted).await?;
         let image = self.consumer.cluster().metadata();
-        let known = self.application.sources.lock().clone();
-        self.commit_start_offsets(uncommitted, |partition| known.is_new(partition, &image)).await?;
         let has_patterns = !self.application.topology.source_patterns()?.is_empty();
         self.application.sources.lock().record(&image, has_patterns);
-        self.checked_image = None;
         let is_new = |id: &TaskId| present.get(id).is_none_or(|role| *role == TaskRole::Standby);
         let new = self.shared.tasks.lock().partitions_of(is_new);
         self.add_backlog(&new).await;
@@ -103,7 +102,7 @@ impl Worker<'_> {
     }
 
     /// Handles the error code that the group leader sent with the assignment.
-    fn check_assignment_error(&self, code: i32) -> Result<()> {
+    async fn check_assignment_error(&self, code: i32) -> Result<()> {
         let error = match code {
             error_code::NONE => return Ok(()),
             error_code::INCOMPLETE_SOURCE_TOPIC_METADATA => Error::new(
@@ -122,9 +121,12 @@ impl Worker<'_> {
                 "Hit an unexpected exception during task assignment phase of rebalance",
             ),
         };
-        // Only the group leader knows the cause. On other instances, users must check the leader's
-        // log.
-        Err(match self.application.assignment_error.lock().clone() {
+        // Only the group leader knows the cause, but any instance can check the topics.
+        let mut reason = self.application.assignment_error.lock().clone();
+        if reason.is_none() {
+            reason = topics::plan(self.application).await.err();
+        }
+        Err(match reason {
             Some(reason) => {
                 let message = format!("{}: {}", error.message(), reason.message());
                 Error::new(error.kind(), message).caused_by(reason)
@@ -152,53 +154,6 @@ impl Worker<'_> {
             (Arc::clone(&changelog.store), partition)
         });
         changelogs.collect()
-    }
-
-    /// Commits the starting positions of partitions that have no committed offset. This resolves
-    /// `latest` only once, so records written from now on are processed even if this thread
-    /// crashes. New partitions are read from the beginning.
-    pub async fn commit_start_offsets(
-        &mut self,
-        partitions: Vec<TopicPartition>,
-        is_new: impl Fn(&TopicPartition) -> bool,
-    ) -> Result<()> {
-        let assigned: BTreeSet<_> = self.consumer.assignment().into_iter().collect();
-        let new: Vec<_> = partitions
-            .iter()
-            .filter(|partition| assigned.contains(partition) && is_new(partition))
-            .cloned()
-            .collect();
-        self.consumer.seek_to_beginning(&new).map_err(|error| client_error(&error))?;
-        let mut offsets = Vec::new();
-        for partition in partitions {
-            // A leaderless partition cannot receive writes, and should not hold up the others.
-            if self.consumer.cluster().metadata().leader(&partition).is_err() {
-                continue;
-            }
-            match self.consumer.position(&partition).await {
-                Ok(start_offset) => offsets.push((partition, start_offset)),
-                // The partition was revoked, or its topic newly matches a pattern and the next
-                // rebalance will assign it.
-                Err(_) if !self.consumer.assignment().contains(&partition) => {}
-                Err(error) => return Err(client_error(&error)),
-            }
-        }
-        let to_commit = self.shared.tasks.lock().set_start_offsets(offsets);
-        if to_commit.is_empty() {
-            return Ok(());
-        }
-        match self.consumer.commit_existing(&to_commit).await {
-            Ok(()) => {}
-            Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {}
-            Err(error) if client_error(&error).kind() == ErrorKind::TaskMigrated => {
-                return Err(client_error(&error));
-            }
-            Err(error) => tracing::warn!(
-                thread = self.handle.name(), %error,
-                "cannot commit the initial offsets; they will be included in the next commit"
-            ),
-        }
-        Ok(())
     }
 
     /// Creates a task and starts restoring its stores. Returns the task's partitions that have no
@@ -245,20 +200,15 @@ impl Worker<'_> {
 
     /// Returns the committed offset for each partition that has one. Waits for pending
     /// transactional offset commits.
-    async fn committed_offsets(
+    pub async fn committed_offsets(
         &mut self,
         partitions: Vec<TopicPartition>,
-    ) -> Result<Vec<(TopicPartition, CommittedOffset)>> {
+    ) -> Result<Vec<TopicOffset>> {
         if partitions.is_empty() {
             return Ok(Vec::new());
         }
-        let committed = self
-            .consumer
-            .committed(&partitions)
-            .await
-            .map_err(|error| client_error(&error))?
-            .into_iter();
-        Ok(committed.filter_map(|(partition, offset)| Some((partition, offset?))).collect())
+        let committed = self.consumer.committed_topic_offsets(&partitions).await;
+        committed.map_err(|error| client_error(&error))
     }
 
     /// Returns the committed offsets of changelogs that are also source topics, defaulting to 0.
@@ -270,7 +220,7 @@ impl Worker<'_> {
             changelogs.values().filter(|partition| self.reads(partition)).cloned().collect();
         let mut limits: Positions = read.iter().map(|partition| (partition.clone(), 0)).collect();
         let committed = self.committed_offsets(read).await?.into_iter();
-        limits.extend(committed.map(|(partition, committed)| (partition, committed.offset)));
+        limits.extend(committed.map(|committed| (committed.partition, committed.offset.offset)));
         Ok(limits)
     }
 
@@ -413,8 +363,8 @@ impl Worker<'_> {
 /// Returns the partitions that have no committed offset.
 fn without_offset(
     mut partitions: Vec<TopicPartition>,
-    committed: &[(TopicPartition, CommittedOffset)],
+    committed: &[TopicOffset],
 ) -> Vec<TopicPartition> {
-    partitions.retain(|partition| committed.iter().all(|(known, _)| known != partition));
+    partitions.retain(|partition| committed.iter().all(|known| known.partition != *partition));
     partitions
 }

@@ -6,6 +6,7 @@
 //! # Layout
 //! - `worker`: the poll, process and commit loop
 //! - `assignment`: creates, restores and starts tasks
+//! - `positions`: where partitions are read at their first start and after a gap
 //! - `backlog`: tracks whether the thread has caught up with its input
 //! - `tasks`: the thread's tasks and their buffered records
 //! - `ordered`: scheduling that preserves timestamp order across repartition topics
@@ -21,6 +22,7 @@ mod backlog;
 mod offset_metadata;
 mod ordered;
 mod output;
+mod positions;
 mod rebalance;
 mod restore;
 mod stages;

@@ -1,15 +1,23 @@
 //! Offset commit metadata, in the same format as Kafka Streams. It lets a task recover its
 //! partition and processor times after a restart or migration.
+//!
+//! The times of the task's operators and stores follow Kafka's fields. Kafka Streams and earlier
+//! releases ignore them.
 
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::{Buf, BufMut as _, Bytes};
+use ottla_streams_core::task::ObservedTimes;
 
 /// Current format version, which adds processor times.
 const VERSION: u8 = 2;
 /// Original format version, which has only the partition time.
 const FIRST_VERSION: u8 = 1;
+/// Format version of the observed times.
+const OBSERVED_VERSION: u8 = 1;
+/// The size that fits the default `offset.metadata.max.bytes` of 4,096 after Base64 encoding.
+const BYTES_MAX: usize = 3072;
 
 /// Timestamps committed along with a partition's offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +26,7 @@ pub(super) struct OffsetMetadata {
     pub partition_time: i64,
     /// The task's processor times, by store name.
     pub processors: BTreeMap<String, i64>,
+    pub observed: ObservedTimes,
 }
 
 impl OffsetMetadata {
@@ -25,11 +34,20 @@ impl OffsetMetadata {
     pub fn encode(&self) -> String {
         let mut bytes = vec![VERSION];
         bytes.put_i64(self.partition_time);
-        if !self.processors.is_empty() {
+        if !self.processors.is_empty() || !self.observed.is_empty() {
             put_length(&mut bytes, self.processors.len());
             for (store, time) in &self.processors {
                 put_length(&mut bytes, store.len());
                 bytes.put_slice(store.as_bytes());
+                bytes.put_i64(*time);
+            }
+        }
+        if !self.observed.is_empty() && bytes.len() < BYTES_MAX {
+            bytes.put_u8(OBSERVED_VERSION);
+            // Operators whose times do not fit recover them from their stores.
+            let room = (BYTES_MAX - bytes.len()) / (size_of::<u32>() + size_of::<i64>());
+            for (key, time) in self.observed.iter().take(room) {
+                bytes.put_u32(*key);
                 bytes.put_i64(*time);
             }
         }
@@ -49,7 +67,14 @@ impl OffsetMetadata {
             VERSION => read_processors(&mut bytes),
             _ => None,
         };
-        Self { partition_time: time.unwrap_or(-1), processors: processors.unwrap_or_default() }
+        let mut observed = ObservedTimes::new();
+        if processors.is_some() && bytes.try_get_u8().ok() == Some(OBSERVED_VERSION) {
+            while let (Ok(key), Ok(time)) = (bytes.try_get_u32(), bytes.try_get_i64()) {
+                observed.insert(key, time);
+            }
+        }
+        let processors = processors.unwrap_or_default();
+        Self { partition_time: time.unwrap_or(-1), processors, observed }
     }
 }
 
@@ -82,6 +107,7 @@ mod tests {
                 .iter()
                 .map(|(store, time)| ((*store).to_owned(), *time))
                 .collect(),
+            observed: ObservedTimes::new(),
         };
         let cases = [
             (time(&[]), "AgAAAYvP5WgA"),
@@ -94,8 +120,25 @@ mod tests {
     }
 
     #[test]
+    fn observed_times_follow_the_bytes_of_kafka_streams_and_fit_the_brokers_limit() {
+        let mut metadata = OffsetMetadata::decode("AgAAAYvP5WgA");
+        metadata.observed.insert(3, 5);
+        let text = metadata.encode();
+        let bytes = BASE64_STANDARD.decode(&text).expect("Base64");
+        // No processor times, the version, the key and the time.
+        assert_eq!(bytes[9..], [0, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 5]);
+        assert_eq!(OffsetMetadata::decode(&text), metadata);
+        metadata.observed.extend((0..1000).map(|key| (key, 5)));
+        assert!(metadata.encode().len() <= 4096);
+    }
+
+    #[test]
     fn foreign_metadata_has_no_times() {
-        let unknown = OffsetMetadata { partition_time: -1, processors: BTreeMap::new() };
+        let unknown = OffsetMetadata {
+            partition_time: -1,
+            processors: BTreeMap::new(),
+            observed: ObservedTimes::new(),
+        };
         // Empty, free text, an unknown version, and a store name length that exceeds the input.
         for text in ["", "committed by hand", "CQAAAYvP5WgA"] {
             assert_eq!(OffsetMetadata::decode(text), unknown, "{text}");

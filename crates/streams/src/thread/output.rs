@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use ottla_client::admin::OffsetAndMetadata;
+use ottla_client::admin::TopicOffset;
 use ottla_client::producer::{Delivery, RecordRef};
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::wire::records::HeaderView;
-use ottla_client::{Error as ClientError, GroupMetadata, Producer, ProducerConfig, TopicPartition};
+use ottla_client::{Error as ClientError, GroupMetadata, Producer, ProducerConfig};
 use ottla_streams_core::handlers::refused_record;
 use ottla_streams_core::{ErrorKind, Result, StreamsConfig, task};
 
@@ -20,7 +20,7 @@ use crate::state_dir::Positions;
 const DELIVERIES_MAX: usize = 100_000;
 
 /// Offsets to commit, by partition.
-pub(super) type CommitOffsets = Vec<(TopicPartition, OffsetAndMetadata)>;
+pub(super) type CommitOffsets = Vec<TopicOffset>;
 
 /// Number of recent deliveries searched for a record's batch. Records usually alternate among a few
 /// partitions.
@@ -277,7 +277,7 @@ impl RecordCollector {
         }
         self.begin()?;
         let committed = async {
-            self.producer.send_offsets_to_transaction(offsets, group).await?;
+            self.producer.send_topic_offsets_to_transaction(offsets, group).await?;
             self.producer.commit_transaction().await
         };
         committed.await.map_err(|error| client_error(&error))?;

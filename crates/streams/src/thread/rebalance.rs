@@ -1,9 +1,9 @@
 //! The rebalance listener, which commits and closes tasks as the consumer's partitions are revoked
 //! or lost.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::{RebalanceListener, TopicPartition};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
@@ -20,6 +20,9 @@ pub(super) struct Shared {
     pub output: tokio::sync::Mutex<RecordCollector>,
     pub exactly_once: bool,
     pub thread: Arc<ThreadHandle>,
+    /// The name of the progress topic, if the application can use it.
+    pub progress_topic: Mutex<Option<Arc<str>>>,
+    pub repartition_topics: BTreeSet<Arc<str>>,
     /// Notified when the assignment has changed.
     pub assigned: Notify,
     /// The first error in the listener, for the thread to handle.
@@ -43,6 +46,12 @@ impl Shared {
             let (mut produced, read) = self.tasks.lock().prepare_commit(task)?;
             output.send(&mut produced).await?;
             offsets.extend(read);
+        }
+        let progress_topic = self.progress_topic.lock().clone();
+        if let Some(topic) = progress_topic {
+            let is_source = |topic: &str| !self.repartition_topics.contains(topic);
+            let mut progress = self.tasks.lock().take_progress(&topic, is_source);
+            output.send(&mut progress).await?;
         }
         if !self.exactly_once {
             output.flush().await?;
@@ -89,10 +98,7 @@ impl RebalanceListener for Listener {
         Vec::new()
     }
 
-    fn revoked(
-        &mut self,
-        partitions: &[TopicPartition],
-    ) -> Vec<(TopicPartition, OffsetAndMetadata)> {
+    fn revoked_with_topic_ids(&mut self, partitions: &[TopicPartition]) -> CommitOffsets {
         let committed = self.block_on(async {
             let offsets = self.shared.commit().await?;
             // The state on disk may get ahead of the committed offsets. At-least-once allows this:
@@ -146,6 +152,8 @@ mod tests {
                 output: tokio::sync::Mutex::new(output.expect("valid")),
                 exactly_once,
                 thread,
+                progress_topic: Mutex::default(),
+                repartition_topics: BTreeSet::new(),
                 assigned: Notify::new(),
                 error: Mutex::default(),
             };

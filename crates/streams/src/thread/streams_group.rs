@@ -25,7 +25,7 @@ use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::group_member;
 use crate::task_assignor::ReceivedAssignment;
-use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
+use crate::topics::{self, TOPIC_PROPAGATION_TIMEOUT};
 
 /// Error message for a group that uses a different protocol.
 pub(super) const OTHER_PROTOCOL: &str = "The application's group is not a streams group. Stop all instances that use a different \
@@ -243,7 +243,7 @@ impl Worker<'_> {
         }
         progress.statuses.clone_from(&view.statuses);
         if let Some(detail) = view.status(StreamsStatus::IncorrectlyPartitionedTopics) {
-            return Err(Error::new(ErrorKind::Topology, detail));
+            return Err(topics::with_repair(&Error::new(ErrorKind::Topology, detail), application));
         }
         if let Some(detail) = view.status(StreamsStatus::MissingSourceTopics) {
             let missing = progress.sources_missing_since.get_or_insert_with(Instant::now).elapsed();

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ottla_client::admin::{CommittedOffset, OffsetAndMetadata};
-use ottla_client::cluster::MetadataImage;
+use ottla_client::admin::{OffsetAndMetadata, TopicOffset};
 use ottla_client::{ConsumerRecord, TopicPartition, Uuid};
 use ottla_streams_core::metrics::number;
-use ottla_streams_core::task::{InputRecord, ProducerRecord, PunctuationType, Task, TaskId};
+use ottla_streams_core::task::{
+    InputRecord, ObservedTimes, ProducerRecord, PunctuationType, Task, TaskId,
+};
 use ottla_streams_core::{Metric, Result};
 
 use super::offset_metadata::OffsetMetadata;
 use super::output::CommitOffsets;
+use crate::progress::{Entry, LastCommit};
 use crate::state_dir::{Positions, TaskState};
 
 /// Maximum number of records that a task processes before other tasks run and its output is sent.
@@ -79,14 +81,18 @@ pub(crate) struct LocalTask {
     pub task: Task,
     pub partitions: BTreeSet<TopicPartition>,
     pub role: TaskRole,
-    /// Every topic ID seen for each partition, used to detect recreated topics.
-    topic_ids: BTreeMap<TopicPartition, Vec<Uuid>>,
+    /// The ID of the topic that each partition's offsets refer to.
+    topic_ids: BTreeMap<TopicPartition, Uuid>,
     /// Offsets of processed but uncommitted records.
     offsets: BTreeMap<TopicPartition, i64>,
+    /// The consumer's positions in partitions without buffered records, for the next commit.
+    idle_positions: BTreeMap<TopicPartition, i64>,
     /// Last known committed offsets.
     committed: BTreeMap<TopicPartition, i64>,
-    /// The processor times that were committed with every offset in `committed`.
-    committed_times: BTreeMap<String, i64>,
+    /// The processor and operator times that were committed with every offset in `committed`.
+    committed_times: (BTreeMap<String, i64>, ObservedTimes),
+    /// What this task has last written to the progress topic.
+    stored_progress: BTreeMap<TopicPartition, LastCommit>,
     /// Changelog partitions by store.
     changelogs: BTreeMap<Arc<str>, TopicPartition>,
     /// The changelog positions that the stores reflect.
@@ -113,7 +119,9 @@ impl LocalTask {
             topic_ids: BTreeMap::new(),
             offsets: BTreeMap::new(),
             committed: BTreeMap::new(),
-            committed_times: BTreeMap::new(),
+            committed_times: Default::default(),
+            idle_positions: BTreeMap::new(),
+            stored_progress: BTreeMap::new(),
             changelogs,
             positions,
             state,
@@ -130,79 +138,106 @@ impl LocalTask {
         self.topic_ids.retain(|partition, _| partitions.contains(partition));
         self.offsets.retain(|partition, _| partitions.contains(partition));
         self.committed.retain(|partition, _| partitions.contains(partition));
-        // Recommit the processor times, in case only a removed partition carried them.
-        self.committed_times.clear();
+        self.stored_progress.retain(|partition, _| partitions.contains(partition));
+        self.idle_positions.clear();
+        // Recommit the times, in case only a removed partition carried them.
+        self.committed_times = Default::default();
         self.partitions = partitions;
     }
 
-    /// Discards the records, offsets and times for recreated topics. Returns the affected
-    /// partitions.
-    fn reset_recreated_topics(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
-        let mut recreated = Vec::new();
-        for partition in &self.partitions {
-            let id = image.topic(&partition.topic).map_or(Uuid::ZERO, |topic| topic.topic_id);
-            // Older brokers do not report topic IDs. A leaderless partition cannot be read yet.
-            if id == Uuid::ZERO || image.leader(partition).is_err() {
-                continue;
-            }
-            let ids = self.topic_ids.entry(partition.clone()).or_default();
-            // A broker with stale metadata may report an old topic ID again.
-            if ids.contains(&id) {
-                continue;
-            }
-            ids.push(id);
-            if ids.len() > 1 {
-                recreated.push(partition.clone());
-            }
-        }
-        if !recreated.is_empty() {
-            let all = self.partitions.clone();
-            let ids = self.topic_ids.clone();
-            self.set_partitions(
-                all.iter().filter(|one| !recreated.contains(one)).cloned().collect(),
-            );
-            self.set_partitions(all);
-            self.topic_ids = ids;
-        }
-        recreated
+    /// Continues a partition at the start of a new topic of the same name. The old topic's buffered
+    /// records are discarded, but time does not go back.
+    fn restart_partition(&mut self, partition: &TopicPartition, topic_id: Uuid) {
+        let time = self.task.partition_time(&partition.topic);
+        let all = self.partitions.clone();
+        self.set_partitions(all.iter().filter(|other| *other != partition).cloned().collect());
+        self.set_partitions(all);
+        self.task.set_partition_time(&partition.topic, time);
+        self.set_start_offset(partition.clone(), topic_id, 0);
     }
 
     /// Resumes from the offsets and times of the last commit.
-    pub fn resume_from(&mut self, committed: &[(TopicPartition, CommittedOffset)]) {
-        for (partition, committed) in committed {
-            let metadata = OffsetMetadata::decode(&committed.metadata);
-            self.task.set_partition_time(&partition.topic, metadata.partition_time);
-            self.task.set_position(&partition.topic, partition.partition, committed.offset);
-            self.task.add_processor_metadata(&metadata.processors);
-            self.committed.insert(partition.clone(), committed.offset);
+    pub fn resume_from(&mut self, committed: &[TopicOffset]) {
+        for TopicOffset { partition, topic_id, offset } in committed {
+            self.resume_times(partition, &offset.metadata);
+            self.task.set_position(&partition.topic, partition.partition, offset.offset);
+            self.topic_ids.insert(partition.clone(), *topic_id);
+            self.committed.insert(partition.clone(), offset.offset);
         }
     }
 
+    fn resume_times(&mut self, partition: &TopicPartition, metadata: &str) {
+        let metadata = OffsetMetadata::decode(metadata);
+        self.task.set_partition_time(&partition.topic, metadata.partition_time);
+        self.task.add_processor_metadata(&metadata.processors);
+        self.task.add_observed_times(&metadata.observed);
+    }
+
     /// Sets a partition's starting offset and marks it as needing a commit.
-    fn set_start_offset(&mut self, partition: TopicPartition, offset: i64) {
+    fn set_start_offset(&mut self, partition: TopicPartition, topic_id: Uuid, offset: i64) {
         self.task.set_position(&partition.topic, partition.partition, offset);
+        self.topic_ids.insert(partition.clone(), topic_id);
         self.offsets.insert(partition, offset);
     }
 
-    /// Returns the offsets to commit, with their metadata. Changed processor times are committed on
-    /// every partition, because any single partition may disappear.
+    /// Takes over the consumer's position if the task has processed all records before it.
+    fn advance_if_idle(&mut self, partition: TopicPartition, topic_id: Uuid, offset: i64) {
+        let known_id = self.topic_ids.entry(partition.clone()).or_insert(Uuid::ZERO);
+        if *known_id == Uuid::ZERO {
+            *known_id = topic_id;
+        }
+        if *known_id == topic_id && self.task.waiting_records(&partition.topic) == 0 {
+            self.idle_positions.insert(partition, offset);
+        }
+    }
+
+    fn times(&self) -> (BTreeMap<String, i64>, ObservedTimes) {
+        (self.task.processor_metadata().clone(), self.task.observed_times())
+    }
+
+    fn metadata(&self, partition: &TopicPartition) -> String {
+        let (processors, observed) = self.times();
+        let partition_time = self.task.partition_time(&partition.topic);
+        OffsetMetadata { partition_time, processors, observed }.encode()
+    }
+
+    /// Returns the offsets to commit, with their metadata. Changed times are committed on every
+    /// partition, because any single partition may disappear.
     fn offsets_to_commit(&self) -> CommitOffsets {
-        let processors = self.task.processor_metadata();
         let mut offsets = self.offsets.clone();
-        if *processors != self.committed_times {
+        if self.times() != self.committed_times {
             for (partition, offset) in &self.committed {
                 offsets.entry(partition.clone()).or_insert(*offset);
             }
         }
         let with_times = |(partition, offset): (TopicPartition, i64)| {
-            let metadata = OffsetMetadata {
-                partition_time: self.task.partition_time(&partition.topic),
-                processors: processors.clone(),
-            };
-            let metadata = metadata.encode();
-            (partition, OffsetAndMetadata { offset, leader_epoch: None, metadata })
+            let metadata = self.metadata(&partition);
+            let topic_id = self.topic_ids.get(&partition).copied().unwrap_or(Uuid::ZERO);
+            let offset = OffsetAndMetadata { offset, leader_epoch: None, metadata };
+            TopicOffset { partition, topic_id, offset }
         };
         offsets.into_iter().map(with_times).collect()
+    }
+
+    /// Returns the entries for the progress topic that have changed since the last call. A task
+    /// without state writes only its topic IDs.
+    fn take_progress(&mut self, is_source: impl Fn(&str) -> bool) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for (partition, topic_id) in &self.topic_ids {
+            let has_offset =
+                self.offsets.contains_key(partition) || self.committed.contains_key(partition);
+            if !has_offset || !is_source(&partition.topic) {
+                continue;
+            }
+            let metadata =
+                if self.changelogs.is_empty() { String::new() } else { self.metadata(partition) };
+            let commit = LastCommit { topic_id: *topic_id, metadata };
+            if self.stored_progress.get(partition) != Some(&commit) {
+                self.stored_progress.insert(partition.clone(), commit.clone());
+                entries.push(Entry::Partition(partition.clone(), commit));
+            }
+        }
+        entries
     }
 
     /// Records the changelog positions that the stores have reached.
@@ -314,25 +349,50 @@ impl TaskManager {
         added
     }
 
-    /// Resets the active tasks' progress in recreated topics. Returns the affected partitions.
-    pub fn reset_recreated_topics(&mut self, image: &MetadataImage) -> Vec<TopicPartition> {
-        let active = self.tasks.values_mut().filter(|task| task.role != TaskRole::Standby);
-        active.flat_map(|task| task.reset_recreated_topics(image)).collect()
+    fn owner_mut(&mut self, partition: &TopicPartition) -> Option<&mut LocalTask> {
+        self.tasks.get_mut(self.owners.get(partition)?)
     }
 
-    /// Sets the starting offsets for partitions that the application has not read before. Returns
+    /// Continues a partition at the start of a new topic of the same name. Returns true if the old
+    /// topic was also the changelog of a store.
+    pub fn restart_partition(&mut self, partition: &TopicPartition, topic_id: Uuid) -> bool {
+        let Some(task) = self.owner_mut(partition) else { return false };
+        task.restart_partition(partition, topic_id);
+        task.changelogs.values().any(|changelog| changelog == partition)
+    }
+
+    /// Resumes the times that a task had when it last read a topic that no longer exists.
+    pub fn resume_times(&mut self, partition: &TopicPartition, commit: &LastCommit) {
+        if let Some(task) = self.owner_mut(partition) {
+            task.resume_times(partition, &commit.metadata);
+        }
+    }
+
+    /// Sets the topic IDs and starting offsets for partitions that have no committed offset. Returns
     /// the offsets to commit.
-    pub fn set_start_offsets(&mut self, offsets: Vec<(TopicPartition, i64)>) -> CommitOffsets {
-        let new: Vec<_> = offsets.iter().map(|(partition, _)| partition.clone()).collect();
-        for (partition, offset) in offsets {
-            let owner = self.owners.get(&partition).and_then(|owner| self.tasks.get_mut(owner));
-            if let Some(task) = owner {
-                task.set_start_offset(partition, offset);
+    pub fn set_start_offsets(
+        &mut self,
+        offsets: Vec<(TopicPartition, Uuid, i64)>,
+    ) -> CommitOffsets {
+        let new: Vec<_> = offsets.iter().map(|(partition, ..)| partition.clone()).collect();
+        for (partition, topic_id, offset) in offsets {
+            if let Some(task) = self.owner_mut(&partition) {
+                task.set_start_offset(partition, topic_id, offset);
             }
         }
         let owners = self.owners_of(&new);
         let to_commit = owners.iter().flat_map(|owner| self.tasks[owner].offsets_to_commit());
-        to_commit.filter(|(partition, _)| new.contains(partition)).collect()
+        to_commit.filter(|offset| new.contains(&offset.partition)).collect()
+    }
+
+    /// Passes the consumer's positions to the running tasks, directly before a commit.
+    pub fn advance_idle_partitions(&mut self, positions: Vec<(TopicPartition, Uuid, i64)>) {
+        for (partition, topic_id, offset) in positions {
+            let task = self.owner_mut(&partition).filter(|task| task.role == TaskRole::Running);
+            if let Some(task) = task {
+                task.advance_if_idle(partition, topic_id, offset);
+            }
+        }
     }
 
     /// Removes partitions from their tasks, and closes any task that has no partitions left.
@@ -491,7 +551,31 @@ impl TaskManager {
             processed
                 .map(|((topic, partition), offset)| (TopicPartition { topic, partition }, offset)),
         );
+        for (partition, position) in std::mem::take(&mut task.idle_positions) {
+            if task.offsets.get(&partition).or(task.committed.get(&partition)) != Some(&position) {
+                task.offsets.insert(partition, position);
+            }
+        }
         Ok((task.task.take_produced(), task.offsets_to_commit()))
+    }
+
+    /// Returns the records for the progress topic that belong to the commit being prepared.
+    pub fn take_progress(
+        &mut self,
+        topic: &Arc<str>,
+        is_source: impl Fn(&str) -> bool,
+    ) -> Vec<ProducerRecord> {
+        let entries = self.running().flat_map(|task| task.take_progress(&is_source));
+        let record = |(key, value)| ProducerRecord {
+            topic: Arc::clone(topic),
+            partition: Some(0),
+            partition_by: None,
+            key: Some(key),
+            value: Some(value),
+            timestamp: None,
+            headers: Vec::new(),
+        };
+        entries.map(|entry| record(entry.encode())).collect()
     }
 
     /// Writes the stores of all running tasks to disk. `written` holds their changelog end offsets.
@@ -503,7 +587,7 @@ impl TaskManager {
     pub fn mark_committed(&mut self) {
         for task in self.tasks.values_mut().filter(|task| task.role == TaskRole::Running) {
             task.committed.extend(task.offsets.iter().map(|(key, offset)| (key.clone(), *offset)));
-            task.committed_times.clone_from(task.task.processor_metadata());
+            task.committed_times = task.times();
             self.committed.append(&mut task.offsets);
         }
     }

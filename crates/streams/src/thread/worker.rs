@@ -8,14 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use ottla_client::cluster::MetadataImage;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::consumer::group::StreamsGroupView;
-use ottla_client::{Consumer, ConsumerRecord, ErrorCode, TopicPartition};
+use ottla_client::{Consumer, ConsumerRecord, ErrorCode};
 use ottla_streams_core::assignor::JVM_MEMBERS;
-use ottla_streams_core::dsl::AutoOffsetReset;
 use ottla_streams_core::task::ProducerRecord;
-use ottla_streams_core::topology::{FirstOffset, SubtopologyTopics};
+use ottla_streams_core::topology::SubtopologyTopics;
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -35,6 +33,7 @@ use crate::meters::Activity;
 use crate::state::ThreadState;
 use crate::task_assignor::TaskAssignor;
 use crate::task_timeout::TaskTimeout;
+use crate::{predecessor, progress};
 
 /// Timeout for each step of a thread's shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,8 +56,10 @@ pub(super) struct Worker<'a> {
     pub subtopologies: Vec<SubtopologyTopics>,
     /// Set if the thread preserves timestamp order across repartition topics.
     ordered: Option<OrderedScheduler>,
-    /// The last metadata image checked for recreated topics.
-    pub checked_image: Option<Arc<MetadataImage>>,
+    /// True if a gap has been reported since the last commit.
+    pub has_skipped_gap: bool,
+    /// True if a source topic that is also a store's changelog was recreated.
+    pub must_rebuild_stores: bool,
     /// Wall-clock time at which this member triggers a follow-up rebalance.
     pub next_rebalance_ms: Option<i64>,
     /// True once the thread has its assignment.
@@ -111,7 +112,11 @@ pub(super) async fn run(application: &Arc<Application>, handle: &Arc<ThreadHandl
 impl<'a> Worker<'a> {
     fn new(application: &'a Arc<Application>, handle: &'a Arc<ThreadHandle>) -> Result<Self> {
         let settings = &application.settings;
+        let subtopologies = application.topology.topics(&application.config)?;
+        let repartitions = subtopologies.iter().flat_map(|one| one.repartitions.keys());
         let shared = Arc::new(Shared {
+            progress_topic: Mutex::default(),
+            repartition_topics: repartitions.cloned().collect(),
             tasks: Arc::clone(&handle.tasks),
             output: tokio::sync::Mutex::new(create_record_collector(application, handle)?),
             exactly_once: settings.exactly_once,
@@ -137,8 +142,9 @@ impl<'a> Worker<'a> {
             });
             consumer = consumer.assigned_by(assignor).map_err(|error| client_error(&error))?;
         }
-        let subtopologies = application.topology.topics(&application.config)?;
-        consumer.set_offset_reset_policy(offset_reset_overrides(application, &subtopologies));
+        consumer.set_offset_reset_policy(offset_reset_policy(application, &shared));
+        consumer.resume_lost_positions_at_log_start();
+        consumer.disable_discontinuity_warnings();
         Ok(Self {
             application,
             handle,
@@ -149,7 +155,8 @@ impl<'a> Worker<'a> {
             backlog: Backlog::default(),
             ordered: settings.keeps_order.then(|| OrderedScheduler::new(&subtopologies)).flatten(),
             subtopologies,
-            checked_image: None,
+            has_skipped_gap: false,
+            must_rebuild_stores: false,
             next_rebalance_ms: None,
             is_assigned: false,
             waits_for_state: false,
@@ -173,6 +180,7 @@ impl<'a> Worker<'a> {
         self.clear_in_flight();
         self.is_assigned = false;
         self.waits_for_state = false;
+        self.must_rebuild_stores = false;
         if self.handle.set_state(ThreadState::Starting) {
             self.application.on_thread_state_change();
         }
@@ -193,8 +201,17 @@ impl<'a> Worker<'a> {
         // Discard the earlier membership's pending assignment and listener error.
         let _ = self.shared.assigned.notified().now_or_never();
         self.shared.error.lock().take();
-        self.application.global.ready().await;
+        // The new tasks resume from the last commit, and find these gaps again.
+        self.consumer.take_discontinuities();
+        let application = self.application;
+        progress::prepare(application).await?;
+        *self.shared.progress_topic.lock() = application.progress.usable_topic().cloned();
+        application.global.ready().await;
         self.shared.output.lock().await.init().await?;
+        application
+            .predecessor_removed
+            .get_or_init(|| predecessor::remove_members(application))
+            .await;
         match self.streams_group {
             Some(_) => self.join_streams_group()?,
             None => self.subscribe().await?,
@@ -214,8 +231,11 @@ impl<'a> Worker<'a> {
         let subscribed = if patterns.is_empty() {
             self.consumer.subscribe_with_listener(topics, listener).await
         } else {
+            let progress_topic = Arc::clone(&self.application.progress.partition.topic);
             let matches = move |topic: &str| {
-                topics.contains(topic) || patterns.iter().any(|pattern| pattern.is_match(topic))
+                topics.contains(topic)
+                    || *topic != *progress_topic
+                        && patterns.iter().any(|pattern| pattern.is_match(topic))
             };
             let subscribed = self.consumer.subscribe_matching(matches);
             subscribed.and_then(|()| self.consumer.set_rebalance_listener(listener))
@@ -307,21 +327,16 @@ impl<'a> Worker<'a> {
         if let Some(error) = self.shared.error.lock().take() {
             return Err(error);
         }
-        let recreated = self.recreated_partitions();
+        self.handle_gaps().await?;
+        if self.must_rebuild_stores {
+            // New tasks restore their stores from the new topic, as they would after a restart.
+            self.must_join = true;
+            return self.commit().await.map(drop);
+        }
         match polled {
-            PollEvent::Records(mut records) => {
-                if !recreated.is_empty() {
-                    // These records were fetched from an offset that belonged to the old topic.
-                    records.retain(|record| !recreated.contains(&record.topic_partition()));
-                }
-                self.add_records(records)?;
-            }
+            PollEvent::Records(records) => self.add_records(records)?,
             PollEvent::Assignment => self.apply_assignment().await?,
             PollEvent::Heartbeat(view) => self.apply_heartbeat(&view).await?,
-        }
-        if !recreated.is_empty() {
-            self.clear_in_flight();
-            self.commit_start_offsets(recreated, |_| true).await?;
         }
         if self.waits_for_state {
             self.apply_assignment().await?;
@@ -341,6 +356,7 @@ impl<'a> Worker<'a> {
         }
         self.log_summary();
         if self.must_commit() {
+            self.advance_idle_partitions().await?;
             self.commit().await?;
         }
         Ok(())
@@ -369,24 +385,6 @@ impl<'a> Worker<'a> {
         })
     }
 
-    /// Returns the partitions whose topics were recreated since the last check, after resetting
-    /// them in their tasks.
-    fn recreated_partitions(&mut self) -> Vec<TopicPartition> {
-        let image = self.consumer.cluster().metadata();
-        if self.checked_image.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &image)) {
-            return Vec::new();
-        }
-        let recreated = self.shared.tasks.lock().reset_recreated_topics(&image);
-        for partition in &recreated {
-            tracing::warn!(
-                thread = self.handle.name(), %partition,
-                "the topic was deleted and created again; reading it from the beginning"
-            );
-        }
-        self.checked_image = Some(image);
-        recreated
-    }
-
     /// Returns true if a commit is due.
     ///
     /// The group rejects ordinary offset commits during a rebalance, which can last a whole session
@@ -399,7 +397,8 @@ impl<'a> Worker<'a> {
         let is_full = self.shared.tasks.lock().needs_commit(settings.unwritten_bytes);
         if !self.consumer.is_rebalancing() {
             self.rebalancing_since = None;
-            return is_full || self.committed_at.elapsed() >= settings.commit_interval;
+            let is_due = self.committed_at.elapsed() >= settings.commit_interval;
+            return is_full || is_due || self.has_skipped_gap;
         }
         let since = *self.rebalancing_since.get_or_insert_with(Instant::now);
         if !settings.exactly_once {
@@ -461,7 +460,7 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    fn clear_in_flight(&mut self) {
+    pub fn clear_in_flight(&mut self) {
         if let Some(ordered) = &mut self.ordered {
             ordered.clear_in_flight();
         }
@@ -503,6 +502,7 @@ impl<'a> Worker<'a> {
         // As in Kafka Streams, the interval starts when the commit ends. Otherwise slow commits
         // would leave little time for processing, and the caches would combine few updates.
         self.committed_at = Instant::now();
+        self.has_skipped_gap = false;
         outcome
     }
 
@@ -510,7 +510,7 @@ impl<'a> Worker<'a> {
         let started_at = Instant::now();
         let offsets = self.shared.commit().await?;
         if !offsets.is_empty() {
-            match self.consumer.commit_existing(&offsets).await {
+            match self.consumer.commit_topic_offsets(&offsets).await {
                 Ok(()) => self.task_timeout.clear(),
                 Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {
                     tracing::debug!(
@@ -548,6 +548,10 @@ impl<'a> Worker<'a> {
     /// rejected until then.
     async fn commit_on_shutdown(&mut self) -> Result<()> {
         let started_at = Instant::now();
+        // After a failure, the tasks may not have received all polled records.
+        if !self.must_join {
+            self.advance_idle_partitions().await?;
+        }
         while !self.shared.tasks.lock().running_ids().is_empty() {
             let is_late = started_at.elapsed() >= CLOSE_TIMEOUT;
             let is_possible = is_late || !self.consumer.is_rebalancing();
@@ -569,12 +573,7 @@ impl<'a> Worker<'a> {
         }
         self.purged_at = Instant::now();
         let mut processed = self.shared.tasks.lock().take_committed();
-        let is_repartition_topic = |topic: &Arc<str>| {
-            self.subtopologies
-                .iter()
-                .any(|subtopology| subtopology.repartitions.contains_key(topic))
-        };
-        processed.retain(|partition, _| is_repartition_topic(&partition.topic));
+        processed.retain(|partition, _| self.is_repartition_topic(&partition.topic));
         if processed.is_empty() {
             return;
         }
@@ -618,26 +617,17 @@ impl<'a> Worker<'a> {
     }
 }
 
-/// Returns the per-topic `auto.offset.reset` overrides. Repartition topics always start at the
-/// earliest offset, because another instance may write to them before this instance has its tasks.
-fn offset_reset_overrides(
-    application: &Application,
-    subtopologies: &[SubtopologyTopics],
+/// Returns the reset policy of each topic. Repartition topics always start at the earliest offset,
+/// because another instance may write to them before this instance has its tasks.
+fn offset_reset_policy(
+    application: &Arc<Application>,
+    shared: &Shared,
 ) -> impl Fn(&str) -> Option<OffsetReset> + Send + Sync + 'static {
-    let repartition_topics: BTreeSet<Arc<str>> = subtopologies
-        .iter()
-        .flat_map(|subtopology| subtopology.repartitions.keys().cloned())
-        .collect();
-    let topology = application.topology.clone();
-    move |topic| match topology.first_offset(topic) {
-        _ if repartition_topics.contains(topic) => Some(OffsetReset::Earliest),
-        Ok(Some(FirstOffset::Age(age))) => Some(OffsetReset::ByDuration(age)),
-        Ok(Some(FirstOffset::Policy(policy))) => Some(match policy {
-            AutoOffsetReset::Earliest => OffsetReset::Earliest,
-            AutoOffsetReset::Latest => OffsetReset::Latest,
-            AutoOffsetReset::None => OffsetReset::None,
-        }),
-        _ => None,
+    let repartition_topics = shared.repartition_topics.clone();
+    let application = Arc::clone(application);
+    move |topic| {
+        let is_repartitioned = repartition_topics.contains(topic);
+        Some(if is_repartitioned { OffsetReset::Earliest } else { application.reset_policy(topic) })
     }
 }
 

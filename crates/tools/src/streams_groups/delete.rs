@@ -35,7 +35,10 @@ pub(super) async fn delete_groups(
         }
         if options.has("delete-all-internal-topics") {
             let description = describe::description(admin, &group, false).await?;
-            topics.insert(group.clone(), internal_topics::deletable_topics(&description)?);
+            topics.insert(
+                group.clone(),
+                internal_topics::deletable_topics(admin, &description).await?,
+            );
         }
         let result = match admin.delete_groups(std::slice::from_ref(&group)).await {
             Ok(results) => {

@@ -22,7 +22,8 @@ pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&s
 }
 
 /// Returns the internal topics that may be deleted together with the group.
-pub(super) fn deletable_topics(
+pub(super) async fn deletable_topics(
+    admin: &Admin,
     description: &StreamsGroupDescription,
 ) -> Result<Vec<String>, GroupCommandError> {
     let inputs = input_topics(description);
@@ -44,6 +45,10 @@ pub(super) fn deletable_topics(
             ))?;
         }
     }
+    // Applications that use Ottla's library have this topic, which is not part of the topology.
+    let progress = format!("{group}-ottla-progress-changelog");
+    let existing = admin.list_topics(false).await.map_err(GroupCommandError::with_class)?;
+    topics.extend(existing.into_iter().map(|topic| topic.name).find(|name| *name == progress));
     Ok(topics)
 }
 

@@ -56,7 +56,7 @@ async fn reset_inactive(
     if options.has("execute") {
         let topics = match description {
             Some(known) if options.has("delete-all-internal-topics") => {
-                internal_topics::deletable_topics(known)?
+                internal_topics::deletable_topics(admin, known).await?
             }
             _ => options.values("delete-internal-topic").to_vec(),
         };

@@ -138,7 +138,9 @@ fn inventory(depot: &Depot) -> String {
     for (sink, _) in CORRECT {
         let id = line_of(&queries, sink).split(',').next().expect("an id");
         lines.push(format!("query {id}\n"));
-        let internal = topics.lines().filter(|topic| topic.contains(id));
+        let internal = topics.lines().filter(|topic| {
+            topic.contains(id) && !topic.ends_with(crate::kept::inventory::PROGRESS_SUFFIX)
+        });
         lines.extend(internal.map(|topic| format!("topic {topic}\n")));
     }
     lines.concat()

@@ -3,6 +3,7 @@
 
 mod outages;
 mod patterns;
+mod progress;
 mod queries;
 mod restarts;
 mod settings;
