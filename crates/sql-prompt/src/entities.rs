@@ -204,6 +204,10 @@ pub(crate) fn format_entity(entity: &Json) -> String {
                 }
             }
             if source.get("extended") == Some(&Json::Boolean(true)) {
+                let problems = source.get("errorStats").and_then(Json::as_str).unwrap_or_default();
+                // The cause of a failure is already listed with its query.
+                let new: Vec<_> = problems.lines().filter(|line| !text.contains(line)).collect();
+                text.extend(new.iter().map(|line| format!("{line}\n")));
                 text += &format!("{}\n{}", member(&source, "statement"), offsets(&source));
             }
             text

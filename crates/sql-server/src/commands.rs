@@ -212,7 +212,7 @@ impl CommandLog {
 
     /// Checks that a reader still reads the topic that this server started with.
     pub fn check_reader(&self, reader: &Consumer) -> Result<(), Error> {
-        self.topic.check_id(&reader.cluster().metadata())
+        self.topic.check_reader(reader)
     }
 
     /// Returns the offset after the last command.

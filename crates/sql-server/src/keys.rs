@@ -7,7 +7,7 @@ use ottla_settings::Kind::{Boolean, Class, Double, Int, List, Long, Short, Strin
 use ottla_settings::{Key, Rule, Value};
 use ottla_sql::expression::Settings;
 use ottla_sql::formats::AVRO_LEGACY_BYTES;
-use ottla_sql::plan::{REPARTITION_WINDOWS, TABLE_FIRST};
+use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it configures Java metrics";
@@ -256,6 +256,12 @@ pub static QUERY_KEYS: &[Key] = &[
         TABLE_FIRST,
         Boolean,
         "A stream-table join that repartitions its table processes the table's records first, whatever their timestamps.",
+    )
+    .or("false"),
+    Key::new(
+        REPARTITION_SOURCES,
+        Boolean,
+        "Aggregations and joins repartition their sources even if they use the existing key, as is necessary after a source topic has gained partitions.",
     )
     .or("false"),
     Key::new(

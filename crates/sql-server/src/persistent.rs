@@ -5,7 +5,7 @@
 
 mod partitioning;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,7 +13,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ottla_client::Admin;
 use ottla_client::admin::TopicRef;
 use ottla_sql::engine::PersistentQuery;
-use ottla_streams::{Error, ErrorKind, KafkaStreams, State};
+use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
+use ottla_streams::{Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, State};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -29,6 +30,12 @@ const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Number of attempts to delete a terminated query's group. Members on other servers may still be
 /// leaving.
 const CLEANUP_ATTEMPTS: u32 = 20;
+
+/// Timeout for waits that a statement can do without: for a new query's start offsets, and for the
+/// gaps that other servers have found.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Starts the part of an error that says how to repair a query or a Streams application.
+pub(crate) const REPAIR: &str = " To repair it, ";
 
 /// The queries that have not been terminated, by query ID.
 pub(crate) type Queries = Mutex<BTreeMap<String, Arc<QueryHandle>>>;
@@ -50,6 +57,8 @@ pub(crate) struct QueryError {
     /// Milliseconds since the Unix epoch.
     pub time: i64,
     pub message: String,
+    /// True if the query's state does not fit the partition counts of its sources.
+    pub needs_rebuild: bool,
 }
 
 /// The runtime state of a persistent query.
@@ -60,6 +69,8 @@ pub(crate) struct QueryHandle {
     /// A query whose join misses matches keeps running, but reports its state as `ERROR`.
     pub partitioning: PartitioningCheck,
     desired_state: watch::Sender<DesiredState>,
+    /// True once the first run has stored its start offsets or has ended.
+    has_started: watch::Sender<bool>,
     has_stopped: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
     errors: Mutex<VecDeque<QueryError>>,
@@ -81,6 +92,7 @@ impl QueryHandle {
             statement,
             partitioning,
             desired_state: watch::Sender::new(DesiredState::Run),
+            has_started: watch::Sender::new(false),
             has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
@@ -98,22 +110,25 @@ impl QueryHandle {
             statement,
             partitioning: PartitioningCheck::default(),
             desired_state: watch::Sender::new(DesiredState::Run),
+            has_started: watch::Sender::new(true),
             has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
             is_placeholder: true,
             backoff,
         };
-        running.record_error(cause);
+        running.record_error(cause, false);
         Arc::new(running)
     }
 
-    /// Starts the query after the query that it replaces has stopped.
+    /// Starts the query after the query that it replaces has stopped. `reporter` receives the gaps in
+    /// its input.
     pub fn start(
         self: &Arc<Self>,
         admin: Admin,
         queries: Arc<Queries>,
         replaced: Option<Arc<Self>>,
+        reporter: Option<ErrorReporter>,
     ) {
         let running = Arc::clone(self);
         tokio::spawn(async move {
@@ -121,9 +136,10 @@ impl QueryHandle {
                 replaced.wait_until_stopped().await;
             }
             tokio::select! {
-                () = running.supervise() => {}
+                () = running.supervise(reporter) => {}
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
             }
+            running.has_started.send_replace(true);
             if *running.desired_state.borrow() == DesiredState::Terminate {
                 running.remove_stores();
                 running.clean_up(&admin, &queries).await;
@@ -155,6 +171,16 @@ impl QueryHandle {
         });
     }
 
+    /// Waits until the query has stored where it starts to read. It then processes all later
+    /// records, even if the server crashes before the query has joined its group.
+    pub async fn wait_until_started(&self) {
+        let mut has_started = self.has_started.subscribe();
+        let started = has_started.wait_for(|has_started| *has_started);
+        if tokio::time::timeout(PROGRESS_TIMEOUT, started).await.is_err() {
+            tracing::warn!(query = %self.query.id, "query is slow to start");
+        }
+    }
+
     /// Waits until the query has stopped and finished cleaning up.
     pub async fn wait_until_stopped(&self) {
         // The sender lives as long as `self`.
@@ -168,6 +194,37 @@ impl QueryHandle {
 
     pub fn errors(&self) -> Vec<QueryError> {
         self.errors.lock().iter().cloned().collect()
+    }
+
+    /// Returns the latest gaps in the query's input, newest first. Each partition of a recreated
+    /// topic has its own gap, but the topic is listed once.
+    pub fn gaps(&self) -> Vec<QueryError> {
+        let mut gaps = self.streams().map(|streams| streams.input_gaps()).unwrap_or_default();
+        let mut new_topics = BTreeSet::new();
+        gaps.retain(|gap| match &gap.cause {
+            Discontinuity::Recreated { new_id, .. } => new_topics.insert(*new_id),
+            _ => true,
+        });
+        let error = |gap: InputGap| QueryError {
+            time: gap.time_ms,
+            message: gap.to_string(),
+            needs_rebuild: false,
+        };
+        gaps.into_iter().map(error).collect()
+    }
+
+    /// Adds the gaps that other servers have found to [`gaps`](Self::gaps).
+    pub async fn load_gaps(&self) {
+        let Some(streams) = self.streams() else { return };
+        let loaded = tokio::time::timeout(PROGRESS_TIMEOUT, streams.load_input_gaps()).await;
+        if !matches!(loaded, Ok(Ok(()))) {
+            tracing::warn!(query = %self.query.id, ?loaded, "cannot read the gaps in the query's input");
+        }
+    }
+
+    /// Returns true if the query fails because its state does not fit its sources' partitions.
+    pub fn needs_rebuild(&self) -> bool {
+        self.has_failed() && self.errors.lock().front().is_some_and(|error| error.needs_rebuild)
     }
 
     /// Returns why the query is blocked or has failed, or `None` if it is running normally.
@@ -209,7 +266,7 @@ impl QueryHandle {
         }
     }
 
-    async fn supervise(&self) {
+    async fn supervise(&self, reporter: Option<ErrorReporter>) {
         let mut desired_states = self.desired_state.subscribe();
         let mut backoff = self.backoff.0;
         let mut last = None;
@@ -225,7 +282,8 @@ impl QueryHandle {
                 let _ = desired_states.changed().await;
                 continue;
             }
-            let outcome = self.run(&mut desired_states, &mut last).await;
+            let outcome = self.run(&mut desired_states, &mut last, reporter.clone()).await;
+            self.has_started.send_replace(true);
             *self.streams.lock() = None;
             let Err(error) = outcome else {
                 backoff = self.backoff.0;
@@ -238,13 +296,18 @@ impl QueryHandle {
                 matches!(cause.kind(), ErrorKind::Timeout | ErrorKind::MissingSourceTopic)
             });
             let delay = if is_outage { backoff.min(OUTAGE_BACKOFF_MAX) } else { backoff };
-            let causes: Vec<_> = causes.into_iter().map(Error::message).collect();
+            let mut causes: Vec<_> = causes.into_iter().map(Error::message).collect();
+            // A query is repaired with statements, not with the command for Streams applications.
+            let mismatch = causes.iter().rev().find_map(|cause| cause.split_once(REPAIR));
+            if let Some((mismatch, _)) = mismatch {
+                causes = vec![mismatch];
+            }
             tracing::error!(
                 query = %self.query.id, error = causes.join(": "),
                 restart_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
                 "query failed"
             );
-            self.record_error(causes.join("\nCaused by: "));
+            self.record_error(causes.join("\nCaused by: "), mismatch.is_some());
             // A change to the desired state also ends the wait.
             let _ = tokio::time::timeout(delay, desired_states.changed()).await;
             if !is_outage {
@@ -260,6 +323,7 @@ impl QueryHandle {
         &self,
         desired_states: &mut watch::Receiver<DesiredState>,
         last: &mut Option<Arc<KafkaStreams>>,
+        reporter: Option<ErrorReporter>,
     ) -> ottla_streams::Result<()> {
         let streams = KafkaStreams::new(&self.query.topology, self.query.config.clone())?;
         if let Some(last) = last.take() {
@@ -268,6 +332,14 @@ impl QueryHandle {
         if *desired_states.borrow() == DesiredState::Pause {
             streams.pause();
         }
+        if let Some(reporter) = reporter {
+            let query = self.query.id.clone();
+            streams.set_input_gap_listener(move |gap| {
+                let query = query.clone();
+                let message = gap.to_string();
+                reporter(ProcessingError { query, message, location: None, raw_value: None });
+            })?;
+        }
         streams.start()?;
         let streams = Arc::new(streams);
         *self.streams.lock() = Some(Arc::clone(&streams));
@@ -275,6 +347,9 @@ impl QueryHandle {
         loop {
             tokio::select! {
                 ended = streams.wait_for(State::NotRunning) => return ended,
+                () = streams.wait_for_start_offsets(), if !*self.has_started.borrow() => {
+                    self.has_started.send_replace(true);
+                }
                 _ = desired_states.changed() => {}
             }
             let desired_state = *desired_states.borrow_and_update();
@@ -290,12 +365,12 @@ impl QueryHandle {
         Ok(())
     }
 
-    fn record_error(&self, message: String) {
+    fn record_error(&self, message: String, needs_rebuild: bool) {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let mut errors = self.errors.lock();
         errors.truncate(ERRORS_MAX - 1);
         let time = i64::try_from(time).unwrap_or(i64::MAX);
-        errors.push_front(QueryError { time, message });
+        errors.push_front(QueryError { time, message, needs_rebuild });
     }
 
     /// Deletes the local state stores. A query that failed or never ran cannot delete them itself.

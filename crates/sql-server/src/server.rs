@@ -515,7 +515,7 @@ impl Server {
         }
         let replaced = replaced.or(terminating);
         if starts {
-            running.start(self.admin.clone(), Arc::clone(&self.state.queries), replaced);
+            self.launch(&running, replaced);
         }
     }
 

@@ -7,7 +7,7 @@ mod groups;
 mod jobs;
 mod nodes;
 mod partitions;
-mod servers;
+pub(super) mod servers;
 
 use std::fmt::Display;
 
@@ -21,7 +21,7 @@ pub(super) const JOB_RULE: &str = "job-failing";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 24] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 25] = [
     nodes::controllers,
     nodes::offline_directories,
     nodes::disks,
@@ -35,6 +35,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 24] = [
     groups::falling_behind,
     groups::unstable,
     groups::overtaken_by_retention,
+    servers::input_gaps,
     groups::expiring,
     balancer::stalled,
     jobs::failing,

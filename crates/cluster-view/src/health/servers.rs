@@ -7,6 +7,7 @@ use tokio::time::timeout;
 
 use super::Sources;
 use super::facts::{Facts, Gap, SkippedRecords};
+use super::rules::servers::is_input_gap;
 use crate::services::sql::{self, Catalog};
 use crate::services::{Service, ServiceError, ServiceKind, connect};
 use crate::timeouts::WAIT_TIMEOUT;
@@ -36,8 +37,8 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
         None => {}
     }
     match catalog {
-        Some(Ok(catalog)) => {
-            if let Err(error) = add_skipped_records(admin, sources, &catalog, facts).await {
+        Some(Ok(mut catalog)) => {
+            if let Err(error) = add_skipped_records(admin, sources, &mut catalog, facts).await {
                 // Skipped records are only informational, so failing to read them is not a fault.
                 facts.gaps.push(Gap {
                     is_fault: false,
@@ -98,7 +99,7 @@ async fn await_service<T>(
 async fn add_skipped_records(
     admin: &Admin,
     sources: &Sources<'_>,
-    catalog: &Catalog,
+    catalog: &mut Catalog,
     facts: &mut Facts,
 ) -> Result<(), Error> {
     if catalog.queries.is_empty() {
@@ -107,6 +108,16 @@ async fn add_skipped_records(
     let entries = sql::skipped_records(admin, sources.client, catalog).await?.unwrap_or_default();
     let since_ms = facts.now_ms - SKIPPED_AGE_MS_MAX;
     for entry in entries.into_iter().filter(|entry| entry.time_ms > since_ms) {
+        if is_input_gap(&entry.reason) {
+            // Another server may have found the gap.
+            let query = catalog.queries.iter_mut().find(|query| query.id == entry.query);
+            if let Some(query) =
+                query.filter(|query| query.errors.iter().all(|(_, known)| *known != entry.reason))
+            {
+                query.errors.push((entry.time_ms, entry.reason));
+            }
+            continue;
+        }
         let latest = SkippedRecords { count: 0, reason: entry.reason, record: entry.record };
         facts.skipped_records.entry(entry.query).or_insert(latest).count += 1;
     }

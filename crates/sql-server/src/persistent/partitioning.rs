@@ -26,9 +26,6 @@ pub(crate) struct PartitioningCheck {
 
 impl PartitioningCheck {
     pub fn new(topics: &[String], properties: &BTreeMap<String, String>) -> Self {
-        if topics.is_empty() {
-            return Self::default();
-        }
         Self {
             topics: topics.to_vec(),
             properties: properties.clone(),

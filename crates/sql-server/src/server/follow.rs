@@ -200,7 +200,7 @@ impl Server {
                 Some(old) if !old.is_placeholder() => *running = old,
                 old => {
                     old.iter().for_each(|old| old.stop());
-                    running.start(self.admin.clone(), Arc::clone(&self.state.queries), old);
+                    self.launch(running, old);
                     started += 1;
                 }
             }
@@ -209,6 +209,12 @@ impl Server {
         if started > 0 {
             tracing::info!(queries = started, "starting the queries of earlier statements");
         }
+    }
+
+    /// Starts a query once the query that it replaces has stopped.
+    pub(super) fn launch(&self, query: &Arc<QueryHandle>, replaced: Option<Arc<QueryHandle>>) {
+        let reporter = self.initial_metastore.engine.reporter.clone();
+        query.start(self.admin.clone(), Arc::clone(&self.state.queries), replaced, reporter);
     }
 
     /// Waits for the schema registry to become available, then plans the statements that need it.

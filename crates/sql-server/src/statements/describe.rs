@@ -17,7 +17,7 @@ use super::Session;
 use super::show::query_entry;
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{field, map, number, object, strings, text};
-use crate::persistent::QueryHandle;
+use crate::persistent::{QueryError, QueryHandle};
 use crate::server::Server;
 
 pub(super) async fn source(
@@ -75,6 +75,10 @@ pub(super) async fn description(
         .unwrap_or_default();
     let cause =
         source.query.as_ref().and_then(|id| super::repair::cause(server, &*server.query(id)?));
+    let mut problems = Vec::from_iter(cause);
+    if is_extended {
+        problems.extend(gaps(server, source).await);
+    }
     Ok(object([
         ("name", text(&source.name)),
         ("windowType", Json::text_or_null(source.format.window.map(|window| window.name()))),
@@ -84,7 +88,7 @@ pub(super) async fn description(
         ("type", text(kind)),
         ("timestamp", text(time)),
         ("statistics", text("")),
-        ("errorStats", text(cause.unwrap_or_default())),
+        ("errorStats", text(problems.join("\n"))),
         ("extended", Json::Boolean(is_extended)),
         ("keyFormat", text(source.format.key.kind.name())),
         ("valueFormat", text(source.format.value.kind.name())),
@@ -97,6 +101,23 @@ pub(super) async fn description(
         ("clusterStatistics", Json::Array(Vec::new())),
         ("clusterErrorStats", Json::Array(Vec::new())),
     ]))
+}
+
+/// Describes the gaps in the input of the queries that write or read a source.
+async fn gaps(server: &Server, source: &Source) -> Vec<String> {
+    let metastore = server.metastore();
+    let mut lines = Vec::new();
+    for running in server.queries() {
+        let id = &running.query.id;
+        let query = metastore.engine.running.get(id);
+        if query
+            .is_some_and(|query| query.writes == source.name || query.reads.contains(&source.name))
+        {
+            running.load_gaps().await;
+            lines.extend(running.gaps().iter().map(|gap| format!("Query {id}: {}", gap.message)));
+        }
+    }
+    lines
 }
 
 /// Returns the offsets of the queries that write to a source, grouped by input topic.
@@ -166,7 +187,7 @@ pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
     let id = &running.query.id;
     let engine_query = metastore.engine.running.get(id);
     let sink = engine_query.and_then(|query| metastore.engine.catalog.sources.get(&query.writes));
-    let error = |error: &crate::persistent::QueryError| {
+    let error = |error: &QueryError| {
         object([
             ("timestamp", number(error.time)),
             ("errorMessage", text(&error.message)),
@@ -174,11 +195,13 @@ pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
         ])
     };
     let mut errors = running.errors();
-    if running.partitioning.failed_topic().is_some() {
+    let needs_rebuild = running.needs_rebuild();
+    if needs_rebuild || running.partitioning.failed_topic().is_some() {
         let time = (metastore.engine.function_context.now)();
         let cause = super::repair::cause(server, running);
-        errors.splice(..0, cause.map(|message| crate::persistent::QueryError { time, message }));
+        errors.splice(..0, cause.map(|message| QueryError { time, message, needs_rebuild }));
     }
+    errors.extend(running.gaps());
     let errors = errors.iter().map(error).collect();
     let tasks = running.streams().map(|streams| streams.metadata_for_local_threads());
     let task = |task: &ottla_streams::task::TaskId| object([("taskId", text(task.to_string()))]);

@@ -189,6 +189,9 @@ pub(super) async fn run(
                     |error| ApiError::new(SERVER_ERROR, format!("Topic not deleted: {error}"));
                 deleting.await.map_err(ended)??;
             }
+            if let Some(query) = outcome.query.as_ref().and_then(|id| server.query(id)) {
+                query.wait_until_started().await;
+            }
             (outcome.status, outcome.message, outcome.query)
         }
         None => (QUEUED, "Statement written to command topic".to_owned(), None),

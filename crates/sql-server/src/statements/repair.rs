@@ -1,15 +1,16 @@
-//! Queries that an earlier release planned with a join whose sides are not co-partitioned, and the statements that repair them.
+//! The statements that repair a query whose results cannot be complete: a join that an earlier
+//! release planned although its sides are not co-partitioned, or a query whose state depends on a
+//! partition count that has changed.
 //!
-//! Such a query keeps running, since the results that it does produce are correct. The server does
-//! not rebuild it automatically: that would write duplicate results or delete a topic, so the
-//! decision is left to the user.
+//! The server does not rebuild such a query automatically: that would write duplicate results or
+//! delete a topic, so the decision is left to the user.
 
 use ottla_settings::is_secret;
 use ottla_sql::Engine;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::{CreateAs, JoinType, Query, SourceKind, Statement};
 use ottla_sql::parser::{parse_script_verbatim, quoted};
-use ottla_sql::plan::TABLE_FIRST;
+use ottla_sql::plan::{REPARTITION_SOURCES, TABLE_FIRST};
 
 use crate::overrides;
 use crate::persistent::QueryHandle;
@@ -20,15 +21,26 @@ const OFFSET_RESET: &str = "auto.offset.reset";
 /// Returns why a query needs attention. If it must be repaired, the first line ends with the
 /// statements to run.
 pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
-    let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
-    let repair = match server.log {
-        Some(_) => repair(&server.metastore().engine, running, topic),
-        None => None,
+    let repair = |failed_topic| {
+        let statements = match server.log {
+            Some(_) => repair(&server.metastore().engine, running, failed_topic),
+            None => None,
+        };
+        statements.unwrap_or_else(|| {
+            let setting = match failed_topic {
+                Some(_) => String::new(),
+                None => format!(", set {REPARTITION_SOURCES} before it,"),
+            };
+            format!(
+                "To repair it, give the query another name in the queries file{setting} and restart the server."
+            )
+        })
     };
-    let repair = repair.unwrap_or_else(|| {
-        "To repair it, give the query another name in the queries file and restart the server."
-            .to_owned()
-    });
+    if running.needs_rebuild() {
+        return Some(format!("{} {}", running.cause()?, repair(None)));
+    }
+    let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
+    let repair = repair(Some(topic));
     let mut cause = format!(
         "The query runs but misses matches: an earlier release planned a join that is not co-partitioned with the topic {topic}. \
          {repair}"
@@ -39,8 +51,9 @@ pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
     Some(cause)
 }
 
-/// Describes how to repair a query: first the effect, then the statements to run.
-fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<String> {
+/// Describes how to repair a query: first the effect, then the statements to run. `failed_topic` is
+/// the topic in which a join misses matches, or `None` if a partition count has changed.
+fn repair(engine: &Engine, running: &QueryHandle, failed_topic: Option<&str>) -> Option<String> {
     let parsed =
         parse_script_verbatim(&running.statement, &mut engine.catalog.types.clone()).ok()?;
     let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
@@ -66,8 +79,11 @@ fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<
     }
     let kept = overrides::filter_stored(&running.partitioning.properties)
         .filter(|(key, _)| key != OFFSET_RESET && !is_secret(key));
-    let table_first =
-        repartitions_table(engine, running).then(|| (TABLE_FIRST.to_owned(), "true".to_owned()));
+    // A key's records from before and after the change may be in different partitions.
+    let repartitions = failed_topic.is_none();
+    let repartition = repartitions.then(|| (REPARTITION_SOURCES.to_owned(), "true".to_owned()));
+    let table_first = repartitions_table(engine, running, repartitions)
+        .then(|| (TABLE_FIRST.to_owned(), "true".to_owned()));
     if table_first.is_some() {
         effect.push_str(" Old stream records are joined with the current rows of the table.");
     }
@@ -78,13 +94,17 @@ fn repair(engine: &Engine, running: &QueryHandle, failed_topic: &str) -> Option<
              that are older than the grace period can be dropped as late.",
         );
     }
-    if query.joins.len() == 1 && has_registry_keys(engine, failed_topic) {
+    if let Some(failed_topic) = failed_topic
+        && query.joins.len() == 1
+        && has_registry_keys(engine, failed_topic)
+    {
         effect = format!(
             "No repair is needed if the key schema of {failed_topic} has only one version and all its producers use \
              Java's partitioner: the results are then complete. {effect}"
         );
     }
     let settings: Vec<_> = kept
+        .chain(repartition)
         .chain(table_first)
         .map(|(key, value)| format!("SET '{key}'='{}';", value.replace('\'', "''")))
         .chain([format!("SET '{OFFSET_RESET}'='earliest';")])
@@ -103,13 +123,16 @@ fn has_registry_keys(engine: &Engine, topic: &str) -> bool {
     sources.any(|source| source.format.topic == topic && source.format.key.kind.uses_registry())
 }
 
-/// Returns true if the repaired query joins a stream with a table that it repartitions because of its key format.
-fn repartitions_table(engine: &Engine, running: &QueryHandle) -> bool {
+/// Returns true if the repaired query joins a stream with a table that it repartitions, either because of
+/// its key format or because it repartitions all sources.
+fn repartitions_table(engine: &Engine, running: &QueryHandle, repartitions_all: bool) -> bool {
     let reads = engine.running.get(&running.query.id).into_iter().flat_map(|query| &query.reads);
     let mut sources = reads.filter_map(|name| engine.catalog.sources.get(name));
     sources.next().is_some_and(|first| first.kind == SourceKind::Stream)
-        && sources
-            .any(|other| other.kind == SourceKind::Table && other.format.key.kind.uses_registry())
+        && sources.any(|other| {
+            other.kind == SourceKind::Table
+                && (repartitions_all || other.format.key.kind.uses_registry())
+        })
 }
 
 /// Returns true if the repaired query writes every key that the faulty query wrote. An outer join

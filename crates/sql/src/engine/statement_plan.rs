@@ -12,15 +12,16 @@ use std::collections::BTreeMap;
 
 use crate::catalog::Source;
 use crate::expression::Settings;
-use crate::plan::{PlanVersion, REPARTITION_WINDOWS, TABLE_FIRST};
+use crate::plan::{PlanVersion, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
 use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
 pub(super) use registry::{PlannedRegistry, RecordingRegistry};
 
 /// Prefixes of the settings that affect a statement's meaning. A query keeps the values that it was
 /// planned with. All other settings may change across restarts.
-const PLANNING_SETTINGS: [&str; 9] = [
+const PLANNING_SETTINGS: [&str; 10] = [
     TABLE_FIRST,
+    REPARTITION_SOURCES,
     REPARTITION_WINDOWS,
     "ksql.nested.error.set.null",
     "ksql.new.query.planner.enabled",

@@ -227,6 +227,7 @@ impl Planner<'_> {
         let key_columns: Vec<_> = groups.iter().map(|group| names.to_internal(group)).collect();
         // A push query runs all its tasks on a single thread, which preserves timestamp order.
         let repartitions_windows = names.is_for_client
+            || self.repartitions_sources()
             || self
                 .settings
                 .get(REPARTITION_WINDOWS)

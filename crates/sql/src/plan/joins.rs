@@ -106,7 +106,7 @@ impl Planner<'_> {
             columns,
             window: aliased.source.format.window,
             key_format: aliased.source.format.key.clone(),
-            partitioning: Partitioning::for_source(&aliased.source),
+            partitioning: Partitioning::for_source(&aliased.source, self.repartitions_sources()),
         }
     }
 

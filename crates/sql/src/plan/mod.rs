@@ -35,7 +35,7 @@ use crate::functions::aggregate::Fold;
 use crate::parser::syntax::{JoinType, Query, SourceKind, WindowClause, Within};
 use crate::types::{Column, SqlType};
 
-pub use partitioning::{Partitioning, REPARTITION_WINDOWS, TABLE_FIRST};
+pub use partitioning::{Partitioning, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
 pub use query::Planner;
 pub(crate) use query::Target;
 pub(crate) use shape::QueryShape;

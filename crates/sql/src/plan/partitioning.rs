@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use super::{PlanVersion, Relation, Step};
+use super::{PlanVersion, Planner, Relation, Step};
 use crate::catalog::Source;
 use crate::parser::syntax::SourceKind;
 
@@ -27,6 +27,17 @@ pub const TABLE_FIRST: &str = "ksql.join.table.first";
 /// multiple threads or servers, backlogged records would be dropped as late.
 pub const REPARTITION_WINDOWS: &str = "ksql.window.repartition.source";
 
+/// The setting that gives all sources [`Partitioning::Unknown`] and implies [`REPARTITION_WINDOWS`].
+/// After a topic has gained partitions, a key's older and newer records are in different partitions.
+pub const REPARTITION_SOURCES: &str = "ksql.repartition.sources";
+
+impl Planner<'_> {
+    /// Returns true if [`REPARTITION_SOURCES`] is on.
+    pub(super) fn repartitions_sources(&self) -> bool {
+        self.settings.get(REPARTITION_SOURCES).is_some_and(|on| on.eq_ignore_ascii_case("true"))
+    }
+}
+
 /// The bytes that are hashed to determine a row's partition.
 #[derive(Clone)]
 pub enum Partitioning {
@@ -34,8 +45,8 @@ pub enum Partitioning {
     Format(Arc<Source>),
     /// The key in the engine's internal format.
     Internal,
-    /// The keys in this source's topic contain a schema ID. A query cannot reproduce them, and
-    /// equal keys may be in different partitions.
+    /// The keys in this source's topic contain a schema ID, or the topic has gained partitions. A
+    /// query cannot compute a key's partition, and equal keys may be in different partitions.
     Unknown(Arc<Source>),
     /// The key has changed since the rows were partitioned.
     Rekeyed,
@@ -43,8 +54,8 @@ pub enum Partitioning {
 
 impl Partitioning {
     /// Returns the partitioning of a source's topic.
-    pub(super) fn for_source(source: &Arc<Source>) -> Self {
-        if source.format.key.kind.uses_registry() {
+    pub(super) fn for_source(source: &Arc<Source>, is_unknown: bool) -> Self {
+        if is_unknown || source.format.key.kind.uses_registry() {
             Self::Unknown(Arc::clone(source))
         } else {
             Self::Format(Arc::clone(source))

@@ -8,6 +8,20 @@ use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::services::connect::Connector;
 use crate::services::sql::Query;
+use crate::traffic::DAY_MS;
+
+/// How long a gap in a query's input is reported.
+const GAP_AGE_MS_MAX: i64 = DAY_MS;
+/// Number of gaps that a finding lists.
+const GAPS_LISTED_MAX: usize = 10;
+/// The words with which a query reports records that it has not read.
+const DELETED: &str = "were deleted before they were read";
+const RECREATED: &str = "was deleted and created again";
+
+/// Returns true if a query's error message reports a gap in its input.
+pub(in crate::health) fn is_input_gap(message: &str) -> bool {
+    message.contains(DELETED) || message.contains(RECREATED)
+}
 
 pub(super) fn failed_connectors(facts: &Facts) -> Vec<Finding> {
     let finding = |connector: &Connector| {
@@ -68,6 +82,44 @@ fn with_repair(failed: Finding) -> Finding {
     }
 }
 
+pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
+    let finding = |query: &Query| {
+        let mut gaps: Vec<&str> = Vec::new();
+        for (time_ms, message) in &query.errors {
+            let is_recent = facts.now_ms - time_ms < GAP_AGE_MS_MAX;
+            if is_recent && is_input_gap(message) && !gaps.contains(&message.as_str()) {
+                gaps.push(message);
+            }
+        }
+        // Recreating a topic is deliberate, and the query may have read all of the old topic.
+        let (urgency, impact, next_step) = if gaps.iter().any(|gap| gap.contains(DELETED)) {
+            (
+                Urgency::Soon,
+                "the deleted records are missing from its results",
+                "increase the topic's retention, and write the records again if possible",
+            )
+        } else {
+            (
+                Urgency::Info,
+                "it reads the new topic from the beginning",
+                "check that the query had read all of the old topic",
+            )
+        };
+        gaps.truncate(GAPS_LISTED_MAX);
+        (!gaps.is_empty()).then(|| Finding {
+            urgency,
+            rule: "query-input-gap",
+            subject: Subject::Query(query.id.clone()),
+            summary: "has found a gap in its input within the last day".to_owned(),
+            cause: gaps.join("; "),
+            impact: impact.to_owned(),
+            next_step: next_step.to_owned(),
+            record: None,
+        })
+    };
+    facts.queries.iter().filter_map(finding).collect()
+}
+
 pub(super) fn skipped_records(facts: &Facts) -> Vec<Finding> {
     let finding = |(query, skipped): (&String, &SkippedRecords)| Finding {
         urgency: Urgency::Info,
@@ -108,6 +160,22 @@ mod tests {
         let facts = Facts { connectors, ..cluster(1) };
         assert_eq!(lines(&facts), ["failed connector sink has failed in 1 of 2 tasks: no column"]);
         assert_eq!(failed_connectors(&facts)[0].record, Some((TopicPartition::new("t", 1), 8)));
+    }
+
+    #[test]
+    fn recent_gaps_of_a_running_query_are_reported() {
+        let gap = "Offsets 3 to 7 of a-0 were deleted before they were read";
+        let now_ms = cluster(1).now_ms;
+        let errors = vec![
+            (now_ms, gap.to_owned()),
+            (now_ms, gap.to_owned()),
+            (now_ms, "no topic".to_owned()),
+            (now_ms - GAP_AGE_MS_MAX, "Topic a was deleted and created again".to_owned()),
+        ];
+        let queries = vec![Query { id: "A".to_owned(), errors, ..Query::default() }];
+        let found = input_gaps(&Facts { queries, ..cluster(1) });
+        let found: Vec<_> = found.iter().map(|gap| (gap.urgency, gap.cause.as_str())).collect();
+        assert_eq!(found, [(Urgency::Soon, gap)]);
     }
 
     #[test]
