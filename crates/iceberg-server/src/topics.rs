@@ -28,6 +28,7 @@ pub struct TableTopic {
     pub(crate) commit_interval: Duration,
     pub(crate) partition_by: Option<PartitionBy>,
     pub(crate) placeholder: Option<String>,
+    pub(crate) legacy_avro_bytes: Option<bool>,
     pub(crate) snapshot_retention_ms: Option<i64>,
 }
 
@@ -61,6 +62,8 @@ impl TableTopic {
             commit_interval: interval.min(COMMIT_INTERVAL_MAX),
             partition_by: setting("ottla.iceberg.partition.by").and_then(PartitionBy::parse),
             placeholder: setting("ottla.iceberg.unavailable.value.placeholder").map(str::to_owned),
+            legacy_avro_bytes: setting("ottla.iceberg.avro.legacy.bytes")
+                .map(|flag| flag.eq_ignore_ascii_case("true")),
             snapshot_retention_ms: setting("ottla.iceberg.snapshot.retention.ms")
                 .and_then(|ms| ms.parse().ok()),
         })
@@ -71,5 +74,6 @@ impl TableTopic {
         self.source == other.source
             && self.partition_by == other.partition_by
             && self.placeholder == other.placeholder
+            && self.legacy_avro_bytes == other.legacy_avro_bytes
     }
 }

@@ -30,11 +30,12 @@ use ottla_file_formats::parquet::Value;
 pub use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, SchemaId, VALUE_HEADER};
 use ottla_registry::schema::ParsedSchema;
+use ottla_registry::schema::avro::binary::TopLevelBytes;
 
 use self::decoder::Decoders;
 pub use self::layout::{Columns, ERROR, KAFKA, initial_schema};
 use self::layout::{Layout, error_field, value_field};
-pub use self::legacy::{LAST_LEGACY_ID, last_legacy_id};
+pub use self::legacy::{LAST_LEGACY_ID, LEGACY_AVRO_BYTES, has_legacy_avro_bytes, last_legacy_id};
 pub use self::placement::Placement;
 use crate::record::{Mode, Record, Source, WriteMode};
 
@@ -56,6 +57,7 @@ pub enum RecordEffect {
 #[derive(Debug)]
 pub struct RowConverter {
     pub columns: Columns,
+    pub has_legacy_avro_bytes: bool,
     mode: Mode,
     write_mode: WriteMode,
     schemas: HashMap<SchemaId, Result<Decoders, String>>,
@@ -65,9 +67,10 @@ pub struct RowConverter {
 }
 
 impl RowConverter {
-    pub fn new(columns: Columns, source: &Source) -> Self {
+    pub fn new(columns: Columns, source: &Source, has_legacy_avro_bytes: bool) -> Self {
         Self {
             columns,
+            has_legacy_avro_bytes,
             mode: source.mode,
             write_mode: source.write_mode,
             schemas: HashMap::new(),
@@ -90,8 +93,6 @@ impl RowConverter {
         self.schemas.insert(id, schema.map(|schema| Decoders::new(schema, is_envelope)));
     }
 
-    /// Forgets failed schema lookups so that they are retried. The schemas may have been imported
-    /// in the meantime.
     pub fn clear_failed_schemas(&mut self) {
         self.schemas.retain(|_, schema| schema.is_ok());
     }
@@ -127,7 +128,9 @@ impl RowConverter {
             Some(Err(reason)) => return Err(with_schema_id(reason)),
             None => return Err(with_schema_id("it was not looked up")),
         };
-        match decoders.decode(framed, &self.columns).map_err(|reason| with_schema_id(&reason))? {
+        let top_level_bytes = TopLevelBytes::from_legacy(self.has_legacy_avro_bytes);
+        let decoded = decoders.decode(framed, &self.columns, top_level_bytes);
+        match decoded.map_err(|reason| with_schema_id(&reason))? {
             Some((layout, values)) => {
                 self.columns.row(layout, record, values).map(RecordEffect::Row)
             }

@@ -138,6 +138,7 @@ impl TableMetadata {
             "last-partition-id": 999,
             "sort-orders": [{"order-id": 0, "fields": []}],
             "default-sort-order-id": 0,
+            "properties": {columns::LEGACY_AVRO_BYTES: "false"},
         });
         serde_json::from_value(table).expect("the literal is valid table metadata")
     }
@@ -154,6 +155,7 @@ impl TableMetadata {
             "properties": {
                 "format-version": "2",
                 "write.metadata.delete-after-commit.enabled": "true",
+                columns::LEGACY_AVRO_BYTES: "false",
             },
         });
         if let Some(location) = location {

@@ -52,7 +52,10 @@ use self::keys::KeyIndex;
 use self::pending::PendingFiles;
 use self::placeholder::Placeholder;
 use self::unchanged::UnchangedValues;
-use crate::columns::{Columns, LAST_LEGACY_ID, RecordEffect, RowConverter, last_legacy_id};
+use crate::columns::{
+    Columns, LAST_LEGACY_ID, LEGACY_AVRO_BYTES, RecordEffect, RowConverter, has_legacy_avro_bytes,
+    last_legacy_id,
+};
 use crate::error::Error;
 use crate::files::{FileIo, NameGenerator, digest};
 use crate::memory::{MemoryPool, Reservation};
@@ -72,6 +75,8 @@ pub struct WriterOptions {
     pub partition_by: Option<PartitionBy>,
     /// `ottla.iceberg.unavailable.value.placeholder`. `None` uses Debezium's default.
     pub placeholder: Option<String>,
+    /// `ottla.iceberg.avro.legacy.bytes`. `None` keeps the table's encoding.
+    pub legacy_avro_bytes: Option<bool>,
     /// Memory for uncommitted rows.
     pub row_memory: MemoryPool,
     /// Memory for the keys of committed rows.
@@ -83,6 +88,7 @@ impl Default for WriterOptions {
         Self {
             partition_by: None,
             placeholder: None,
+            legacy_avro_bytes: None,
             row_memory: MemoryPool::new(256 << 20),
             key_memory: MemoryPool::new(256 << 20),
         }
@@ -174,6 +180,9 @@ impl Writer {
         if let Some(placeholder) = options.placeholder {
             columns.placeholder = placeholder;
         }
+        let legacy_avro_bytes = options
+            .legacy_avro_bytes
+            .unwrap_or_else(|| has_legacy_avro_bytes(table, &schema.fields));
         let base = BaseState::from_table(table);
         let progress = match base.progress.clone() {
             Some(found) if found.topic_id == source.topic_id => found,
@@ -192,7 +201,7 @@ impl Writer {
         Ok(Self {
             files,
             names: NameGenerator::new(&table.location, seed),
-            rows: RowConverter::new(columns, &source),
+            rows: RowConverter::new(columns, &source, legacy_avro_bytes),
             upserts,
             pending: PendingFiles::new(
                 unpartitioned_id.into(),
@@ -269,6 +278,12 @@ impl Writer {
     /// reporting it here.
     pub fn add_schema(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
         self.rows.add_schema(id, schema);
+    }
+
+    /// Forgets which schemas were missing, so that they are looked up again. Call it for each batch
+    /// of fetched records, because their schemas may have been registered since the last batch.
+    pub fn clear_failed_schemas(&mut self) {
+        self.rows.clear_failed_schemas();
     }
 
     /// Appends a record, ignoring it if its offset is before the next offset. Uploads a data file
@@ -475,6 +490,8 @@ impl Writer {
         let mut commit = builder.finish(operation, Some(&self.progress), now_ms).await?;
         let mut properties = self.progress.properties();
         properties.insert(LAST_LEGACY_ID.to_owned(), columns.last_legacy_id.to_string());
+        let legacy_avro_bytes = self.rows.has_legacy_avro_bytes.to_string();
+        properties.insert(LEGACY_AVRO_BYTES.to_owned(), legacy_avro_bytes);
         commit.updates.push(Update::SetProperties { updates: properties });
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);
@@ -499,7 +516,6 @@ impl Writer {
 
     fn on_commit(&mut self, table: &TableMetadata) -> Result<(), Error> {
         self.rows.columns.replace(table.check_writable()?.0.fields.clone(), table.last_column_id);
-        self.rows.clear_failed_schemas();
         if let Some(upserts) = &mut self.upserts {
             upserts.keys.on_commit(&self.pending.files());
             upserts.unchanged.clear();

@@ -21,8 +21,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Address, ConfigError, RegistryClientConfig};
 use crate::details::{SchemaDetails, SchemaResponse};
+use crate::misses::Misses;
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+/// The pause between lookups of a schema that the registry does not have yet.
+const MISS_BACKOFF: Duration = Duration::from_millis(250);
 
 /// A schema and its references.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -136,6 +140,7 @@ pub struct RegistryClient {
     /// Index of the address that responded last.
     current: Arc<AtomicUsize>,
     cache: Mutex<Cache>,
+    misses: Arc<Mutex<Misses>>,
     /// Ensures that a rejected association lookup is logged only once.
     warned: Once,
 }
@@ -177,6 +182,7 @@ impl RegistryClient {
             config,
             addresses,
             current: Arc::default(),
+            misses: Arc::default(),
             cache: Mutex::default(),
             warned: Once::new(),
         })
@@ -191,6 +197,7 @@ impl RegistryClient {
             addresses: self.addresses.clone(),
             http: self.http.clone(),
             current: Arc::clone(&self.current),
+            misses: Arc::clone(&self.misses),
             cache: Mutex::default(),
             warned: Once::new(),
         }
@@ -327,6 +334,43 @@ impl RegistryClient {
         let details = Arc::new(self.get::<SchemaResponse>(&path).await?.into_fetched()?);
         self.cache.lock().schemas.insert(key, Arc::clone(&details));
         Ok(details)
+    }
+
+    /// Returns the details of the schema that a record refers to, and caches its
+    /// [dependencies](Self::dependencies). Unlike [`details`](Self::details), this
+    /// [retries](Self::retry_missing) if the registry does not have them.
+    pub async fn record_schema(
+        &self,
+        id: SchemaId,
+        subject: &str,
+    ) -> Result<Arc<SchemaDetails>, ClientError> {
+        let lookup = || async move {
+            let details = self.details(id, subject).await?;
+            self.dependencies(&details.schema.references).await?;
+            Ok(details)
+        };
+        self.retry_missing(id, subject, lookup).await
+    }
+
+    /// Runs a lookup for a record's schema ID, and repeats it for up to three seconds while the
+    /// error is [not found](ClientError::is_not_found), because a registry instance can be behind
+    /// the instance that the producer used. So that invalid records cannot stall a reader, each
+    /// subject waits for at most three IDs per minute.
+    pub async fn retry_missing<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        id: SchemaId,
+        subject: &str,
+        lookup: impl Fn() -> F,
+    ) -> Result<T, ClientError> {
+        let should_retry =
+            || self.misses.lock().should_retry(id, subject, tokio::time::Instant::now());
+        loop {
+            match lookup().await {
+                Err(error) if error.is_not_found() && should_retry() => {}
+                outcome => return outcome,
+            }
+            tokio::time::sleep(MISS_BACKOFF).await;
+        }
     }
 
     /// Returns true if the schema with this ID or GUID is a version of `subject`, or of the subject

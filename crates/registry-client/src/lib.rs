@@ -8,6 +8,7 @@
 //! - [`config`]: Confluent-compatible properties
 //! - [`client`]: cached schema lookups by subject and by ID
 //! - `details`: a schema's IDs, metadata and rules
+//! - `misses`: how long an unknown schema ID is retried
 //! - [`http`]: one-off HTTP requests
 
 #![warn(missing_docs)]
@@ -16,6 +17,7 @@ pub mod client;
 pub mod config;
 mod details;
 pub mod http;
+mod misses;
 
 pub use client::{ClientError, RegisteredSchema, RegistryClient, Schema};
 pub use config::{ConfigError, RegistryClientConfig};

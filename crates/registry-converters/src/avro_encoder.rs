@@ -23,7 +23,7 @@ impl AvroEncoder {
     /// # Errors
     /// The schema cannot be expressed in Avro.
     pub fn new(settings: &Properties, schema: Option<&Arc<Schema>>) -> Result<Self, ConnectError> {
-        let mapping = Avro::new(settings);
+        let mapping = Avro::for_files(settings);
         let schema_text = mapping.to_schema_text(schema)?;
         let schema =
             ParsedSchema::parse(SchemaType::Avro, &schema_text, &[], false).map_err(|error| {

@@ -3,14 +3,15 @@
 //!
 //! Each line of the fixture has `schema` and `payload` as written by Kafka's JSON converter,
 //! `settings`, and the expected output for each format: the schema text, and the data after the
-//! schema ID as JSON or hexadecimal.
+//! schema ID as JSON or hexadecimal. The Avro data for `root bytes` is not recorded output: it
+//! follows the source of Confluent's serializer, which omits the length.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter as _, JsonConverter};
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
 use ottla_registry::schema::{ParsedSchema, SchemaType};
-use ottla_serializers::avro::{Form, encode};
+use ottla_serializers::avro::{Form, TopLevelBytes, encode_payload};
 use ottla_serializers::protobuf;
 
 use crate::avro::Avro;
@@ -134,7 +135,8 @@ fn schemas_and_data_are_read_as_in_confluents_converter() {
                 let parsed = parse(SchemaType::Avro);
                 let ParsedSchema::Avro(avro) = &parsed else { panic!("expected an Avro schema") };
                 let data = ottla_registry::json::Json::parse(&data).expect("JSON");
-                encode(avro, &data, Form::Tagged, &mut bytes).expect("encoded");
+                encode_payload(avro, &data, Form::Tagged, TopLevelBytes::Raw, &mut bytes)
+                    .expect("encoded");
                 read::<Avro>(&line, &parsed, &bytes)
             }
             "json" => read::<JsonSchema>(&line, &parse(SchemaType::Json), data.as_bytes()),

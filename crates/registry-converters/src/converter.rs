@@ -382,8 +382,8 @@ mod tests {
     }
 
     /// Starts a mock registry that cannot reach its brokers on the first version lookup, and that
-    /// responds to association requests with the given status. Returns its address and the request
-    /// lines it receives.
+    /// responds to association requests with the given status. It does not have schema 2 at first.
+    /// Returns its address and the request lines it receives.
     fn registry(associations: u16) -> (String, Arc<Mutex<Vec<String>>>) {
         let requests = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&requests);
@@ -391,6 +391,7 @@ mod tests {
         let address = listener.local_addr().expect("bound").to_string();
         std::thread::spawn(move || {
             let mut is_unavailable = true;
+            let mut is_lagging = true;
             for stream in listener.incoming() {
                 let mut stream = stream.expect("a connection");
                 let request_line = request(&mut stream);
@@ -399,6 +400,8 @@ mod tests {
                     request_line.starts_with("post ") && std::mem::take(&mut is_unavailable);
                 let (status, body) = if is_rejected {
                     (500, r#"{"error_code":50001,"message":"no broker"}"#)
+                } else if request_line.contains("/ids/2") && std::mem::take(&mut is_lagging) {
+                    (404, r#"{"error_code":40403,"message":"Schema 2 not found"}"#)
                 } else if request_line.contains("/associations/") {
                     (associations, "")
                 } else {
@@ -434,6 +437,15 @@ mod tests {
             assert_eq!(count("/associations/"), 1, "{requests:?}");
             assert_eq!(count("/subjects/t%2dvalue"), 1, "{requests:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn schema_is_found_if_the_registry_lags() {
+        let url = format!("http://{}", registry(404).0);
+        let properties = Properties::from([("schema.registry.url".to_owned(), url)]);
+        let converter = RegistryConverter::<Avro>::new(&properties).expect("valid");
+        let found = converter.reading.find(&converter.registry, "t", SchemaId::Id(2)).await;
+        found.expect("the second request succeeds");
     }
 
     #[tokio::test]

@@ -2,6 +2,7 @@
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
+use ottla_serializers::settings::LEGACY_AVRO_BYTES;
 
 /// Settings for which only one value is supported, with that value.
 const FIXED: [(&str, &str); 13] = [
@@ -64,6 +65,11 @@ pub fn avro() -> ConfigDef {
             "Preserve the names, versions and parameters of Connect schemas in Avro schemas.",
         ),
         flag("enhanced.avro.schema.support", "false", "Preserve enums and package names."),
+        flag(
+            LEGACY_AVRO_BYTES,
+            "false",
+            "Read and write a length before a key or value whose whole schema is bytes or a decimal, as Ottla did before version 0.3.0.",
+        ),
     ];
     ConfigDef::new(common().into_iter().chain(own))
 }

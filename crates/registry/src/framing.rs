@@ -155,6 +155,7 @@ pub fn write_number(number: i64, out: &mut Vec<u8>) {
 
 /// Reads a zigzag-encoded varint and advances `bytes`. Returns `None` if the varint is truncated or
 /// too long.
+#[inline]
 pub fn read_number(bytes: &mut &[u8]) -> Option<i64> {
     let mut number = 0_u64;
     for shift in (0..64).step_by(7) {

@@ -105,13 +105,15 @@ impl SchemaSource for RegistrySource {
     async fn is_registered(&self, id: SchemaId, subject: &str) -> Result<bool, SourceError> {
         let connection = self.connection().await?;
         let (client, timeout) = connection.client();
-        connection.finish(client.is_registered(id, subject).await, timeout)
+        let lookup = client.retry_missing(id, subject, || client.is_registered(id, subject));
+        connection.finish(lookup.await, timeout)
     }
 
     async fn schema(&self, id: SchemaId, subject: &str) -> Result<SchemaText, SourceError> {
         let connection = self.connection().await?;
         let (client, timeout) = connection.client();
-        let details = connection.finish(client.details(id, subject).await, timeout)?;
+        let lookup = client.retry_missing(id, subject, || client.details(id, subject));
+        let details = connection.finish(lookup.await, timeout)?;
         let dependencies = match client.dependencies(&details.schema.references).await {
             Err(error) if error.is_not_found() => {
                 return Err(SourceError::MissingReference(error.to_string()));

@@ -106,7 +106,8 @@ impl Deserializer {
         schema.check(framing::header(headers, FAILED_RULE_HEADER))?;
         match schema.parsed() {
             ParsedSchema::Avro(schema) => {
-                Ok(avro::decode(schema, framed.data(), form)?.to_string())
+                let top_level_bytes = self.settings.top_level_bytes;
+                Ok(avro::decode_payload(schema, framed.data(), form, top_level_bytes)?.to_string())
             }
             ParsedSchema::Json(_) => {
                 let text = std::str::from_utf8(framed.data());

@@ -235,7 +235,7 @@ impl ReaderSettings {
         let associated = self.subjects.associated(registry, topic, self.field()).await?;
         // The subject determines the context in which the ID is resolved.
         let context = associated.clone().unwrap_or_else(|| self.field().subject(topic));
-        let details = registry.details(id, &context).await?;
+        let details = registry.record_schema(id, &context).await?;
         let parsed = load(registry, &details.schema).await?;
         let subject = match associated {
             Some(subject) => subject,

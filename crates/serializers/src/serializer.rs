@@ -12,7 +12,7 @@ use ottla_wire::records::RecordHeader;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use crate::avro::{self, Form};
+use crate::avro::{self, Form, TopLevelBytes};
 use crate::config::SerializerConfig;
 use crate::error::Error;
 use crate::framing::set_header;
@@ -37,6 +37,7 @@ struct PreparedSchema {
     schema: WriterSchema,
     /// Protobuf message indexes.
     indexes: Vec<usize>,
+    top_level_bytes: TopLevelBytes,
 }
 
 impl Serializer {
@@ -144,7 +145,7 @@ impl Serializer {
             (ParsedSchema::Protobuf(schema), Some(name)) => protobuf::indexes_of(schema, name)?,
             _ => vec![0],
         };
-        Ok(PreparedSchema { schema, indexes })
+        Ok(PreparedSchema { schema, indexes, top_level_bytes: self.settings.top_level_bytes })
     }
 }
 
@@ -178,7 +179,7 @@ impl PreparedSchema {
             ParsedSchema::Avro(schema) => {
                 // The registry crate's `Json` type preserves numbers and strings unchanged.
                 let value = Json::parse(&serde_json::to_string(value)?)?;
-                avro::encode(schema, &value, Form::Plain, out)
+                avro::encode_payload(schema, &value, Form::Plain, self.top_level_bytes, out)
             }
             ParsedSchema::Json(_) => Ok(serde_json::to_writer(out, value)?),
             ParsedSchema::Protobuf(schema) => {
@@ -190,9 +191,13 @@ impl PreparedSchema {
 
     fn json(&self, text: &str, out: &mut Vec<u8>) -> Result<(), Error> {
         match self.schema.parsed() {
-            ParsedSchema::Avro(schema) => {
-                avro::encode(schema, &Json::parse(text)?, Form::Tagged, out)
-            }
+            ParsedSchema::Avro(schema) => avro::encode_payload(
+                schema,
+                &Json::parse(text)?,
+                Form::Tagged,
+                self.top_level_bytes,
+                out,
+            ),
             ParsedSchema::Json(_) => {
                 out.extend_from_slice(Json::parse(text)?.to_string().as_bytes());
                 Ok(())

@@ -8,10 +8,14 @@ use ottla_registry::framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER, write_
 use ottla_registry::rules::RuleSettings;
 use ottla_registry_client::ConfigError;
 
+use crate::avro::TopLevelBytes;
 use crate::config::{Field, SerializerConfig, SubjectNameStrategy};
 use crate::error::Error;
 use crate::framing::unframed;
 use crate::subjects::{SubjectNames, strategy_key};
+
+/// The property that selects [`TopLevelBytes::LengthPrefixed`] instead of Confluent's encoding.
+pub const LEGACY_AVRO_BYTES: &str = "ottla.avro.legacy.bytes";
 
 /// Property values by name.
 type Properties = BTreeMap<String, String>;
@@ -63,6 +67,7 @@ pub struct WriterSettings {
     pub(crate) choice: SchemaChoice,
     pub(crate) subjects: SubjectNames,
     pub(crate) rules: RuleSettings,
+    pub(crate) top_level_bytes: TopLevelBytes,
     /// Whether the chosen writer schema must be backward compatible with the data's own schema. If
     /// `None`, an incompatible schema only logs a warning.
     pub(crate) is_strict: Option<bool>,
@@ -75,7 +80,8 @@ impl From<SerializerConfig> for WriterSettings {
         let subjects = config.subject_name.into();
         let choice = SchemaChoice::Default;
         let is_strict = Some(false);
-        Self { config, id_location, choice, subjects, rules, is_strict }
+        let top_level_bytes = TopLevelBytes::default();
+        Self { config, id_location, choice, subjects, rules, top_level_bytes, is_strict }
     }
 }
 
@@ -110,13 +116,28 @@ impl WriterSettings {
         let mut others = values.clone();
         others.remove(strategy_key(field));
         let config = SerializerConfig::from_properties(field, &others)?;
-        Ok(Self { config, id_location, choice, subjects, rules: rules(values)?, is_strict })
+        Ok(Self {
+            config,
+            id_location,
+            choice,
+            subjects,
+            rules: rules(values)?,
+            top_level_bytes: top_level_bytes(values)?,
+            is_strict,
+        })
     }
 
     /// Sets where the schema ID is written.
     #[must_use]
     pub fn with_ids(self, id_location: IdLocation) -> Self {
         Self { id_location, ..self }
+    }
+
+    /// Sets [`LEGACY_AVRO_BYTES`]: whether a value of the Avro schema `"bytes"` is written with a
+    /// length, as before version 0.3.0.
+    #[must_use]
+    pub fn with_legacy_avro_bytes(self, is_legacy: bool) -> Self {
+        Self { top_level_bytes: TopLevelBytes::from_legacy(is_legacy), ..self }
     }
 
     /// Returns the settings that choose the subject and control registration.
@@ -145,6 +166,10 @@ fn flag(values: &Properties, key: &str) -> Result<Option<bool>, ConfigError> {
         Some(flag) if flag.eq_ignore_ascii_case("false") => Ok(Some(false)),
         Some(other) => Err(ConfigError(format!("{key} must be true or false, not {other}"))),
     }
+}
+
+fn top_level_bytes(values: &Properties) -> Result<TopLevelBytes, ConfigError> {
+    Ok(TopLevelBytes::from_legacy(flag(values, LEGACY_AVRO_BYTES)?.unwrap_or(false)))
 }
 
 fn rules(values: &Properties) -> Result<RuleSettings, ConfigError> {
@@ -196,6 +221,7 @@ pub struct ReaderSettings {
     pub(crate) latest: Option<Properties>,
     pub(crate) subjects: SubjectNames,
     pub(crate) rules: RuleSettings,
+    pub(crate) top_level_bytes: TopLevelBytes,
 }
 
 /// Where a deserializer finds the schema ID.
@@ -214,7 +240,8 @@ impl ReaderSettings {
     pub fn new(field: Field) -> Self {
         let subjects = SubjectNameStrategy::TopicName.into();
         let rules = RuleSettings::default();
-        Self { field, ids: IdSource::Anywhere, latest: None, subjects, rules }
+        let top_level_bytes = TopLevelBytes::default();
+        Self { field, ids: IdSource::Anywhere, latest: None, subjects, rules, top_level_bytes }
     }
 
     /// Parses Confluent's deserializer properties. Unknown properties are ignored.
@@ -236,7 +263,21 @@ impl ReaderSettings {
             .is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
         let latest = metadata(values)?.or_else(|| is_latest.then(Properties::new));
         let subjects = SubjectNames::from_properties(field, values)?;
-        Ok(Self { field, ids, latest, subjects, rules: rules(values)? })
+        Ok(Self {
+            field,
+            ids,
+            latest,
+            subjects,
+            rules: rules(values)?,
+            top_level_bytes: top_level_bytes(values)?,
+        })
+    }
+
+    /// Sets [`LEGACY_AVRO_BYTES`]: whether a value of the Avro schema `"bytes"` is read with a
+    /// length, as before version 0.3.0.
+    #[must_use]
+    pub fn with_legacy_avro_bytes(self, is_legacy: bool) -> Self {
+        Self { top_level_bytes: TopLevelBytes::from_legacy(is_legacy), ..self }
     }
 
     /// Returns whether keys or values are read.

@@ -76,6 +76,17 @@ impl HttpRegistry {
         response.map_err(|error| error.to_string())
     }
 
+    /// Looks up a schema that should exist, and retries briefly if the registry does not have it.
+    /// `number` becomes the result's ID.
+    fn record_schema(&self, id: SchemaId, number: u32) -> Result<Option<RegisteredSchema>, String> {
+        let client = Arc::clone(&self.client);
+        let rules = Arc::clone(&self.rules);
+        self.find(async move {
+            let details = client.record_schema(id, "").await?;
+            with_dependencies(&client, &rules, number, &details).await
+        })
+    }
+
     /// Waits for a schema that the registry may not have.
     fn find(
         &self,
@@ -89,6 +100,10 @@ impl HttpRegistry {
             }
         })
     }
+}
+
+fn schema_id(id: u32) -> SchemaId {
+    SchemaId::Id(i32::try_from(id).unwrap_or(i32::MAX))
 }
 
 /// Returns true if the error code means that a subject, version or schema was not found.
@@ -123,9 +138,14 @@ impl Schemas for HttpRegistry {
     }
 
     fn by_id(&self, id: u32) -> Option<RegisteredSchema> {
-        self.try_by_id(id)
-            .inspect_err(|error| tracing::debug!(error, "cannot read a schema"))
-            .ok()?
+        // Unlike `try_by_id`, this does not retry a miss, because its callers only probe for an ID.
+        let client = Arc::clone(&self.client);
+        let rules = Arc::clone(&self.rules);
+        let found = self.find(async move {
+            let details = client.details(schema_id(id), "").await?;
+            with_dependencies(&client, &rules, id, &details).await
+        });
+        found.inspect_err(|error| tracing::debug!(error, "cannot read a schema")).ok()?
     }
 
     fn delete(&self, subject: &str) -> Result<(), String> {
@@ -164,22 +184,11 @@ impl Schemas for HttpRegistry {
     }
 
     fn try_by_id(&self, id: u32) -> Result<Option<RegisteredSchema>, String> {
-        let client = Arc::clone(&self.client);
-        let rules = Arc::clone(&self.rules);
-        self.find(async move {
-            let schema_id = SchemaId::Id(i32::try_from(id).unwrap_or(i32::MAX));
-            let details = client.details(schema_id, "").await?;
-            with_dependencies(&client, &rules, id, &details).await
-        })
+        self.record_schema(schema_id(id), id)
     }
 
     fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
-        let client = Arc::clone(&self.client);
-        let rules = Arc::clone(&self.rules);
-        self.find(async move {
-            let details = client.details(SchemaId::Guid(guid), "").await?;
-            with_dependencies(&client, &rules, 0, &details).await
-        })
+        self.record_schema(SchemaId::Guid(guid), 0)
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {

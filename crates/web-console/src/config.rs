@@ -51,6 +51,8 @@ pub struct ConsoleConfig {
     pub(crate) services: Services,
     pub(crate) exports: bool,
     pub(crate) masks: Masks,
+    /// The topics in which a value of the Avro schema `"bytes"` has a length.
+    legacy_avro_bytes_topics: Vec<String>,
     /// The cluster's audit log. A console that is embedded in a node replaces it with the node's.
     pub audit: Auditor,
 }
@@ -124,6 +126,11 @@ impl ConsoleConfig {
                 .read("export.enable", |text| text.to_lowercase().parse())?
                 .unwrap_or(true),
             masks: console_settings.read("masks", Masks::parse)?.unwrap_or_default(),
+            legacy_avro_bytes_topics: console_settings
+                .read("avro.legacy.bytes.topics", |text| {
+                    text.split(',').map(|topic| topic.trim().parse()).collect()
+                })?
+                .unwrap_or_default(),
             audit,
             client,
             mechanisms,
@@ -135,6 +142,11 @@ impl ConsoleConfig {
             Some(unknown) => Err(StartError::config(unknown, "the console has no such setting")),
             None => Ok((config, warnings)),
         }
+    }
+
+    /// Returns true if a value of the Avro schema `"bytes"` has a length in this topic.
+    pub(crate) fn has_legacy_avro_bytes(&self, topic: &str) -> bool {
+        self.legacy_avro_bytes_topics.iter().any(|listed| listed == topic)
     }
 
     /// Adds a service that runs in the same process, unless a service of that kind is already

@@ -35,8 +35,9 @@ const OPTIONS: [(&str, &str, &str); 5] = [
 ];
 
 /// The node's console settings other than those in [`OPTIONS`].
-const OTHER_KEYS: [&str; 8] = [
+const OTHER_KEYS: [&str; 9] = [
     CLUSTER_NAME,
+    "ottla.console.avro.legacy.bytes.topics",
     "ottla.console.export.enable",
     "ottla.console.masks",
     "ottla.console.openid.client.id",

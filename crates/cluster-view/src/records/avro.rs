@@ -1,9 +1,13 @@
 //! Converts between Avro and human-friendly JSON, in which union values are untagged and decimals
 //! are numbers. Performs no I/O.
 
+use indexmap::IndexMap;
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
+use ottla_java::number::double_text;
+use ottla_registry::decoding::Checked;
 use ottla_registry::json::Json as AvroJson;
+use ottla_registry::schema::avro::binary::{Node, Reader, TopLevelBytes, Value};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 use ottla_serializers::avro::{self, Form};
 
@@ -12,46 +16,63 @@ const SCALE_MAX: i32 = 100;
 
 /// Decodes binary Avro. Bytes other than decimals become a string with one character per byte, as
 /// in Avro's JSON encoding.
-pub(super) fn read(schema: &AvroSchema, bytes: &[u8]) -> Result<Json, String> {
-    let tagged = avro::decode(schema, bytes, Form::Tagged).map_err(|error| error.to_string())?;
-    Ok(readable(schema, schema.root(), tagged))
+pub(super) fn read(
+    schema: &AvroSchema,
+    bytes: &[u8],
+    top_level_bytes: TopLevelBytes,
+) -> Result<Json, String> {
+    let mut reader = Reader::new(schema.layout(), bytes, top_level_bytes);
+    reader.read_all(|node| readable(schema, node)).map_err(|error| error.to_string())
 }
 
 /// Appends the binary encoding of a value in the form that [`read`] returns.
-pub(super) fn write(schema: &AvroSchema, value: Json, out: &mut Vec<u8>) -> Result<(), String> {
+pub(super) fn write(
+    schema: &AvroSchema,
+    value: Json,
+    top_level_bytes: TopLevelBytes,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
     let plain = writable(schema, schema.root(), value)?.to_string();
     let plain = AvroJson::parse(&plain).map_err(|error| error.to_string())?;
-    avro::encode(schema, &plain, Form::Plain, out).map_err(|error| error.to_string())
+    avro::encode_payload(schema, &plain, Form::Plain, top_level_bytes, out)
+        .map_err(|error| error.to_string())
 }
 
-fn readable(schema: &AvroSchema, id: TypeId, value: AvroJson) -> Json {
-    match (schema.kind(id), value) {
-        (Kind::Union(branches), AvroJson::Object(tagged)) => {
-            let value = tagged.into_iter().next().and_then(|(name, value)| {
-                let branch = branches.iter().find(|branch| tag(schema.kind(**branch)) == name)?;
-                Some(readable(schema, *branch, value))
-            });
-            value.unwrap_or(Json::Null)
+fn readable(schema: &AvroSchema, node: Node<'_, '_>) -> Checked<Json> {
+    let id = node.id();
+    Ok(match node.read()? {
+        Value::Null => Json::Null,
+        Value::Boolean(flag) => Json::Boolean(flag),
+        Value::Int(number) => Json::Number(number.to_string()),
+        Value::Long(number) => Json::Number(number.to_string()),
+        // Widening the `f32` would add spurious digits.
+        Value::Float(number) => float(number.to_string().parse().unwrap_or(f64::from(number))),
+        Value::Double(number) => float(number),
+        Value::Bytes(bytes) => match scale(schema, id).and_then(|scale| decimal_text(bytes, scale))
+        {
+            Some(digits) => Json::Number(digits),
+            None => Json::String(bytes.iter().copied().map(char::from).collect()),
+        },
+        Value::String(text) => text.to_str()?.into(),
+        Value::Symbol(symbol) => symbol.into(),
+        Value::Union(branch) => readable(schema, branch.node)?,
+        Value::Array(items) => Json::Array(items.collect(|node| readable(schema, node))?),
+        Value::Map(entries) => {
+            let entries =
+                entries.collect(|key, node| Ok((key.to_str()?, readable(schema, node)?)))?;
+            Json::object(IndexMap::<_, _>::from_iter(entries))
         }
-        (Kind::Record(_, record), AvroJson::Object(members)) => {
-            let fields = record.fields.iter().zip(members);
-            Json::object(
-                fields.map(|(field, (name, value))| (name, readable(schema, field.schema, value))),
-            )
+        Value::Record(fields) => {
+            Json::object(fields.collect(|_, name, node| Ok((name, readable(schema, node)?)))?)
         }
-        (Kind::Map(item), AvroJson::Object(members)) => Json::object(
-            members.into_iter().map(|(name, value)| (name, readable(schema, *item, value))),
-        ),
-        (Kind::Array(item), AvroJson::Array(items)) => {
-            Json::Array(items.into_iter().map(|value| readable(schema, *item, value)).collect())
-        }
-        (_, AvroJson::Text(text)) => {
-            let number = scale(schema, id).and_then(|scale| decimal_text(&text, scale));
-            number.map_or(Json::String(text), Json::Number)
-        }
-        (_, AvroJson::Number(number)) => Json::Number(number.to_string()),
-        (_, AvroJson::Bool(flag)) => Json::Boolean(flag),
-        _ => Json::Null,
+    })
+}
+
+/// Converts a number. NaN and the infinities become strings.
+fn float(number: f64) -> Json {
+    match serde_json::Number::from_f64(number) {
+        Some(finite) => Json::Number(finite.to_string()),
+        None => Json::String(double_text(number)),
     }
 }
 
@@ -60,10 +81,8 @@ fn readable(schema: &AvroSchema, id: TypeId, value: AvroJson) -> Json {
 fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String> {
     Ok(match (schema.kind(id), value) {
         (Kind::Union(branches), value) => {
-            let is_null = |branch: &&TypeId| {
-                matches!(schema.kind(**branch), Kind::Primitive(Primitive::Null))
-            };
-            match branches.iter().filter(|branch| !is_null(branch)).collect::<Vec<_>>()[..] {
+            let others = branches.iter().filter(|branch| !schema.kind(**branch).is_null());
+            match others.collect::<Vec<_>>()[..] {
                 [only] if !is_tagged(schema.kind(*only), &value) => writable(schema, *only, value)?,
                 _ => value,
             }
@@ -102,13 +121,8 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
     })
 }
 
-/// Returns the name of a union branch in Avro's JSON encoding.
-fn tag(kind: &Kind) -> String {
-    kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())
-}
-
 fn is_tagged(kind: &Kind, value: &Json) -> bool {
-    matches!(value.members(), [(name, _)] if *name == tag(kind))
+    matches!(value.members(), [(name, _)] if *name == kind.full_name())
 }
 
 /// Returns the scale if the type is a decimal.
@@ -120,8 +134,8 @@ fn scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
     (0..=SCALE_MAX).contains(&scale).then_some(scale)
 }
 
-fn decimal_text(bytes: &str, scale: i32) -> Option<String> {
-    let mut bytes = bytes.chars().map(|byte| u32::from(byte) as u8);
+fn decimal_text(bytes: &[u8], scale: i32) -> Option<String> {
+    let mut bytes = bytes.iter().copied();
     let first = i128::from(bytes.next()?.cast_signed());
     let unscaled =
         bytes.try_fold(first, |sum, byte| sum.checked_mul(256)?.checked_add(byte.into()))?;
@@ -149,14 +163,26 @@ mod tests {
     fn round_trip(text: &str) -> Result<String, String> {
         let schema = AvroSchema::parse(ORDER, &[], true).expect("a schema");
         let mut bytes = Vec::new();
-        write(&schema, Json::parse_exact(text)?, &mut bytes)?;
-        Ok(read(&schema, &bytes)?.to_string())
+        write(&schema, Json::parse_exact(text)?, TopLevelBytes::Raw, &mut bytes)?;
+        Ok(read(&schema, &bytes, TopLevelBytes::Raw)?.to_string())
     }
 
     #[test]
     fn unions_have_no_tags_and_decimals_are_numbers() {
         let order = r#"{"id":88213441870912315,"total":230.10,"tax":-0.5,"notes":["a",1,null]}"#;
         assert_eq!(round_trip(order).as_deref(), Ok(order));
+    }
+
+    #[test]
+    fn top_level_bytes_follow_the_setting() {
+        let schema = AvroSchema::parse(r#""bytes""#, &[], true).expect("a schema");
+        for (is_legacy, expected) in [(false, &b"hi"[..]), (true, b"\x04hi")] {
+            let encoding = TopLevelBytes::from_legacy(is_legacy);
+            let mut bytes = Vec::new();
+            write(&schema, "hi".into(), encoding, &mut bytes).expect("valid");
+            assert_eq!(bytes, expected);
+            assert_eq!(read(&schema, &bytes, encoding), Ok("hi".into()));
+        }
     }
 
     #[test]

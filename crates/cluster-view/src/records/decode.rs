@@ -5,6 +5,7 @@ use ottla_client::RecordHeader;
 use ottla_java::json::{Json, count_values};
 use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::schema::ParsedSchema;
+use ottla_serializers::avro::TopLevelBytes;
 use ottla_serializers::{Field, framing, protobuf};
 
 use super::avro;
@@ -118,15 +119,19 @@ async fn decode_with_schema(
             return Ok(part(Content::Json(nested_json(framed.data()).ok_or(problem)?), bytes));
         }
     };
-    let value = read(&schema.parsed, framed)
+    let value = read(&schema.parsed, framed, schemas.top_level_bytes)
         .map_err(|problem| format!("does not fit the schema {}: {problem}", framed.id))?;
     let schema = schema.id.map(|id| (schema.parsed.schema_type(), id));
     Ok(Payload { schema, ..part(Content::Json(value), bytes) })
 }
 
-fn read(schema: &ParsedSchema, framed: Framed<'_>) -> Result<Json, String> {
+fn read(
+    schema: &ParsedSchema,
+    framed: Framed<'_>,
+    top_level_bytes: TopLevelBytes,
+) -> Result<Json, String> {
     match schema {
-        ParsedSchema::Avro(schema) => avro::read(schema, framed.data()),
+        ParsedSchema::Avro(schema) => avro::read(schema, framed.data(), top_level_bytes),
         ParsedSchema::Json(_) => json(framed.data()),
         ParsedSchema::Protobuf(schema) => {
             let text = framing::message(framed).and_then(|(indexes, data)| {

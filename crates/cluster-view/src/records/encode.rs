@@ -8,6 +8,7 @@ use ottla_java::json::Json;
 use ottla_registry::schema::ParsedSchema;
 use ottla_registry::validation::Steps;
 use ottla_registry::validation::json::JsonValidator;
+use ottla_serializers::avro::TopLevelBytes;
 use ottla_serializers::{
     Error, Field, RegistryClientConfig, SerializerConfig, framing, protobuf, resolve,
 };
@@ -40,6 +41,7 @@ struct LatestSchema {
     parsed: ParsedSchema,
     /// The validator of a JSON Schema, compiled on first use.
     validator: OnceLock<Result<JsonValidator, String>>,
+    top_level_bytes: TopLevelBytes,
 }
 
 impl Encoder {
@@ -75,6 +77,7 @@ impl Encoder {
                 name: format!("version {} of {subject}", latest.version),
                 parsed,
                 validator: OnceLock::new(),
+                top_level_bytes: TopLevelBytes::default(),
             })
         };
         match found.await {
@@ -87,6 +90,15 @@ impl Encoder {
                 }
             }),
         }
+    }
+
+    /// Sets whether a value of the Avro schema `"bytes"` has a length.
+    #[must_use]
+    pub fn with_legacy_avro_bytes(mut self, is_legacy: bool) -> Self {
+        if let Some(latest) = &mut self.schema {
+            latest.top_level_bytes = TopLevelBytes::from_legacy(is_legacy);
+        }
+        self
     }
 
     /// Returns the schema's subject and version as a phrase for use in a sentence.
@@ -123,7 +135,9 @@ impl LatestSchema {
         framing::write_id(self.id, &mut out);
         let text = format!("{value:#}");
         match &self.parsed {
-            ParsedSchema::Avro(schema) => avro::write(schema, value, &mut out)?,
+            ParsedSchema::Avro(schema) => {
+                avro::write(schema, value, self.top_level_bytes, &mut out)?
+            }
             ParsedSchema::Json(schema) => {
                 let validator = self.validator.get_or_init(|| JsonValidator::new(schema));
                 let validator = validator.as_ref().map_err(|reason| format!("it {reason}"))?;
@@ -172,7 +186,13 @@ mod tests {
         let schema = r#"{"properties":{"code":{"pattern":"^[A-Z]+$"}},"dependencies":{"a":["b"]}}"#;
         let parsed = ParsedSchema::parse(SchemaType::Json, schema, &[], true).unwrap();
         let name = "s".to_owned();
-        let latest = LatestSchema { id: 1, name, parsed, validator: OnceLock::new() };
+        let latest = LatestSchema {
+            id: 1,
+            name,
+            parsed,
+            validator: OnceLock::new(),
+            top_level_bytes: TopLevelBytes::Raw,
+        };
         let encoder = Encoder { format: Format::Auto, schema: Some(latest) };
         assert!(encoder.encode(r#"{"code":"DE"}"#).is_ok());
         let error = encoder.encode(r#"{"code":"de"}"#).unwrap_err();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_registry::schema::ParsedSchema;
+use ottla_serializers::avro::TopLevelBytes;
 use ottla_serializers::{
     ClientError, Error, Field, RegistryClient, RegistryClientConfig, SchemaId, load,
 };
@@ -15,9 +16,11 @@ use tokio::time::Instant;
 
 /// Timeout for a registry request.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a failure is cached.
+/// How long an error for one ID is cached. The registry instance may only be lagging.
+const MISS_TTL: Duration = Duration::from_secs(1);
+/// How long an outage is cached.
 const FAILURE_TTL: Duration = Duration::from_secs(30);
-/// Maximum number of failed lookups within that time.
+/// Maximum number of IDs whose lookups fail within that time.
 const MISSES_MAX: usize = 100;
 /// Maximum number of cached schemas.
 const SCHEMAS_MAX: usize = 1000;
@@ -33,8 +36,10 @@ pub(super) struct SchemaCache {
     registry: Result<RegistryClient, String>,
     field: Field,
     subject: String,
+    pub(super) top_level_bytes: TopLevelBytes,
     cache: HashMap<SchemaId, Arc<Schema>>,
-    failures: HashMap<SchemaId, String>,
+    /// The time and the reason of each ID's last failure.
+    failures: HashMap<SchemaId, (Instant, String)>,
     /// The cached outage. No requests are sent while it is set.
     outage: Option<String>,
     failed_at: Instant,
@@ -48,6 +53,7 @@ impl SchemaCache {
                 .and_then(client),
             field,
             subject: field.subject(topic),
+            top_level_bytes: TopLevelBytes::default(),
             cache: HashMap::new(),
             failures: HashMap::new(),
             outage: None,
@@ -74,9 +80,11 @@ impl SchemaCache {
             self.failed_at = Instant::now();
             self.failures.clear();
         }
-        if let Some(reason) = self.outage.as_ref().or(self.failures.get(&id)) {
+        let miss = self.failures.get(&id).filter(|(at, _)| at.elapsed() < MISS_TTL);
+        if let Some(reason) = self.outage.as_ref().or(miss.map(|(_, reason)| reason)) {
             return Err(reason.clone());
         }
+        self.failures.remove(&id);
         if self.failures.len() == MISSES_MAX {
             return Err(format!("lookups are paused because {MISSES_MAX} other lookups failed"));
         }
@@ -93,11 +101,11 @@ impl SchemaCache {
                     self.failed_at = Instant::now();
                     self.outage.insert(reason).clone()
                 }
-                None => self
-                    .failures
-                    .entry(id)
-                    .or_insert(format!("the registry returned: {error}"))
-                    .clone(),
+                None => {
+                    let reason = format!("the registry returned: {error}");
+                    self.failures.insert(id, (Instant::now(), reason.clone()));
+                    reason
+                }
             }),
         }
     }

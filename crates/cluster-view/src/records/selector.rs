@@ -1,6 +1,7 @@
 //! Decodes, masks, filters and counts a topic's records.
 
 use ottla_client::ConsumerRecord;
+use ottla_serializers::avro::TopLevelBytes;
 use ottla_serializers::{Field, RegistryClientConfig};
 
 use super::decode::{Format, decode};
@@ -54,6 +55,15 @@ impl Selector {
             value_schemas: SchemaCache::new(registry, topic, Field::Value),
             error: None,
         }
+    }
+
+    /// Sets whether a value of the Avro schema `"bytes"` has a length.
+    #[must_use]
+    pub fn with_legacy_avro_bytes(mut self, is_legacy: bool) -> Self {
+        for schemas in [&mut self.key_schemas, &mut self.value_schemas] {
+            schemas.top_level_bytes = TopLevelBytes::from_legacy(is_legacy);
+        }
+        self
     }
 
     /// Returns the record in display form if it matches the filter.

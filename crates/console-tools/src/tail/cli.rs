@@ -35,6 +35,7 @@ pub(super) struct Args {
     filter: String,
     from: String,
     format: Format,
+    has_legacy_avro_bytes: bool,
 }
 
 impl Args {
@@ -69,6 +70,7 @@ impl Args {
             partition: options.number("partition")?,
             key: text("key")?,
             count: options.number("count")?.map(NonZeroU64::get),
+            has_legacy_avro_bytes: options.has("legacy-avro-bytes"),
             is_json: options.has("json"),
             isolation: if options.has("uncommitted") {
                 IsolationLevel::ReadUncommitted
@@ -96,16 +98,10 @@ impl Args {
                  terms in double quotes";
             EarlyExit::error(format!("error: {}\n  hint: {hint}", visible(&reason)))
         })?;
-        Ok((
-            start,
-            Selector::new(
-                &self.topic,
-                self.registry.clone(),
-                self.format,
-                MaskedFields::default(),
-                filter,
-            ),
-        ))
+        let masked = MaskedFields::default();
+        let selector =
+            Selector::new(&self.topic, self.registry.clone(), self.format, masked, filter);
+        Ok((start, selector.with_legacy_avro_bytes(self.has_legacy_avro_bytes)))
     }
 }
 
@@ -139,6 +135,10 @@ fn parser() -> Parser {
         parser.value(name, description).described_as(value);
     }
     parser.flag("json", "Print a line of JSON for each record, with its headers.");
+    parser.flag(
+        "legacy-avro-bytes",
+        "Expect a length before data of the Avro schema \"bytes\", as before version 0.3.0.",
+    );
     parser.flag("uncommitted", "Also print records of open and aborted transactions.");
     parser
 }

@@ -1,5 +1,5 @@
 //! Fetches schemas from the registry. A failed lookup produces a bad record only if the registry
-//! explicitly reports that the schema does not exist.
+//! explicitly reports that the schema does not exist, and still does so after the client's retries.
 
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
@@ -46,7 +46,7 @@ async fn fetch(
     topic: &str,
     id: SchemaId,
 ) -> Result<Result<ParsedSchema, String>, ClientError> {
-    let details = registry.details(id, &format!("{topic}-value")).await?;
+    let details = registry.record_schema(id, &format!("{topic}-value")).await?;
     let schema = &details.schema;
     let dependencies = registry.dependencies(&schema.references).await?;
     let parsed = ParsedSchema::parse(schema.schema_type, &schema.schema, &dependencies, false);

@@ -64,6 +64,7 @@ impl Table {
         let options = WriterOptions {
             partition_by: topic.partition_by.clone(),
             placeholder: topic.placeholder.clone(),
+            legacy_avro_bytes: topic.legacy_avro_bytes,
             row_memory: memory.rows.clone(),
             key_memory: memory.keys.clone(),
         };

@@ -141,6 +141,7 @@ impl<'a> Session<'a> {
             Ok(records) => records,
             Err(error) => return self.commit_and_fail(error).await,
         };
+        self.table.writer.clear_failed_schemas();
         for record in &records {
             let row = borrowed(record);
             if let Some(id) = self.table.writer.missing_schema(&row) {

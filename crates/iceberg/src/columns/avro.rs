@@ -1,16 +1,14 @@
-//! Decodes Avro data to column values.
-//!
-//! # Layout
-//! - `text`: JSON encoding of values that have no column type
-
-mod text;
+//! Converts Avro data to column values.
 
 use std::collections::BTreeMap;
 
 use ottla_file_formats::parquet::Value;
+use ottla_registry::decoding::{Checked, Mismatch, VALUE_BYTES};
+use ottla_registry::json::Json;
 use ottla_registry::model::Model;
-use ottla_registry::schema::avro::binary::{InvalidData, Reader};
-use ottla_registry::schema::avro::{AvroSchema, Primitive};
+use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::schema::avro::binary::{Node, Value as Avro};
+use serde_json::Number;
 
 use super::legacy::LegacyColumns;
 pub use super::plan::DecodeStep;
@@ -23,125 +21,84 @@ pub fn plan(schema: &AvroSchema) -> Result<(Type, DecodeStep), String> {
     super::plan::plan(&Model::from_avro(schema), LegacyColumns::default())
 }
 
-/// Decodes one value from the start of `bytes`, and returns it with the remaining bytes.
-pub fn read<'a>(
-    schema: &AvroSchema,
-    step: &DecodeStep,
-    bytes: &'a [u8],
-) -> Result<(Value, &'a [u8]), String> {
-    let mut decoder = Decoder { schema, reader: Reader::new(bytes) };
-    let value = decoder.value(step).map_err(|DecodeError(reason)| reason)?;
-    Ok((value, decoder.reader.rest()))
-}
-
-struct DecodeError(String);
-
-impl<E: ToString> From<E> for DecodeError {
-    fn from(reason: E) -> Self {
-        Self(reason.to_string())
-    }
-}
-
-struct Decoder<'a, 's> {
-    schema: &'s AvroSchema,
-    reader: Reader<'a>,
-}
-
-impl Decoder<'_, '_> {
-    fn value(&mut self, step: &DecodeStep) -> Result<Value, DecodeError> {
-        // An optional value counts once, as its branch.
-        self.reader.budget().spend_values(usize::from(!matches!(step, DecodeStep::Optional(_))))?;
-        Ok(match step {
-            DecodeStep::Null => Value::Null,
-            DecodeStep::Boolean => self.primitive(Primitive::Boolean)?,
-            DecodeStep::Int => self.primitive(Primitive::Int)?,
-            DecodeStep::Long => self.primitive(Primitive::Long)?,
-            DecodeStep::Float => self.primitive(Primitive::Float)?,
-            DecodeStep::Double => self.primitive(Primitive::Double)?,
-            DecodeStep::String | DecodeStep::Digits => self.primitive(Primitive::String)?,
-            DecodeStep::Bytes => self.primitive(Primitive::Bytes)?,
-            DecodeStep::Date | DecodeStep::Time(_) | DecodeStep::Timestamp(_) => {
-                temporal_value(step, self.reader.number()?)?
-            }
-            DecodeStep::Decimal { size, precision } => {
-                let bytes = match size {
-                    Some(size) => self.reader.fixed(*size)?,
-                    None => self.reader.sized()?,
-                };
-                let too_long = || format!("a decimal has more than {precision} digits");
-                Value::Decimal(unscaled(bytes, *precision).ok_or_else(too_long)?)
-            }
-            DecodeStep::Fixed(size) => Value::Bytes(self.reader.fixed(*size)?.to_vec()),
-            DecodeStep::Enum(symbols) => Value::String(self.reader.symbol(symbols)?.to_owned()),
-            DecodeStep::Record { fields, .. } => {
-                let mut values = Vec::with_capacity(fields.len());
-                for step in fields.values() {
-                    values.push(self.value(step)?);
-                }
-                Value::Struct(values)
-            }
-            DecodeStep::Wrapped(step) => Value::Struct(vec![self.value(step)?]),
-            DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step) => self.value(step)?,
-            DecodeStep::Array(step) => Value::List(self.items(|decoder| decoder.value(step))?),
-            DecodeStep::Map(step) => {
-                let entries = self.items(|decoder| Ok((decoder.text()?, decoder.value(step)?)))?;
-                // A duplicate key would make every query of the column fail.
-                let unique = BTreeMap::from_iter(entries).into_iter();
-                Value::Map(unique.map(|(key, value)| (Value::String(key), value)).collect())
-            }
-            DecodeStep::Optional(branches) => {
-                let step = self.reader.one_of(branches)?;
-                self.value(step)?
-            }
-            DecodeStep::Union { width, branches } => {
-                let Some((index, step)) = self.reader.one_of(branches)? else {
-                    return Ok(Value::Null);
-                };
-                self.reader.budget().spend_values(*width)?;
-                let mut fields = vec![Value::Null; *width];
-                fields[*index] = self.value(step)?;
-                Value::Struct(fields)
-            }
-            DecodeStep::Json(id) => Value::String(self.json(*id)?.to_string()),
-        })
-    }
-
-    fn primitive(&mut self, primitive: Primitive) -> Result<Value, DecodeError> {
-        Ok(match primitive {
-            Primitive::Null => Value::Null,
-            Primitive::Boolean => match self.reader.array()? {
-                [byte @ (0 | 1)] => Value::Boolean(byte == 1),
-                _ => return Err(InvalidData::Part("boolean").into()),
-            },
-            Primitive::Int => {
-                Value::Int(self.reader.number()?.try_into().or(Err(InvalidData::Part("int")))?)
-            }
-            Primitive::Long => Value::Long(self.reader.number()?),
-            Primitive::Float => Value::Float(f32::from_le_bytes(self.reader.array()?)),
-            Primitive::Double => Value::Double(f64::from_le_bytes(self.reader.array()?)),
-            Primitive::Bytes => Value::Bytes(self.reader.sized()?.to_vec()),
-            Primitive::String => Value::String(self.text()?),
-        })
-    }
-
-    fn text(&mut self) -> Result<String, InvalidData> {
-        let text = std::str::from_utf8(self.reader.sized()?);
-        text.map(str::to_owned).or(Err(InvalidData::Part("string")))
-    }
-
-    /// Reads the items of an array or a map.
-    fn items<T>(
-        &mut self,
-        item: impl Fn(&mut Self) -> Result<T, DecodeError>,
-    ) -> Result<Vec<T>, DecodeError> {
-        let mut items = Vec::new();
-        while let Some(count) = self.reader.block()? {
-            for _ in 0..count {
-                items.push(item(self)?);
-            }
+/// Converts a value, following the step that was planned for its type.
+pub fn value(step: &DecodeStep, mut node: Node<'_, '_>) -> Checked<Value> {
+    match step {
+        DecodeStep::Wrapped(step) => return Ok(Value::Struct(vec![value(step, node)?])),
+        DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step) => {
+            return value(step, node);
         }
-        Ok(items)
+        DecodeStep::Json => return Ok(Value::String(json(node)?.to_string())),
+        DecodeStep::Union { width, .. } => node.spend(width * VALUE_BYTES)?,
+        _ => {}
     }
+    let temporal = |number| temporal_value(step, number).map_err(Mismatch::new);
+    Ok(match (node.read()?, step) {
+        (Avro::Null, _) => Value::Null,
+        (Avro::Boolean(flag), _) => Value::Boolean(flag),
+        (Avro::Int(number), DecodeStep::Int) => Value::Int(number),
+        (Avro::Int(number), _) => temporal(number.into())?,
+        (Avro::Long(number), DecodeStep::Long) => Value::Long(number),
+        (Avro::Long(number), _) => temporal(number)?,
+        (Avro::Float(number), _) => Value::Float(number),
+        (Avro::Double(number), _) => Value::Double(number),
+        (Avro::Bytes(bytes), DecodeStep::Decimal { precision }) => {
+            let too_long = || Mismatch::new(format!("a decimal has more than {precision} digits"));
+            Value::Decimal(unscaled(bytes, *precision).ok_or_else(too_long)?)
+        }
+        (Avro::Bytes(bytes), _) => Value::Bytes(bytes.to_vec()),
+        (Avro::String(text), _) => Value::String(text.to_str()?.to_owned()),
+        (Avro::Symbol(symbol), _) => Value::String(symbol.to_owned()),
+        (Avro::Record(fields), DecodeStep::Record { fields: steps, .. }) => {
+            Value::Struct(fields.collect(|index, _, node| value(&steps[index], node))?)
+        }
+        (Avro::Array(items), DecodeStep::Array(step)) => {
+            Value::List(items.collect(|node| value(step, node))?)
+        }
+        (Avro::Map(entries), DecodeStep::Map(step)) => {
+            let entries = entries.collect(|key, node| Ok((key.to_str()?, value(step, node)?)))?;
+            // A duplicate key would make every query of the column fail.
+            let unique = BTreeMap::from_iter(entries).into_iter();
+            Value::Map(unique.map(|(key, value)| (Value::String(key.to_owned()), value)).collect())
+        }
+        (Avro::Union(branch), DecodeStep::Optional(steps)) => {
+            value(&steps[branch.index], branch.node)?
+        }
+        (Avro::Union(branch), DecodeStep::Union { width, branches }) => {
+            let Some((index, step)) = &branches[branch.index] else {
+                return value(&DecodeStep::Null, branch.node);
+            };
+            let mut fields = vec![Value::Null; *width];
+            fields[*index] = value(step, branch.node)?;
+            Value::Struct(fields)
+        }
+        _ => return Err(Mismatch::new("the value does not have the type of its column")),
+    })
+}
+
+/// Converts a value that has no column type, such as a recursive record. Bytes become a string with
+/// one character per byte.
+fn json(node: Node<'_, '_>) -> Checked<Json> {
+    let float = |number: f64| {
+        Number::from_f64(number).map_or_else(|| Json::Text(number.to_string()), Json::Number)
+    };
+    let member = |name: &str, node: Node<'_, '_>| Ok((name.to_owned(), json(node)?));
+    let object = |members: Vec<_>| Json::Object(members.into_iter().collect());
+    Ok(match node.read()? {
+        Avro::Null => Json::Null,
+        Avro::Boolean(flag) => Json::Bool(flag),
+        Avro::Int(number) => Json::Number(number.into()),
+        Avro::Long(number) => Json::Number(number.into()),
+        Avro::Float(number) => float(number.into()),
+        Avro::Double(number) => float(number),
+        Avro::Bytes(bytes) => Json::Text(bytes.iter().copied().map(char::from).collect()),
+        Avro::String(text) => Json::from(text.to_str()?),
+        Avro::Symbol(symbol) => Json::from(symbol),
+        Avro::Union(branch) => json(branch.node)?,
+        Avro::Array(items) => Json::Array(items.collect(json)?),
+        Avro::Map(entries) => object(entries.collect(|key, node| member(key.to_str()?, node))?),
+        Avro::Record(fields) => object(fields.collect(|_, name, node| member(name, node))?),
+    })
 }
 
 /// Decodes a big-endian two's complement integer. Returns `None` if it has more than `precision`

@@ -6,7 +6,7 @@ use std::collections::hash_map::Entry;
 use ottla_file_formats::parquet::Value;
 use ottla_registry::framing::Framed;
 use ottla_registry::schema::ParsedSchema;
-use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::schema::avro::binary::{self, Reader, TopLevelBytes};
 use prost_reflect::MessageDescriptor;
 
 use super::layout::{Columns, Layout, VALUE};
@@ -32,7 +32,7 @@ struct Decoder {
 
 #[derive(Debug)]
 enum Format {
-    Avro(AvroSchema, avro::DecodeStep),
+    Avro(binary::Layout, avro::DecodeStep),
     Json(json_schema::DecodeStep),
     Protobuf(MessageDescriptor, Type),
 }
@@ -54,6 +54,7 @@ impl Decoders {
         &mut self,
         framed: Framed<'_>,
         columns: &Columns,
+        top_level_bytes: TopLevelBytes,
     ) -> Result<Option<(&mut Layout, Vec<Value>)>, String> {
         let (message, bytes) = match self.schema {
             ParsedSchema::Protobuf(_) => framed.message().ok_or("the value names no message")?,
@@ -66,7 +67,7 @@ impl Decoders {
                 vacant.insert(decoder)
             }
         };
-        let value = decoder.format.read(bytes)?;
+        let value = decoder.format.read(bytes, top_level_bytes)?;
         let row = match decoder.envelope {
             Some(envelope) => envelope.unwrap_row(value)?,
             None => Some(value),
@@ -86,9 +87,8 @@ impl Decoder {
         columns: &Columns,
     ) -> Result<Self, String> {
         let (kind, format) = match schema {
-            ParsedSchema::Avro(schema) => {
-                avro::plan(schema).map(|(kind, step)| (kind, Format::Avro(schema.clone(), step)))?
-            }
+            ParsedSchema::Avro(schema) => avro::plan(schema)
+                .map(|(kind, step)| (kind, Format::Avro(schema.layout().clone(), step)))?,
             ParsedSchema::Json(schema) => {
                 let legacy = LegacyColumns::new(columns, is_envelope);
                 json_schema::plan(schema, legacy).map(|(kind, step)| (kind, Format::Json(step)))?
@@ -118,12 +118,12 @@ fn into_fields(field: Field) -> Vec<Field> {
 }
 
 impl Format {
-    fn read(&self, bytes: &[u8]) -> Result<Value, String> {
+    fn read(&self, bytes: &[u8], top_level_bytes: TopLevelBytes) -> Result<Value, String> {
         match self {
-            Self::Avro(schema, step) => match avro::read(schema, step, bytes)? {
-                (value, []) => Ok(value),
-                (_, rest) => Err(format!("{} bytes follow the Avro data", rest.len())),
-            },
+            Self::Avro(layout, step) => {
+                let mut reader = Reader::new(layout, bytes, top_level_bytes);
+                reader.read_all(|node| avro::value(step, node)).map_err(|error| error.to_string())
+            }
             Self::Json(step) => json_schema::read(step, bytes),
             Self::Protobuf(message, kind) => protobuf::read(message, kind, bytes),
         }

@@ -32,7 +32,7 @@ fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, St
         (DecodeStep::Conditional(step) | DecodeStep::Convertible(_, step), json) => {
             value(step, json, budget)?
         }
-        (DecodeStep::Json(_), json) => text(&json, budget)?,
+        (DecodeStep::Json, json) => text(&json, budget)?,
         (DecodeStep::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
         (DecodeStep::Long, Json::Number(digits)) => {
             Value::Long(integer(&digits).ok_or_else(mismatch)?)
@@ -116,7 +116,7 @@ fn belongs_in_field(step: &DecodeStep, json: &Json) -> bool {
 fn has_type(step: &DecodeStep, json: &Json) -> bool {
     match (step, json) {
         // A nested conditional member accepts any value, because its own object keeps the value.
-        (DecodeStep::Json(_) | DecodeStep::Conditional(_), _) => true,
+        (DecodeStep::Json | DecodeStep::Conditional(_), _) => true,
         (DecodeStep::Record { fields, .. }, Json::Object(members)) => members
             .iter()
             .all(|(name, json)| fields.get(name).is_none_or(|step| has_type(step, json))),

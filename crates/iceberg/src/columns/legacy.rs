@@ -5,7 +5,7 @@
 //! For any later column, the type and `doc` identify what it holds, so it accepts only that form.
 
 use super::evolve::column_name;
-use super::layout::{Columns, VALUE};
+use super::layout::{Columns, KAFKA, VALUE};
 use crate::metadata::{Field, Primitive, TableMetadata, Type};
 
 /// The table property that stores the highest field ID among the legacy columns.
@@ -15,6 +15,18 @@ pub const LAST_LEGACY_ID: &str = "ottla.last-legacy-column-id";
 /// never changes.
 pub fn last_legacy_id(table: &TableMetadata) -> i32 {
     table.property(LAST_LEGACY_ID).unwrap_or(table.last_column_id)
+}
+
+/// The table property that stores whether a value of the Avro schema `"bytes"` has a length. It is
+/// set when a table is created and with every commit.
+pub const LEGACY_AVRO_BYTES: &str = "ottla.avro.legacy.bytes";
+
+/// Returns the value of [`LEGACY_AVRO_BYTES`]. A table without the property comes from an earlier
+/// release if it has Ottla's own column, and otherwise was created by another program.
+pub fn has_legacy_avro_bytes(table: &TableMetadata, columns: &[Field]) -> bool {
+    table
+        .property(LEGACY_AVRO_BYTES)
+        .unwrap_or_else(|| columns.iter().any(|column| column.name == KAFKA))
 }
 
 /// One level of the path from a record's value to a value inside it.

@@ -33,14 +33,10 @@ pub enum DecodeStep {
     Digits,
     String,
     Bytes,
-    Fixed(u64),
-    Enum(Vec<String>),
     Date,
     Time(TimeUnit),
     Timestamp(TimeUnit),
-    /// A decimal, encoded as `fixed` if `size` is set and as `bytes` otherwise.
     Decimal {
-        size: Option<u64>,
         precision: u8,
     },
     Record {
@@ -65,7 +61,7 @@ pub enum DecodeStep {
         branches: Vec<Option<(usize, DecodeStep)>>,
     },
     /// A value with no column type, stored as a JSON string.
-    Json(TypeId),
+    Json,
 }
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
@@ -96,8 +92,8 @@ impl PlannedType {
         Self { kind: kind.into(), step, conversion: None }
     }
 
-    fn json(id: TypeId) -> Self {
-        Self::new(Primitive::String, DecodeStep::Json(id)).converted(Conversion::Json)
+    fn json() -> Self {
+        Self::new(Primitive::String, DecodeStep::Json).converted(Conversion::Json)
     }
 
     fn converted(self, conversion: Conversion) -> Self {
@@ -158,7 +154,7 @@ impl<'a> Planner<'a> {
             return Ok(PlannedType::new(Primitive::String, DecodeStep::String));
         }
         if declared.is_loose || declared.meaning() == Some(Meaning::Json) {
-            return Ok(PlannedType::json(id));
+            return Ok(PlannedType::json());
         }
         if let Some(planned) = self.scalar(id) {
             return Ok(self.checked(planned));
@@ -170,7 +166,7 @@ impl<'a> Planner<'a> {
             return self.container(id);
         }
         if self.ancestors.contains(&model.origin(id)) || self.ancestors.len() >= DEPTH_MAX {
-            return Ok(PlannedType::json(id));
+            return Ok(PlannedType::json());
         }
         self.ancestors.push(model.origin(id));
         let planned = self.container(id);
@@ -209,7 +205,7 @@ impl<'a> Planner<'a> {
                     ..planned
                 })
             }
-            _ => PlannedType::json(id),
+            _ => PlannedType::json(),
         })
     }
 
@@ -259,7 +255,7 @@ impl<'a> Planner<'a> {
         self.path.pop();
         self.is_conditional = was_conditional;
         let mut planned = planned?;
-        if is_conditional && !matches!(planned.step, DecodeStep::Json(_)) {
+        if is_conditional && !matches!(planned.step, DecodeStep::Json) {
             planned.step = DecodeStep::Conditional(Box::new(planned.step));
         }
         Ok(planned)
@@ -295,7 +291,7 @@ impl<'a> Planner<'a> {
         let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
         let is_untyped = first.is_loose || matches!(first.kind, Kind::Any);
         if is_untyped && !self.is_plain_string(field.id) {
-            return Ok(PlannedType::json(field.id));
+            return Ok(PlannedType::json());
         }
         self.plan(field.id)
     }
@@ -327,7 +323,7 @@ impl<'a> Planner<'a> {
             (_, [only], _) => self.plan(*only),
             (_, _, Some(common)) => self.plan(common),
             (SchemaType::Json, ..) => self.alternatives(id),
-            _ => Ok(PlannedType::json(id)),
+            _ => Ok(PlannedType::json()),
         }
     }
 
@@ -375,7 +371,7 @@ impl<'a> Planner<'a> {
         }
         Some(match &declared.kind {
             Kind::Null if !self.is_json() => PlannedType::new(Primitive::String, DecodeStep::Null),
-            Kind::Any | Kind::Null => PlannedType::json(id),
+            Kind::Any | Kind::Null => PlannedType::json(),
             Kind::Boolean => PlannedType::new(Primitive::Boolean, DecodeStep::Boolean),
             Kind::Int32 if !self.is_json() => PlannedType::new(Primitive::Int, DecodeStep::Int),
             Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64 | Kind::UInt32 => {
@@ -404,13 +400,8 @@ impl<'a> Planner<'a> {
                 let conversion = digits(meaning).map_or(Conversion::Base64, decimal);
                 PlannedType::new(Primitive::String, DecodeStep::String).converted(conversion)
             }
-            Kind::Bytes => binary(declared, None),
-            Kind::Fixed(size) => binary(declared, Some(*size)),
-            Kind::Enum(symbols) if !symbols.iter().all(is_string_or_null) => PlannedType::json(id),
-            Kind::Enum(symbols) if self.model.format() == SchemaType::Avro => {
-                let symbols = symbols.iter().filter_map(Json::as_str).map(str::to_owned);
-                PlannedType::new(Primitive::String, DecodeStep::Enum(symbols.collect()))
-            }
+            Kind::Bytes | Kind::Fixed(_) => binary(declared),
+            Kind::Enum(symbols) if !symbols.iter().all(is_string_or_null) => PlannedType::json(),
             Kind::Enum(_) => PlannedType::new(Primitive::String, DecodeStep::String),
             Kind::Record(_) => match (self.model.format(), meaning) {
                 (SchemaType::Protobuf, Some(Meaning::Timestamp(unit))) => {
@@ -461,10 +452,9 @@ fn temporal(meaning: Meaning) -> Option<PlannedType> {
     })
 }
 
-/// Plans an Avro or Protobuf bytes type. `size` is set for fixed-length types.
-fn binary(declared: &model::Type, size: Option<u64>) -> PlannedType {
-    let bytes =
-        PlannedType::new(Primitive::Binary, size.map_or(DecodeStep::Bytes, DecodeStep::Fixed));
+/// Plans an Avro or Protobuf bytes type.
+fn binary(declared: &model::Type) -> PlannedType {
+    let bytes = PlannedType::new(Primitive::Binary, DecodeStep::Bytes);
     let Some(digits) = digits(declared.meaning()) else { return bytes };
     let is_avro = declared.logical.is_some_and(|one| one.vocabulary == model::Vocabulary::Avro);
     let precision = digits.precision.and_then(|precision| u8::try_from(precision).ok());
@@ -473,7 +463,7 @@ fn binary(declared: &model::Type, size: Option<u64>) -> PlannedType {
         (Some(precision @ 1..=PRECISION_MAX), Some(scale)) if is_avro && scale <= precision => {
             PlannedType::new(
                 Primitive::Decimal { precision, scale },
-                DecodeStep::Decimal { size, precision },
+                DecodeStep::Decimal { precision },
             )
         }
         _ => bytes.converted(Conversion::Decimal(Encoding::Bytes, digits)),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use ottla_file_formats::avro::Reader;
 use ottla_file_formats::parquet::Value;
 use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::schema::avro::binary::{Reader as DatumReader, TopLevelBytes};
 
 use super::{DataFile, EntryStatus, Manifest, ManifestEntry, PartitionSummary};
 use crate::columns::avro;
@@ -48,8 +49,10 @@ fn records<T>(
         let block = block.map_err(|error| error.to_string())?;
         let mut rest = block.bytes.as_slice();
         for _ in 0..block.count {
-            let value;
-            (value, rest) = avro::read(&schema, &step, rest)?;
+            let mut datum = DatumReader::new(schema.layout(), rest, TopLevelBytes::LengthPrefixed);
+            let value = datum.read_prefix(|node| avro::value(&step, node));
+            let value = value.map_err(|error| error.to_string())?;
+            rest = datum.rest();
             records.push(convert(TypedValue(&kind, &value)).ok_or("a record lacks a field")?);
         }
     }

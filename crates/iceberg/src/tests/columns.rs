@@ -41,6 +41,32 @@ fn raw_rows_contain_the_whole_record() {
 }
 
 #[test]
+fn top_level_bytes_have_a_length_in_tables_of_earlier_releases_or_by_setting() {
+    let cases = [
+        (false, None, "\u{2}a"),
+        (false, Some(true), "a"),
+        (true, None, "a"),
+        (true, Some(false), "\u{2}a"),
+    ];
+    for (is_old, setting, expected) in cases {
+        let mut fixture = schema_fixture();
+        if is_old {
+            fixture.table.properties.clear();
+        }
+        let prefix = fixture.register(SchemaType::Avro, r#""bytes""#);
+        // The table keeps its encoding when the setting is removed.
+        for setting in [setting, None] {
+            fixture.options.legacy_avro_bytes = setting;
+            fixture.restart();
+            fixture.send_parts(&[&prefix, b"\x02a"]);
+            fixture.commit();
+        }
+        let row = json!({"value": expected});
+        assert_eq!(fixture.values(), json!([row, row]), "{is_old} {setting:?}");
+    }
+}
+
+#[test]
 fn avro_types_become_columns() {
     let mut fixture = schema_fixture();
     let logical = |kind: &str, name: &str| json!({"type": kind, "logicalType": name});
@@ -254,10 +280,10 @@ fn bad_records_are_kept_with_their_reasons_and_add_no_other_column() {
     let cases: [(&[u8], &[u8], &str); 8] = [
         (b"", b"plain", "the value does not begin with the id of a schema"),
         (&[0, 0, 0, 0, 99], b"", "schema 99: not found"),
-        (&avro, b"", "schema 1: the Avro data has an invalid number"),
-        (&avro, b"\x02xy", "schema 1: 2 bytes follow the Avro data"),
-        (&decimal, &[2, 100], "schema 2: a decimal has more than 2 digits"),
-        (&nulls, &longs(&[1 << 40, 0]), &format!("schema 3: {TOO_LARGE}")),
+        (&avro, b"", "schema 1: a number is truncated or too long at /n"),
+        (&avro, b"\x02xy", "schema 1: bytes are left over (2)"),
+        (&decimal, &[2, 100], "schema 2: a decimal has more than 2 digits at /price"),
+        (&nulls, &longs(&[1 << 40, 0]), "schema 3: the data has too many values"),
         (&json, br#"{"n": "1"}"#, "schema 4: n: the value is not of its schema's type"),
         (&huge, b"", "schema 5: the schema has more than 4000 fields"),
     ];

@@ -372,6 +372,16 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
          with fsync, once they are on disk.",
     ),
+    TopicKey {
+        key: Key::new(
+            "ottla.iceberg.avro.legacy.bytes",
+            Kind::Boolean,
+            "Whether a value whose whole Avro schema is bytes begins with a length, as Ottla wrote \
+             it before version 0.3.0; by default, the topic's table keeps its encoding, which is \
+             false for a new table.",
+        ),
+        synonyms: &[],
+    },
     topic(
         "ottla.iceberg.commit.interval.ms",
         Kind::Long,

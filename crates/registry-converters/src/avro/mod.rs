@@ -14,9 +14,11 @@ use std::sync::Arc;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
-use ottla_registry::schema::avro::{AvroSchema, Kind};
+use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::schema::avro::binary::{Reader, TopLevelBytes};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
-use ottla_serializers::avro::{Form, decode, encode};
+use ottla_serializers::avro::{Form, encode_payload};
+use ottla_serializers::settings::LEGACY_AVRO_BYTES;
 
 use crate::converter::Format;
 use crate::options::{is_set, keeps_nulls};
@@ -42,6 +44,7 @@ pub struct Avro {
     /// Whether to preserve enums and package names.
     is_enhanced: bool,
     keeps_nulls: bool,
+    top_level_bytes: TopLevelBytes,
 }
 
 fn avro_of(writer: &ParsedSchema) -> Result<&AvroSchema, ConnectError> {
@@ -53,9 +56,11 @@ fn avro_of(writer: &ParsedSchema) -> Result<&AvroSchema, ConnectError> {
     }
 }
 
-/// Returns the tag of a union branch in Avro's JSON encoding.
-fn tag(kind: &Kind) -> String {
-    kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())
+impl Avro {
+    /// Creates the mapping for the datums of an Avro file, where `bytes` always has a length.
+    pub fn for_files(properties: &Properties) -> Self {
+        Self { top_level_bytes: TopLevelBytes::LengthPrefixed, ..Self::new(properties) }
+    }
 }
 
 impl Format for Avro {
@@ -67,6 +72,11 @@ impl Format for Avro {
             has_meta: is_set(properties, "connect.meta.data", true),
             is_enhanced: is_set(properties, "enhanced.avro.schema.support", false),
             keeps_nulls: keeps_nulls(properties),
+            top_level_bytes: TopLevelBytes::from_legacy(is_set(
+                properties,
+                LEGACY_AVRO_BYTES,
+                false,
+            )),
         }
     }
 
@@ -91,7 +101,8 @@ impl Format for Avro {
             None => write::anything(&value.value)?,
             Some(schema) => write::value(schema, &value.value, self.keeps_nulls)?,
         };
-        let written = encode(avro_of(writer)?, &json, Form::Plain, out);
+        let written =
+            encode_payload(avro_of(writer)?, &json, Form::Plain, self.top_level_bytes, out);
         written.map_err(|error| ConnectError::data(error.to_string()))
     }
 
@@ -117,22 +128,22 @@ impl Format for Avro {
         data: &[u8],
     ) -> Result<Value, ConnectError> {
         let avro = avro_of(writer)?;
-        let json = decode(avro, data, Form::Tagged)
-            .map_err(|error| ConnectError::data(error.to_string()))?;
-        match schema {
-            Some(schema) => {
-                read::Reader { format: self, avro }.value(avro.root(), schema, json, None)
-            }
-            None => read::anything(json),
-        }
+        let mut reader = Reader::new(avro.layout(), data, self.top_level_bytes);
+        let value = reader.read_all(|node| match schema {
+            Some(schema) => read::value(read::Source { format: self, avro }, node, schema, None),
+            None => read::anything(node),
+        });
+        value.map_err(|error| ConnectError::data(format!("invalid Avro data: {error}")))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use ottla_connect_api::data::{Decimal, Field, SchemaType as Kind, Struct, logical};
+    use ottla_serializers::avro::encode;
 
     use super::*;
+    use crate::AvroEncoder;
 
     fn avro(pairs: &[(&str, &str)]) -> Avro {
         let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
@@ -215,6 +226,29 @@ mod tests {
         ];
         for (schema, value) in values {
             round_trip(&format, &SchemaAndValue::new(schema, value));
+        }
+    }
+
+    #[test]
+    fn top_level_bytes_have_a_length_only_in_files_and_with_the_legacy_setting() {
+        let values = [
+            SchemaAndValue::new(Schema::new(Kind::Bytes), Value::Bytes(vec![2, 7].into())),
+            SchemaAndValue::new(
+                Schema::logical(logical::DECIMAL, 2),
+                Value::Decimal(Decimal { unscaled: 0x207, scale: 2 }),
+            ),
+        ];
+        for value in values {
+            for (setting, expected) in [("false", &[2, 7][..]), ("true", &[4, 2, 7])] {
+                let format = avro(&[(LEGACY_AVRO_BYTES, setting)]);
+                let text = round_trip(&format, &value);
+                let parsed = ParsedSchema::parse(SchemaType::Avro, &text, &[], true).unwrap();
+                let mut bytes = Vec::new();
+                format.write(&parsed, &value, &mut bytes).unwrap();
+                assert_eq!(bytes, expected);
+            }
+            let encoder = AvroEncoder::new(&Properties::new(), value.schema.as_ref()).unwrap();
+            assert_eq!(encoder.encode(&value).unwrap(), [4, 2, 7]);
         }
     }
 

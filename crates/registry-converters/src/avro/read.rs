@@ -2,204 +2,157 @@
 
 use std::sync::Arc;
 
-use ottla_connect_api::ConnectError;
+use indexmap::IndexMap;
 use ottla_connect_api::data::repeated::Around;
 use ottla_connect_api::data::{Schema, SchemaType, Struct, Value, logical, long_decimal};
-use ottla_registry::json::Json;
-use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
+use ottla_registry::decoding::{Checked, Mismatch, VALUE_BYTES};
+use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::schema::avro::binary::{Branch, Node, Value as AvroValue};
 
-use super::to_connect::{branch_name, is_map_entry};
-use super::{Avro, tag};
+use super::Avro;
+use super::to_connect::branch_name;
 
 const DAY_MS: i64 = 86_400_000;
 
-/// Converts decoded data using both the Avro schema and the Connect schema.
-pub struct Reader<'a> {
+/// The mapping and the writer schema.
+#[derive(Clone, Copy)]
+pub struct Source<'a> {
     pub format: &'a Avro,
     pub avro: &'a AvroSchema,
 }
 
-fn mismatch(schema: &Schema, json: &Json) -> ConnectError {
-    ConnectError::data(format!("Invalid type for {}: {json}", schema.kind.name()))
+fn mismatch(schema: &Schema) -> Box<Mismatch> {
+    Mismatch::new(format_args!("Invalid type for {}", schema.kind.name()))
 }
 
-fn float(json: &Json) -> Option<f64> {
-    match json {
-        Json::Number(number) => number.as_f64(),
-        Json::Text(text) => match text.as_str() {
-            "NaN" => Some(f64::NAN),
-            "Infinity" | "INF" => Some(f64::INFINITY),
-            "-Infinity" | "-INF" => Some(f64::NEG_INFINITY),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-fn bytes(json: &Json) -> Option<Vec<u8>> {
-    json.as_text()?.chars().map(|one| u8::try_from(u32::from(one)).ok()).collect()
-}
-
-impl Reader<'_> {
-    /// Converts a value of type `id` from Avro's JSON encoding. `scope` holds the structs that
-    /// enclose its schema.
-    pub fn value(
-        &self,
-        id: TypeId,
-        schema: &Arc<Schema>,
-        json: Json,
-        scope: Option<&Around<'_>>,
-    ) -> Result<Value, ConnectError> {
-        let failed = || mismatch(schema, &Json::Null);
-        let (schema, scope) = Around::resolve(schema, scope).ok_or_else(failed)?;
-        match (self.avro.kind(id), json) {
-            (_, Json::Null) => Ok(Value::Null),
-            (Kind::Union(branches), json) => self.union(branches, schema, json, scope),
-            (Kind::Primitive(_) | Kind::Fixed(..) | Kind::Enum(..), json) => {
-                plain(schema, &json).ok_or_else(|| mismatch(schema, &json))
-            }
-            (Kind::Array(items), Json::Array(values)) if is_map_entry(self.avro, *items) => {
-                self.entries(*items, schema, values, scope)
-            }
-            (Kind::Array(items), Json::Array(values)) => {
-                let element = schema.element.as_ref().ok_or_else(failed)?;
-                let value = |value| self.value(*items, element, value, scope);
-                let values = values.into_iter().map(value);
-                Ok(Value::Array(values.collect::<Result<_, _>>()?))
-            }
-            (Kind::Map(items), Json::Object(members)) => {
-                let element = schema.element.as_ref().ok_or_else(failed)?;
-                let entry = |(name, value): (String, Json)| {
-                    Ok((Value::String(name), self.value(*items, element, value, scope)?))
-                };
-                Ok(Value::Map(members.into_iter().map(entry).collect::<Result<_, ConnectError>>()?))
-            }
-            (Kind::Record(_, record), Json::Object(mut members)) => {
-                let inside = Around::fields_of(schema, scope);
-                let mut values = Vec::with_capacity(record.fields.len());
-                for (field, own) in record.fields.iter().zip(&schema.fields) {
-                    let value = members.swap_remove(&field.name).unwrap_or(Json::Null);
-                    values.push(self.value(field.schema, &own.schema, value, Some(&inside))?);
-                }
-                Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
-            }
-            (_, json) => Err(mismatch(schema, &json)),
+/// Converts a value to the Connect schema that was derived from its type. `scope` holds the structs
+/// that enclose that schema.
+pub fn value(
+    source: Source<'_>,
+    node: Node<'_, '_>,
+    schema: &Arc<Schema>,
+    scope: Option<&Around<'_>>,
+) -> Checked<Value> {
+    let (schema, scope) = Around::resolve(schema, scope).ok_or_else(|| mismatch(schema))?;
+    let part = |part: Option<&Arc<Schema>>, node: Node<'_, '_>| {
+        value(source, node, part.ok_or_else(|| mismatch(schema))?, scope)
+    };
+    let element = |node: Node<'_, '_>| part(schema.element.as_ref(), node);
+    Ok(match node.read()? {
+        AvroValue::Null => Value::Null,
+        AvroValue::Union(branch) => union(source, branch, schema, scope)?,
+        AvroValue::Array(items) if schema.kind == SchemaType::Map => {
+            let key = |node: Node<'_, '_>| part(schema.key.as_ref(), node);
+            Value::Map(items.collect(|node| entry(node, key, element))?)
         }
-    }
-
-    fn union(
-        &self,
-        branches: &[TypeId],
-        schema: &Arc<Schema>,
-        json: Json,
-        scope: Option<&Around<'_>>,
-    ) -> Result<Value, ConnectError> {
-        let Json::Object(members) = json else { return Err(mismatch(schema, &json)) };
-        let Some((name, value)) = members.into_iter().next() else { return Ok(Value::Null) };
-        let is_named = |id: &&TypeId| tag(self.avro.kind(**id)) == name;
-        let unknown = || ConnectError::data("Did not find matching union field for data");
-        let branch = *branches.iter().find(is_named).ok_or_else(unknown)?;
-        let is_null =
-            |id: &&TypeId| matches!(self.avro.kind(**id), Kind::Primitive(Primitive::Null));
-        if branches.iter().filter(|id| !is_null(id)).count() == 1 {
-            return self.value(branch, schema, value, scope);
+        AvroValue::Array(items) => Value::Array(items.collect(element)?),
+        AvroValue::Map(entries) => {
+            let entries = entries.collect(|key, node| Ok((key.to_str()?, element(node)?)))?;
+            let unique = IndexMap::<_, _>::from_iter(entries).into_iter();
+            Value::Map(unique.map(|(key, value)| (Value::String(key.to_owned()), value)).collect())
         }
-        let field = branch_name(self.format, self.avro.kind(branch));
-        let (index, own) = schema.field(&field).ok_or_else(unknown)?;
-        let mut values = vec![Value::Null; schema.fields.len()];
-        values[index] = self.value(branch, own, value, scope)?;
-        Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
-    }
+        AvroValue::Record(fields) => {
+            let inside = Around::fields_of(schema, scope);
+            let values = fields.collect(|index, _, node| {
+                let field = schema.fields.get(index).ok_or_else(|| mismatch(schema))?;
+                value(source, node, &field.schema, Some(&inside))
+            })?;
+            Value::Struct(Struct { schema: Arc::clone(schema), values })
+        }
+        AvroValue::Int(number) => integer(schema, number.into()).ok_or_else(|| mismatch(schema))?,
+        AvroValue::Long(number) => integer(schema, number).ok_or_else(|| mismatch(schema))?,
+        AvroValue::Bytes(bytes) if schema.is(logical::DECIMAL) => {
+            let decimal = schema.scale().and_then(|scale| long_decimal::from_bytes(bytes, scale));
+            decimal.ok_or_else(|| mismatch(schema))?
+        }
+        other => scalar(other)?,
+    })
+}
 
-    fn entries(
-        &self,
-        id: TypeId,
-        schema: &Arc<Schema>,
-        entries: Vec<Json>,
-        scope: Option<&Around<'_>>,
-    ) -> Result<Value, ConnectError> {
-        let (Kind::Record(_, record), Some(key), Some(element)) =
-            (self.avro.kind(id), &schema.key, &schema.element)
-        else {
-            return Err(mismatch(schema, &Json::Null));
-        };
-        let [keys, values] = [0, 1].map(|index| record.fields[index].schema);
-        let entry = |json: Json| {
-            let Json::Object(mut members) = json else { return Err(mismatch(schema, &json)) };
-            let mut part = |name: &str| members.swap_remove(name).unwrap_or(Json::Null);
-            let own_key = part("key");
-            let own_value = part("value");
-            let key = self.value(keys, key, own_key, scope)?;
-            Ok((key, self.value(values, element, own_value, scope)?))
-        };
-        Ok(Value::Map(entries.into_iter().map(entry).collect::<Result<_, _>>()?))
+/// Converts a union with several types besides null to a struct with a field for each branch.
+fn union(
+    source: Source<'_>,
+    branch: Branch<'_, '_>,
+    schema: &Arc<Schema>,
+    scope: Option<&Around<'_>>,
+) -> Checked<Value> {
+    let Branch { branches, mut node, .. } = branch;
+    let avro = source.avro;
+    let kind = avro.kind(node.id());
+    if kind.is_null() || branches.iter().filter(|id| !avro.kind(**id).is_null()).count() == 1 {
+        return value(source, node, schema, scope);
     }
+    let unknown = || Mismatch::new("Did not find matching union field for data");
+    let (index, own) = schema.field(&branch_name(source.format, kind)).ok_or_else(unknown)?;
+    node.spend(schema.fields.len() * VALUE_BYTES)?;
+    let mut values = vec![Value::Null; schema.fields.len()];
+    values[index] = value(source, node, own, scope)?;
+    Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
+}
+
+/// Converts the record for an entry of a map that is encoded as an array.
+fn entry(
+    node: Node<'_, '_>,
+    key: impl Fn(Node<'_, '_>) -> Checked<Value>,
+    value: impl Fn(Node<'_, '_>) -> Checked<Value>,
+) -> Checked<(Value, Value)> {
+    let invalid = || Mismatch::new("a map entry must be a record with a key and a value");
+    let AvroValue::Record(fields) = node.read()? else { return Err(invalid()) };
+    let parts =
+        fields.collect(|index, _, node| if index == 0 { key(node) } else { value(node) })?;
+    let [key, value] = <[Value; 2]>::try_from(parts).map_err(|_| invalid())?;
+    Ok((key, value))
 }
 
 /// Converts a schemaless value, which is stored in the field named after its type.
-pub fn anything(json: Json) -> Result<Value, ConnectError> {
-    let failed = || ConnectError::data("Invalid form of data without a schema");
-    let Json::Object(members) = json else { return Err(failed()) };
-    let Some((name, value)) = members.into_iter().find(|(_, value)| *value != Json::Null) else {
-        return Ok(Value::Null);
-    };
-    // The field is a union, so its value is tagged with the type name again.
-    let Json::Object(tagged) = value else { return Err(failed()) };
-    let value = tagged.into_iter().next().map(|(_, value)| value).ok_or_else(failed)?;
-    let kind = match name.as_str() {
-        "boolean" => SchemaType::Boolean,
-        "bytes" => SchemaType::Bytes,
-        "double" => SchemaType::Float64,
-        "float" => SchemaType::Float32,
-        "int" => SchemaType::Int32,
-        "long" => SchemaType::Int64,
-        "string" => SchemaType::String,
-        _ => {
-            let Json::Array(items) = value else { return Err(failed()) };
-            if name == "array" {
-                let items = items.into_iter().map(anything);
-                return Ok(Value::Array(items.collect::<Result<_, _>>()?));
-            }
-            let entry = |json: Json| {
-                let Json::Object(mut members) = json else { return Err(failed()) };
-                let mut part = |name: &str| members.swap_remove(name).unwrap_or(Json::Null);
-                let key = part("key");
-                let value = part("value");
-                Ok((anything(key)?, anything(value)?))
-            };
-            return Ok(Value::Map(items.into_iter().map(entry).collect::<Result<_, _>>()?));
-        }
-    };
-    plain(&Schema::new(kind), &value).ok_or_else(failed)
+pub fn anything(node: Node<'_, '_>) -> Checked<Value> {
+    let AvroValue::Record(fields) = node.read()? else { return Err(invalid_anything()) };
+    let values = fields.collect(|_, name, node| anything_field(name, node))?;
+    Ok(values.into_iter().find(|value| !value.is_null()).unwrap_or(Value::Null))
 }
 
-/// Converts a scalar value.
-fn plain(schema: &Schema, json: &Json) -> Option<Value> {
-    let integer = || match json {
-        Json::Number(number) => number.as_i64(),
-        _ => None,
-    };
+fn anything_field(name: &str, node: Node<'_, '_>) -> Checked<Value> {
+    Ok(match node.read()? {
+        AvroValue::Union(branch) => anything_field(name, branch.node)?,
+        AvroValue::Array(items) if name == "array" => Value::Array(items.collect(anything)?),
+        AvroValue::Array(items) => {
+            Value::Map(items.collect(|node| entry(node, anything, anything))?)
+        }
+        other => scalar(other)?,
+    })
+}
+
+fn invalid_anything() -> Box<Mismatch> {
+    Mismatch::new("Invalid form of data without a schema")
+}
+
+/// Converts a value that has no logical type. Only schemaless data can have a container here.
+fn scalar(value: AvroValue<'_, '_>) -> Checked<Value> {
+    Ok(match value {
+        AvroValue::Null => Value::Null,
+        AvroValue::Boolean(flag) => Value::Boolean(flag),
+        AvroValue::Int(number) => Value::Int32(number),
+        AvroValue::Long(number) => Value::Int64(number),
+        AvroValue::Float(number) => Value::Float32(number),
+        AvroValue::Double(number) => Value::Float64(number),
+        AvroValue::Bytes(bytes) => Value::Bytes(bytes.to_vec().into()),
+        AvroValue::String(text) => Value::String(text.to_str()?.to_owned()),
+        AvroValue::Symbol(symbol) => Value::String(symbol.to_owned()),
+        AvroValue::Union(_) | AvroValue::Array(_) | AvroValue::Map(_) | AvroValue::Record(_) => {
+            return Err(invalid_anything());
+        }
+    })
+}
+
+fn integer(schema: &Schema, number: i64) -> Option<Value> {
     Some(match schema.kind {
-        SchemaType::Int8 => Value::Int8(integer()? as i8),
-        SchemaType::Int16 => Value::Int16(integer()? as i16),
-        SchemaType::Int32 if schema.is(logical::DATE) => {
-            Value::Date(integer()?.checked_mul(DAY_MS)?)
-        }
-        SchemaType::Int32 if schema.is(logical::TIME) => Value::Date(integer()?),
-        SchemaType::Int32 => Value::Int32(i32::try_from(integer()?).ok()?),
-        SchemaType::Int64 if schema.is(logical::TIMESTAMP) => Value::Date(integer()?),
-        SchemaType::Int64 => Value::Int64(integer()?),
-        SchemaType::Float32 => Value::Float32(float(json)? as f32),
-        SchemaType::Float64 => Value::Float64(float(json)?),
-        SchemaType::Boolean => match json {
-            Json::Bool(flag) => Value::Boolean(*flag),
-            _ => return None,
-        },
-        SchemaType::String => Value::String(json.as_text()?.to_owned()),
-        SchemaType::Bytes if schema.is(logical::DECIMAL) => {
-            long_decimal::from_bytes(&bytes(json)?, schema.scale()?)?
-        }
-        SchemaType::Bytes => Value::Bytes(bytes(json)?.into()),
+        SchemaType::Int8 => Value::Int8(number as i8),
+        SchemaType::Int16 => Value::Int16(number as i16),
+        SchemaType::Int32 if schema.is(logical::DATE) => Value::Date(number.checked_mul(DAY_MS)?),
+        SchemaType::Int32 if schema.is(logical::TIME) => Value::Date(number),
+        SchemaType::Int32 => Value::Int32(i32::try_from(number).ok()?),
+        SchemaType::Int64 if schema.is(logical::TIMESTAMP) => Value::Date(number),
+        SchemaType::Int64 => Value::Int64(number),
         _ => return None,
     })
 }

@@ -68,7 +68,7 @@ pub fn branch_name(format: &Avro, kind: &Kind) -> String {
 }
 
 /// Returns true if the type is the entry record of a map that is encoded as an array.
-pub fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
+fn is_map_entry(avro: &AvroSchema, id: TypeId) -> bool {
     let Kind::Record(named, record) = avro.kind(id) else { return false };
     let is_named = named.name.full() == format!("{NAMESPACE}.{MAP_ENTRY}");
     record.fields.len() == 2 && (is_named || avro.is_map_entry(id))
@@ -106,7 +106,7 @@ impl SchemaMapper<'_> {
         usage: UsageContext<'_>,
     ) -> Result<Schema, ConnectError> {
         let avro = self.avro;
-        let is_null = |id: &TypeId| matches!(avro.kind(*id), Kind::Primitive(Primitive::Null));
+        let is_null = |id: &TypeId| avro.kind(*id).is_null();
         let others: Vec<TypeId> = branches.iter().filter(|id| !is_null(id)).copied().collect();
         let has_null = others.len() < branches.len();
         if let [only] = others.as_slice() {

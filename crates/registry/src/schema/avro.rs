@@ -10,7 +10,9 @@ mod print;
 mod tags;
 
 use std::collections::HashMap;
+use std::sync::OnceLock;
 
+use self::binary::Layout;
 use super::{Dependency, InvalidSchema};
 use crate::json::{Json, Members};
 
@@ -25,6 +27,7 @@ impl TypeId {
 
     /// Returns a number that identifies the type within its schema.
     #[must_use]
+    #[inline]
     pub fn index(self) -> usize {
         self.0
     }
@@ -37,6 +40,8 @@ pub struct AvroSchema {
     root: TypeId,
     /// The number of types from referenced schemas. These types are printed by name only.
     referenced: usize,
+    /// Built when the first value is read.
+    layout: OnceLock<Layout>,
 }
 
 /// A type and its custom attributes.
@@ -188,7 +193,7 @@ impl AvroSchema {
         }
         let referenced = parser.len();
         let root = parser.document(text, new)?;
-        let schema = Self { types: parser.finish()?, root, referenced };
+        let schema = Self { types: parser.finish()?, root, referenced, layout: OnceLock::new() };
         if new {
             if !print::is_readable(&schema) {
                 return Err(InvalidSchema::new("The types are nested too deeply"));
@@ -206,6 +211,18 @@ impl AvroSchema {
     #[must_use]
     pub fn kind(&self, id: TypeId) -> &Kind {
         &self.types[id.0].kind
+    }
+
+    /// Returns the form of the schema that a [`Reader`](binary::Reader) takes.
+    #[must_use]
+    pub fn layout(&self) -> &Layout {
+        self.layout.get_or_init(|| Layout::new(self))
+    }
+
+    /// Returns true if the whole schema is `bytes`. See [`binary::TopLevelBytes`].
+    #[must_use]
+    pub fn is_bytes(&self) -> bool {
+        matches!(self.kind(self.root), Kind::Primitive(Primitive::Bytes))
     }
 
     /// Returns the custom attributes of a type, including `logicalType`.
@@ -262,6 +279,18 @@ impl Kind {
     #[must_use]
     pub fn simple_name(&self) -> &str {
         self.named().map_or(self.word(), |named| named.name.simple.as_str())
+    }
+
+    /// Returns the full name of a named type, or the type keyword of an unnamed type. This is the
+    /// tag of a union branch in Avro's JSON encoding.
+    #[must_use]
+    pub fn full_name(&self) -> String {
+        self.named().map_or_else(|| self.word().to_owned(), |named| named.name.full())
+    }
+
+    #[must_use]
+    pub fn is_null(&self) -> bool {
+        matches!(self, Self::Primitive(Primitive::Null))
     }
 
     /// Returns the type keyword, such as `record` or `string`.

@@ -351,6 +351,7 @@ mod tests {
         "local.retention.bytes",
         "local.retention.ms",
         "ottla.diskless.enable",
+        "ottla.iceberg.avro.legacy.bytes",
         "ottla.iceberg.commit.interval.ms",
         "ottla.iceberg.hold.max.ms",
         "ottla.iceberg.mode",

@@ -5,11 +5,6 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::Form;
 
-/// Returns the name of a union branch in Avro's JSON encoding.
-pub(super) fn tag(kind: &Kind) -> String {
-    kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full())
-}
-
 /// Returns the index of the branch for `value`, and the value without its tag.
 pub(super) fn find<'a>(
     schema: &AvroSchema,
@@ -30,7 +25,7 @@ pub(super) fn find<'a>(
         }
         _ => return None,
     };
-    let index = branches.iter().position(|id| tag(schema.kind(*id)) == requested)?;
+    let index = branches.iter().position(|id| schema.kind(*id).full_name() == requested)?;
     Some((index, value))
 }
 

@@ -1,137 +1,81 @@
 //! Decodes Avro binary data to JSON.
 
-use ottla_registry::json::{Json, Members};
-use ottla_registry::schema::avro::binary::{InvalidData, Reader};
-use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
+use ottla_registry::decoding::{Checked, VALUE_BYTES};
+use ottla_registry::json::Json;
+use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::schema::avro::binary::{Node, Reader, Value};
 use serde_json::Number;
 
-use super::{Form, branch};
+use super::{Form, TopLevelBytes};
 use crate::error::Error;
 
-/// Decodes a single value, which must consume all of `bytes`.
+/// Decodes a single value that is encoded as in Avro's specification, and that must consume all of
+/// `bytes`. For a record's key or value, use [`decode_payload`].
 ///
 /// # Errors
 /// Fails if the bytes are not valid for `schema`.
 pub fn decode(schema: &AvroSchema, bytes: &[u8], form: Form) -> Result<Json, Error> {
-    let mut decoder = Decoder { schema, reader: Reader::new(bytes), form };
-    let value = decoder.value(schema.root()).map_err(|error| Error::data(error.to_string()))?;
-    match decoder.reader.rest() {
-        [] => Ok(value),
-        rest => Err(Error::data(format!("{} bytes follow the Avro data", rest.len()))),
-    }
+    decode_payload(schema, bytes, form, TopLevelBytes::LengthPrefixed)
 }
 
-struct Decoder<'a> {
-    schema: &'a AvroSchema,
-    reader: Reader<'a>,
+/// Decodes the part of a record's key or value that follows the schema ID.
+///
+/// # Errors
+/// Fails if the bytes are not valid for `schema`.
+pub fn decode_payload(
+    schema: &AvroSchema,
+    bytes: &[u8],
     form: Form,
+    top_level_bytes: TopLevelBytes,
+) -> Result<Json, Error> {
+    let mut reader = Reader::new(schema.layout(), bytes, top_level_bytes);
+    let value = reader.read_all(|node| json(schema, node, form));
+    value.map_err(|error| Error::data(format!("invalid Avro data: {error}")))
 }
 
-impl Decoder<'_> {
-    fn value(&mut self, id: TypeId) -> Result<Json, InvalidData> {
-        match self.schema.kind(id) {
-            Kind::Union(_) => self.reader.enter_union()?,
-            _ => self.reader.enter()?,
-        }
-        let value = self.value_of(id);
-        self.reader.leave();
-        value
-    }
-
-    fn value_of(&mut self, id: TypeId) -> Result<Json, InvalidData> {
-        let schema = self.schema;
-        Ok(match schema.kind(id) {
-            Kind::Primitive(primitive) => self.primitive(*primitive)?,
-            Kind::Array(items) => {
-                let mut values = Vec::new();
-                while let Some(count) = self.reader.block()? {
-                    for _ in 0..count {
-                        values.push(self.value(*items)?);
-                    }
-                }
-                Json::Array(values)
-            }
-            Kind::Map(items) => {
-                let mut members = Members::new();
-                while let Some(count) = self.reader.block()? {
-                    for _ in 0..count {
-                        let name = self.text()?;
-                        members.insert(name, self.value(*items)?);
-                    }
-                }
-                Json::Object(members)
-            }
-            Kind::Union(branches) => {
-                let id = *self.reader.one_of(branches)?;
-                let value = self.value(id)?;
-                match (self.form, schema.kind(id)) {
-                    (Form::Plain, _) | (_, Kind::Primitive(Primitive::Null)) => value,
-                    (Form::Tagged, kind) => {
-                        let tag = branch::tag(kind);
-                        self.reader.copy(&tag)?;
-                        self.reader.budget().spend_values(1)?;
-                        Json::Object([(tag, value)].into_iter().collect())
-                    }
-                }
-            }
-            Kind::Fixed(_, size) => {
-                let bytes = self.reader.fixed(*size)?;
-                self.bytes(bytes)
-            }
-            Kind::Enum(_, symbols) => Json::from(self.reader.symbol(&symbols.symbols)?),
-            Kind::Record(_, record) => {
-                let mut members = Members::with_capacity(record.fields.len());
-                for field in &record.fields {
-                    let name = self.reader.copy(&field.name)?.to_owned();
-                    members.insert(name, self.value(field.schema)?);
-                }
-                Json::Object(members)
-            }
-        })
-    }
-
-    fn primitive(&mut self, primitive: Primitive) -> Result<Json, InvalidData> {
-        Ok(match primitive {
-            Primitive::Null => Json::Null,
-            Primitive::Boolean => match self.reader.array()? {
-                [0] => Json::Bool(false),
-                [1] => Json::Bool(true),
-                _ => return Err(InvalidData::Part("boolean")),
-            },
-            Primitive::Int => {
-                let number =
-                    i32::try_from(self.reader.number()?).map_err(|_| InvalidData::Part("int"))?;
-                Json::Number(number.into())
-            }
-            Primitive::Long => Json::Number(self.reader.number()?.into()),
-            Primitive::Float => {
-                let number = f32::from_le_bytes(self.reader.array()?);
-                // Use the shortest decimal form of the `f32`. Widening it to `f64` would add
-                // spurious digits.
-                float(number.to_string().parse().unwrap_or(f64::from(number)))
-            }
-            Primitive::Double => float(f64::from_le_bytes(self.reader.array()?)),
-            Primitive::Bytes => {
-                let bytes = self.reader.sized()?;
-                self.bytes(bytes)
-            }
-            Primitive::String => Json::Text(self.text()?),
-        })
-    }
-
-    fn bytes(&self, bytes: &[u8]) -> Json {
-        match self.form {
+fn json(schema: &AvroSchema, node: Node<'_, '_>, form: Form) -> Checked<Json> {
+    Ok(match node.read()? {
+        Value::Null => Json::Null,
+        Value::Boolean(flag) => Json::Bool(flag),
+        Value::Int(number) => Json::Number(number.into()),
+        Value::Long(number) => Json::Number(number.into()),
+        // Use the shortest decimal form of the `f32`. Widening it to `f64` would add spurious
+        // digits.
+        Value::Float(number) => float(number.to_string().parse().unwrap_or(f64::from(number))),
+        Value::Double(number) => float(number),
+        Value::Bytes(bytes) => match form {
             Form::Tagged => Json::Text(bytes.iter().copied().map(char::from).collect()),
             Form::Plain => {
                 Json::Array(bytes.iter().map(|byte| Json::Number((*byte).into())).collect())
             }
+        },
+        Value::String(text) => Json::from(text.to_str()?),
+        Value::Symbol(symbol) => Json::from(symbol),
+        Value::Union(branch) if form == Form::Tagged => tagged(schema, branch.node)?,
+        Value::Union(branch) => json(schema, branch.node, form)?,
+        Value::Array(items) => Json::Array(items.collect(|node| json(schema, node, form))?),
+        Value::Map(entries) => {
+            object(entries.collect(|key, node| Ok((key.to_str()?, json(schema, node, form)?)))?)
         }
-    }
+        Value::Record(fields) => {
+            object(fields.collect(|_, name, node| Ok((name, json(schema, node, form)?)))?)
+        }
+    })
+}
 
-    fn text(&mut self) -> Result<String, InvalidData> {
-        let text = std::str::from_utf8(self.reader.sized()?);
-        text.map(str::to_owned).map_err(|_| InvalidData::Part("string"))
+/// Converts a union's branch to an object whose only member names its type. Null has no tag.
+fn tagged(schema: &AvroSchema, mut node: Node<'_, '_>) -> Checked<Json> {
+    let kind = schema.kind(node.id());
+    if kind.is_null() {
+        return json(schema, node, Form::Tagged);
     }
+    let tag = kind.full_name();
+    node.spend(VALUE_BYTES + tag.len())?;
+    Ok(Json::Object([(tag, json(schema, node, Form::Tagged)?)].into()))
+}
+
+fn object(members: Vec<(&str, Json)>) -> Json {
+    Json::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
 fn float(number: f64) -> Json {

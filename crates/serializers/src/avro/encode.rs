@@ -5,10 +5,11 @@ use ottla_registry::json::Json;
 use ottla_registry::schema::avro::binary::{begin_block, write_count, write_sized};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, Record, TypeId};
 
-use super::{Form, branch};
+use super::{Form, TopLevelBytes, branch};
 use crate::error::Error;
 
-/// Appends the encoded value to `out`. Missing record fields take their default values.
+/// Appends the value to `out`, encoded as in Avro's specification. Missing record fields take their
+/// default values. For a record's key or value, use [`encode_payload`].
 ///
 /// # Errors
 /// Fails if the value does not match the schema. The error includes the path of the mismatch.
@@ -19,6 +20,23 @@ pub fn encode(
     out: &mut Vec<u8>,
 ) -> Result<(), Error> {
     Encoder { schema, out, path: Vec::new() }.value(schema.root(), value, form)
+}
+
+/// Appends the part of a record's key or value that follows the schema ID.
+///
+/// # Errors
+/// See [`encode`].
+pub fn encode_payload(
+    schema: &AvroSchema,
+    value: &Json,
+    form: Form,
+    top_level_bytes: TopLevelBytes,
+    out: &mut Vec<u8>,
+) -> Result<(), Error> {
+    let start = out.len();
+    encode(schema, value, form, out)?;
+    top_level_bytes.apply(schema, out, start);
+    Ok(())
 }
 
 struct Encoder<'a> {

@@ -8,8 +8,9 @@ mod branch;
 mod decode;
 mod encode;
 
-pub use decode::decode;
-pub use encode::encode;
+pub use decode::{decode, decode_payload};
+pub use encode::{encode, encode_payload};
+pub use ottla_registry::schema::avro::binary::TopLevelBytes;
 
 /// The JSON representation of unions and bytes, which have no JSON equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

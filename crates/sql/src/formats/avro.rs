@@ -1,6 +1,7 @@
 //! The `AVRO` format. Generated schemas match those of Kafka Connect.
 
-mod binary;
+mod decode;
+mod encode;
 mod unions;
 
 use std::collections::HashMap;
@@ -9,7 +10,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, SchemaId};
-use ottla_registry::schema::avro::AvroSchema;
+use ottla_registry::model::{LogicalType, Meaning};
+use ottla_registry::schema::avro::binary::TopLevelBytes;
+use ottla_registry::schema::avro::{AvroSchema, TypeId};
 
 use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
@@ -19,7 +22,8 @@ use crate::error::{Error, Result};
 use crate::json::{self, Json};
 use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find};
 use crate::types::SqlType;
-use binary::{decode, encode};
+use decode::decode;
+use encode::encode_payload;
 use unions::Resolution;
 
 /// Default name of the Avro record for values.
@@ -27,6 +31,18 @@ pub const VALUE_RECORD: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSch
 
 pub(super) fn parse(schema: &RegisteredSchema) -> std::result::Result<AvroSchema, String> {
     AvroSchema::parse(&schema.text, &schema.dependencies, false).map_err(|error| error.to_string())
+}
+
+fn meaning(schema: &AvroSchema, id: TypeId) -> Option<Meaning> {
+    LogicalType::from_avro(schema.attributes(id)).map(|logical| logical.meaning)
+}
+
+/// Returns the scale if the type is a decimal.
+fn decimal_scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
+    match meaning(schema, id)? {
+        Meaning::Decimal { scale, .. } => scale,
+        _ => None,
+    }
 }
 
 /// Generates the Avro schema for the columns.
@@ -125,6 +141,7 @@ struct ReaderSchema {
 pub struct AvroCodec {
     columns: Vec<(String, SqlType)>,
     is_unwrapped: bool,
+    top_level_bytes: TopLevelBytes,
     writer: Option<(u32, AvroSchema)>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
@@ -143,6 +160,7 @@ impl AvroCodec {
         Ok(Self {
             columns: layout.columns.to_vec(),
             is_unwrapped: layout.is_unwrapped && layout.columns.len() == 1,
+            top_level_bytes: TopLevelBytes::from_legacy(format.has_legacy_bytes()),
             writer,
             write_error,
             schemas: schemas.clone(),
@@ -167,13 +185,8 @@ impl Codec for AvroCodec {
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String> {
         let (id, schema) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
         self.write_error.clone().map_or(Ok(()), Err)?;
-        let mut body = Vec::new();
-        encode(
-            schema,
-            schema.root(),
-            &row_to_datum(row, &self.columns, self.is_unwrapped),
-            &mut body,
-        )?;
+        let value = row_to_datum(row, &self.columns, self.is_unwrapped);
+        let body = encode_payload(schema, &value, self.top_level_bytes)?;
         Ok(add_framing(*id, &body))
     }
 
@@ -184,7 +197,12 @@ impl Codec for AvroCodec {
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
         let framed = parse_framing(id, bytes)?;
         let reader = self.reader(framed.id)?;
-        let value = decode(&reader.schema, reader.resolution.as_deref(), framed.data())?;
+        let value = decode(
+            &reader.schema,
+            reader.resolution.as_deref(),
+            framed.data(),
+            self.top_level_bytes,
+        )?;
         datum_to_row(value, &self.columns, self.is_unwrapped, &mut Budget::for_input(bytes.len()))
     }
 }
@@ -194,18 +212,77 @@ pub fn encode_with(
     schema: &RegisteredSchema,
     value: &Datum,
 ) -> std::result::Result<Vec<u8>, String> {
-    let parsed = parse(schema)?;
-    let mut body = Vec::new();
-    encode(&parsed, parsed.root(), value, &mut body)?;
-    Ok(body)
+    encode_payload(&parse(schema)?, value, TopLevelBytes::Raw)
 }
 
 /// Deserializes a record's data, keeping the types and names of its writer schema.
 pub fn decode_with(
     schemas: &dyn Schemas,
     framed: Framed<'_>,
+    top_level_bytes: TopLevelBytes,
 ) -> std::result::Result<Datum, String> {
     let schema = find(schemas, framed.id)?;
     let parsed = parse(&schema)?;
-    decode(&parsed, None, framed.data())
+    decode(&parsed, None, framed.data(), top_level_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_java::decimal::Decimal;
+    use ottla_registry::schema::SchemaType;
+
+    use super::*;
+    use crate::formats::FormatKind;
+    use crate::schemas::MemorySchemas;
+
+    const PRICE: &str = r#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#;
+
+    /// Returns the codec for an unwrapped column. The schema has the ID 1.
+    fn codec(schema: &str, kind: SqlType, is_legacy: bool) -> AvroCodec {
+        let schemas: Arc<dyn Schemas> = Arc::new(MemorySchemas::default());
+        schemas.register("t-key", SchemaType::Avro, schema).unwrap();
+        let mut format = Format::from(FormatKind::Avro);
+        if is_legacy {
+            format.use_legacy_bytes();
+        }
+        let columns = [("K".to_owned(), kind)];
+        let layout = Layout { columns: &columns, is_unwrapped: true, subject: "t-key" };
+        AvroCodec::new(&layout, &format, &schemas).unwrap()
+    }
+
+    fn decimal(text: &str) -> Datum {
+        Datum::Decimal(Decimal::parse(text).unwrap())
+    }
+
+    #[test]
+    fn top_level_bytes_have_a_length_only_in_legacy_sources() {
+        let cases = [
+            (r#""bytes""#, SqlType::Bytes, Datum::Bytes(vec![2, 7].into())),
+            (PRICE, SqlType::Decimal(4, 2), decimal("5.19")),
+        ];
+        for (schema, kind, value) in cases {
+            for (is_legacy, data) in [(false, &[2, 7][..]), (true, &[4, 2, 7])] {
+                let codec = codec(schema, kind.clone(), is_legacy);
+                let row = std::slice::from_ref(&value);
+                assert_eq!(codec.write(row).unwrap(), add_framing(1, data));
+                assert_eq!(codec.read(&add_framing(1, data)).unwrap(), row);
+            }
+        }
+    }
+
+    #[test]
+    fn values_are_not_altered() {
+        let read = |codec: AvroCodec, data: &[u8]| codec.read(&add_framing(1, data));
+        assert!(read(codec(r#""string""#, SqlType::String, false), &[2, 0xff]).is_err());
+        assert!(read(codec(r#""boolean""#, SqlType::Boolean, false), &[2]).is_err());
+        assert!(read(codec(r#""bytes""#, SqlType::Bytes, true), &[2, 7, 8]).is_err());
+        for (schema, kind, value) in [
+            (r#""int""#, SqlType::Bigint, Datum::Bigint(1 << 32)),
+            (r#""long""#, SqlType::Decimal(4, 2), decimal("1.50")),
+            (r#""float""#, SqlType::Double, Datum::Double(1e300)),
+            (PRICE, SqlType::Decimal(4, 3), decimal("1.005")),
+        ] {
+            assert!(codec(schema, kind, false).write(&[value]).is_err(), "{schema}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use ottla_java::decimal::{Decimal, Rounding};
+use ottla_registry::schema::avro::binary::TopLevelBytes;
 use ottla_sql::Engine;
 use ottla_sql::catalog::KeyWindow;
 use ottla_sql::datum::Datum;
@@ -31,9 +32,11 @@ fn read(engine: &Engine, part: &Part<'_>, bytes: Option<&Bytes>) -> Result<Actua
             let body = parse_framing(None, bytes)?.data();
             ActualValue::Approximate(Json::parse_exact(body)?)
         }
-        FormatKind::Avro => {
-            ActualValue::Typed(avro::decode_with(&*engine.schemas, parse_framing(None, bytes)?)?)
-        }
+        FormatKind::Avro => ActualValue::Typed(avro::decode_with(
+            &*engine.schemas,
+            parse_framing(None, bytes)?,
+            TopLevelBytes::Raw,
+        )?),
         FormatKind::Protobuf => ActualValue::Typed(protobuf::decode_with(
             &*engine.schemas,
             parse_framing(None, bytes)?,

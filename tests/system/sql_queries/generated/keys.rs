@@ -194,7 +194,7 @@ fn avro(key_type: KeyType, number: u8) -> Vec<u8> {
         KeyType::Bigint => long(bigint(number)),
         KeyType::String => with_length(string(number).as_bytes()),
         KeyType::Double => double(number).to_le_bytes().to_vec(),
-        KeyType::Decimal => with_length(&(i16::from(number) * 100 + 25).to_be_bytes()),
+        KeyType::Decimal => (i16::from(number) * 100 + 25).to_be_bytes().to_vec(),
     }
 }
 

@@ -12,7 +12,7 @@ impl Planner<'_> {
     /// Plans a union. It is stored as JSON text if a legacy column already holds it in that form.
     pub(super) fn alternatives(&mut self, id: TypeId) -> Result<PlannedType, String> {
         if self.has_legacy_string() {
-            return Ok(PlannedType::json(id));
+            return Ok(PlannedType::json());
         }
         self.common_type(id, &flatten(self.model, &[id]))
     }
@@ -50,7 +50,7 @@ impl Planner<'_> {
             || types.iter().any(|branch| self.ancestors.contains(&model.origin(*branch)));
         if !self.merges_objects || !has_fields || is_recursive || self.ancestors.len() >= DEPTH_MAX
         {
-            return Ok(PlannedType::json(id));
+            return Ok(PlannedType::json());
         }
         let was_merged = std::mem::replace(&mut self.is_merged, true);
         self.ancestors.push(id);

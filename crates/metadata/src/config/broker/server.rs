@@ -235,6 +235,16 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "The node's id, unique in the cluster.",
     ),
     key(
+        "ottla.console.avro.legacy.bytes.topics",
+        Kind::String,
+        None,
+        Rule::Any,
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "A comma-separated list of topics in which a key or value whose whole Avro schema is bytes \
+         begins with a length, as Ottla wrote it before version 0.3.0.",
+    ),
+    key(
         "ottla.console.cluster.name",
         Kind::String,
         None,

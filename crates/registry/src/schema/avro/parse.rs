@@ -101,10 +101,7 @@ impl Parser {
     /// an unnamed type.
     fn word(&self, id: TypeId) -> String {
         match &self.types[id.0] {
-            Some(known) => known
-                .kind
-                .named()
-                .map_or_else(|| known.kind.word().to_owned(), |named| named.name.full()),
+            Some(known) => known.kind.full_name(),
             None => self
                 .names
                 .iter()

@@ -2,8 +2,9 @@
 
 use ottla_registry::framing::write_number;
 use ottla_registry::schema::Dependency;
-use ottla_registry::schema::avro::binary::{write_count, write_sized};
-use ottla_serializers::avro::{Form, decode};
+use ottla_registry::schema::avro::binary::{EMPTY_VALUES_MAX, write_count, write_sized};
+use ottla_registry::schema::avro::{Kind, Primitive, TypeId};
+use ottla_serializers::avro::{Form, decode_payload};
 use ottla_sim::{SimRng, seeds};
 
 use super::*;
@@ -23,11 +24,7 @@ fn validate(schema: &AvroSchema, data: &[u8]) -> Result<(), String> {
 #[track_caller]
 fn verdict(schema: &AvroSchema, data: &[u8], context: &str) -> bool {
     let validated = validate(schema, data);
-    if matches!(schema.kind(schema.root()), Kind::Primitive(Primitive::Bytes)) {
-        assert_eq!(validated, Ok(()), "{context}: any data is a top-level bytes value");
-        return true;
-    }
-    let decoded = decode(schema, data, Form::Plain).map(drop);
+    let decoded = decode_payload(schema, data, Form::Plain, TopLevelBytes::Raw).map(drop);
     assert_eq!(validated.is_ok(), decoded.is_ok(), "{context}: {validated:?}, but {decoded:?}");
     validated.is_ok()
 }

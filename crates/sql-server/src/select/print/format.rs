@@ -6,9 +6,10 @@ use ottla_http_server::check_json_size;
 use ottla_java::number::double_text;
 use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::schema::SchemaType;
+use ottla_registry::schema::avro::binary::TopLevelBytes;
 use ottla_sql::catalog::{KeyWindow, Source};
 use ottla_sql::datum::Datum;
-use ottla_sql::formats::{FormatKind, avro, protobuf};
+use ottla_sql::formats::{self, FormatKind, avro, protobuf};
 use ottla_sql::json::Json;
 use ottla_sql::schemas::Schemas;
 use ottla_sql::types::{Column, SqlType};
@@ -34,7 +35,7 @@ pub(super) struct Format {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Encoding {
-    Avro,
+    Avro(TopLevelBytes),
     Protobuf,
     JsonSr,
     Json,
@@ -63,13 +64,13 @@ impl Format {
             KeyWindow::Hopping(_) => WindowKind::Hopping,
             KeyWindow::Tumbling(_) => WindowKind::Tumbling,
         });
-        let encoding = Encoding::declared(source.format.key.kind, source.key().next()?)?;
+        let encoding = Encoding::declared(&source.format.key, source.key().next()?)?;
         Some(Self { encoding, window })
     }
 
     /// The format that a stream or table declares for its values.
     pub fn for_values(source: &Source) -> Option<Self> {
-        let encoding = Encoding::declared(source.format.value.kind, source.value().next()?)?;
+        let encoding = Encoding::declared(&source.format.value, source.value().next()?)?;
         Some(Self { encoding, window: None })
     }
 
@@ -121,10 +122,12 @@ impl fmt::Display for Format {
 }
 
 impl Encoding {
-    fn declared(format: FormatKind, first: &Column) -> Option<Self> {
-        Some(match (format, &first.kind) {
+    fn declared(format: &formats::Format, first: &Column) -> Option<Self> {
+        Some(match (format.kind, &first.kind) {
             (FormatKind::None, _) => return None,
-            (FormatKind::Avro, _) => Self::Avro,
+            (FormatKind::Avro, _) => {
+                Self::Avro(TopLevelBytes::from_legacy(format.has_legacy_bytes()))
+            }
             (FormatKind::Protobuf, _) => Self::Protobuf,
             (FormatKind::JsonSr, _) => Self::JsonSr,
             (FormatKind::Json, _) => Self::Json,
@@ -156,7 +159,7 @@ impl Encoding {
             SchemaId::Guid(guid) => data.schemas.try_by_guid(guid).ok()??,
         };
         Some(match schema.kind {
-            SchemaType::Avro => Self::Avro,
+            SchemaType::Avro => Self::Avro(TopLevelBytes::Raw),
             SchemaType::Protobuf => Self::Protobuf,
             SchemaType::Json => Self::JsonSr,
         })
@@ -164,7 +167,7 @@ impl Encoding {
 
     fn name(self) -> &'static str {
         match self {
-            Self::Avro => "AVRO",
+            Self::Avro(_) => "AVRO",
             Self::Protobuf => "PROTOBUF",
             Self::JsonSr => "JSON_SR",
             Self::Json => "JSON",
@@ -185,7 +188,7 @@ impl Encoding {
             Err(error) => format!("<{error}>"),
         };
         Some(match self {
-            Self::Avro => decoded(avro::decode_with(data.schemas, framed()?)),
+            Self::Avro(bytes) => decoded(avro::decode_with(data.schemas, framed()?, bytes)),
             Self::Protobuf => decoded(protobuf::decode_with(data.schemas, framed()?)),
             Self::JsonSr => String::from_utf8_lossy(framed()?.data()).into_owned(),
             Self::Json | Self::String if bytes.contains(&0) => return None,

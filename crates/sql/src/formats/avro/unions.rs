@@ -324,7 +324,7 @@ pub fn selected_branch<'a>(
     }
     match chosen {
         Some((name, value)) => Some((index_of(name)?, value)),
-        None => Some((branches.iter().position(|id| is_null(schema.kind(*id)))?, &fields[0].1)),
+        None => Some((branches.iter().position(|id| schema.kind(*id).is_null())?, &fields[0].1)),
     }
 }
 
@@ -333,13 +333,9 @@ fn has_field(schema: &AvroSchema, id: TypeId, name: &str) -> bool {
     record.fields.iter().any(|declared| declared.name.eq_ignore_ascii_case(name))
 }
 
-fn is_null(kind: &Kind) -> bool {
-    matches!(kind, Kind::Primitive(Primitive::Null))
-}
-
 /// Returns the number of non-null branches.
 fn type_count(schema: &AvroSchema, branches: &[TypeId]) -> usize {
-    branches.iter().filter(|branch| !is_null(schema.kind(**branch))).count()
+    branches.iter().filter(|branch| !schema.kind(**branch).is_null()).count()
 }
 
 /// Returns the field with this name, or else one whose name differs only in case.

@@ -188,8 +188,9 @@ async fn encoder(
     let Some(registry) = context.registry_for_records().filter(|_| format == Format::Auto) else {
         return Ok(Encoder::plain(format));
     };
+    let is_legacy = context.config().has_legacy_avro_bytes(&topic.name);
     let error = match Encoder::latest(registry.registry_config(), &topic.name, field).await {
-        Ok(encoder) => return Ok(encoder),
+        Ok(encoder) => return Ok(encoder.with_legacy_avro_bytes(is_legacy)),
         Err(error) => error,
     };
     // If the topic's last record has no schema, assume that the topic does not use the registry.

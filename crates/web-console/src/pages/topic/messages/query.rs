@@ -91,13 +91,15 @@ pub(super) fn selector(
     let format =
         format.map_err(|reason| PageError::invalid_input(format!("Show as: {reason}.")))?;
     let registry = context.registry_for_records().as_ref().map(Service::registry_config);
-    Ok(Selector::new(
+    let is_legacy = context.config().has_legacy_avro_bytes(&topic.name);
+    let selector = Selector::new(
         &topic.name,
         registry,
         format,
         context.config().masks.for_topic(&topic.name),
         filter,
-    ))
+    );
+    Ok(selector.with_legacy_avro_bytes(is_legacy))
 }
 
 /// Copies this request's search parameters to `address`.

@@ -1,0 +1,112 @@
+//! Converts Avro data to SQL values.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use num_bigint::BigInt;
+use ottla_registry::decoding::Checked;
+use ottla_registry::model::{Meaning, TimeUnit};
+use ottla_registry::schema::avro::binary::{Node, Reader, Text, TopLevelBytes, Value};
+use ottla_registry::schema::avro::{AvroSchema, Primitive};
+
+use super::super::registered::{decimal, member};
+use super::unions::Resolution;
+use super::{decimal_scale, meaning};
+use crate::datum::Datum;
+
+/// Reads a key or value. The resolution determines which of its parts become structs with a field
+/// per branch.
+pub(super) fn decode(
+    schema: &AvroSchema,
+    resolution: Option<&Resolution>,
+    data: &[u8],
+    top_level_bytes: TopLevelBytes,
+) -> Result<Datum, String> {
+    let mut reader = Reader::new(schema.layout(), data, top_level_bytes);
+    // Like Java's decoder, ignore what follows the value. After a top-level `bytes` value, however,
+    // it is the rest of a value that was written without a length.
+    let value = if schema.is_bytes() {
+        reader.read_all(|node| datum(schema, node, resolution))
+    } else {
+        reader.read_prefix(|node| datum(schema, node, resolution))
+    };
+    value.map_err(|error| format!("invalid Avro data: {error}"))
+}
+
+fn datum(
+    schema: &AvroSchema,
+    mut node: Node<'_, '_>,
+    resolution: Option<&Resolution>,
+) -> Checked<Datum> {
+    let Some(field) = resolution.and_then(|resolution| resolution.field.as_deref()) else {
+        return content(schema, node, resolution);
+    };
+    node.spend(field.len())?;
+    Ok(match content(schema, node, resolution)? {
+        Datum::Null => Datum::Null,
+        value => Datum::Struct(Arc::new([(Arc::from(field), value)])),
+    })
+}
+
+fn content(
+    schema: &AvroSchema,
+    node: Node<'_, '_>,
+    resolution: Option<&Resolution>,
+) -> Checked<Datum> {
+    let id = node.id();
+    let part = |index: usize| resolution.and_then(|resolution| resolution.part(index));
+    let promoted = || resolution.and_then(|resolution| resolution.decode_as);
+    Ok(match node.read()? {
+        Value::Null => Datum::Null,
+        Value::Boolean(flag) => Datum::Boolean(flag),
+        Value::Int(number) => match meaning(schema, id) {
+            Some(Meaning::Date) => Datum::Date(number),
+            Some(Meaning::Time(TimeUnit::Milliseconds)) => Datum::Time(number),
+            _ => Datum::Integer(number),
+        },
+        Value::Long(number) => match meaning(schema, id) {
+            Some(Meaning::Timestamp(TimeUnit::Milliseconds)) => Datum::Timestamp(number),
+            _ => Datum::Bigint(number),
+        },
+        Value::Float(number) => Datum::Double(number.into()),
+        Value::Double(number) => Datum::Double(number),
+        Value::Bytes(bytes) if promoted() == Some(Primitive::String) => string(Text(bytes))?,
+        Value::Bytes(bytes) => match decimal_scale(schema, id) {
+            Some(scale) => decimal(BigInt::from_signed_bytes_be(bytes), scale),
+            None => Datum::Bytes(Bytes::copy_from_slice(bytes)),
+        },
+        Value::String(Text(bytes)) if promoted() == Some(Primitive::Bytes) => {
+            Datum::Bytes(Bytes::copy_from_slice(bytes))
+        }
+        Value::String(text) => string(text)?,
+        Value::Symbol(symbol) => Datum::string(symbol),
+        Value::Union(branch) => datum(schema, branch.node, part(branch.index))?,
+        Value::Array(items) => {
+            let is_map = schema.is_map_entry(items.item_type());
+            let elements = items.collect(|node| datum(schema, node, part(0)))?;
+            if is_map {
+                Datum::map(elements.iter().filter_map(map_entry))
+            } else {
+                Datum::array(elements)
+            }
+        }
+        Value::Map(entries) => Datum::map(
+            entries.collect(|key, node| Ok((string(key)?, datum(schema, node, part(0))?)))?,
+        ),
+        Value::Record(fields) => {
+            let fields = fields.collect(|index, name, node| {
+                Ok((Arc::from(name), datum(schema, node, part(index))?))
+            })?;
+            Datum::Struct(fields.into())
+        }
+    })
+}
+
+fn string(text: Text<'_>) -> Checked<Datum> {
+    text.to_str().map(Datum::string)
+}
+
+fn map_entry(entry: &Datum) -> Option<(Datum, Datum)> {
+    let Datum::Struct(fields) = entry else { return None };
+    Some((member(fields, "key")?.clone(), member(fields, "value")?.clone()))
+}

@@ -1,0 +1,171 @@
+//! Converts SQL values to Avro data. A value that does not fit its type is an error.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ottla_java::decimal::Decimal;
+use ottla_registry::framing::write_number;
+use ottla_registry::json::Json as SchemaJson;
+use ottla_registry::schema::avro::binary::{TopLevelBytes, begin_block, write_count, write_sized};
+use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
+
+use super::super::exact;
+use super::super::registered::member;
+use super::{decimal_scale, unions};
+use crate::datum::Datum;
+
+/// Serializes a key or value, without framing.
+pub(super) fn encode_payload(
+    schema: &AvroSchema,
+    value: &Datum,
+    top_level_bytes: TopLevelBytes,
+) -> std::result::Result<Vec<u8>, String> {
+    let mut body = Vec::new();
+    encode(schema, schema.root(), value, &mut body)?;
+    top_level_bytes.apply(schema, &mut body, 0);
+    Ok(body)
+}
+
+/// Serializes a value and appends it to `out`.
+fn encode(
+    schema: &AvroSchema,
+    id: TypeId,
+    value: &Datum,
+    out: &mut Vec<u8>,
+) -> std::result::Result<(), String> {
+    let invalid = || format!("Invalid value for type {}: {value}", schema.kind(id).word());
+    match (schema.kind(id), value) {
+        (Kind::Union(branches), _) => {
+            if let Some((index, value)) = unions::selected_branch(schema, branches, value) {
+                write_count(index, out);
+                return encode(schema, branches[index], value, out);
+            }
+            for (number, branch) in branches.iter().enumerate() {
+                let start = out.len();
+                write_count(number, out);
+                if encode(schema, *branch, value, out).is_ok() {
+                    return Ok(());
+                }
+                out.truncate(start);
+            }
+            return Err(invalid());
+        }
+        (Kind::Primitive(Primitive::Null), Datum::Null) => {}
+        (_, Datum::Null) => return Err(invalid()),
+        (Kind::Primitive(Primitive::Boolean), Datum::Boolean(value)) => out.push(u8::from(*value)),
+        (Kind::Primitive(Primitive::Int), _) => {
+            write_number(exact::integer::<i32>(value).ok_or_else(invalid)?.into(), out);
+        }
+        (Kind::Primitive(Primitive::Long), _) => {
+            write_number(exact::integer(value).ok_or_else(invalid)?, out);
+        }
+        (Kind::Primitive(primitive @ (Primitive::Float | Primitive::Double)), _) => {
+            let number = match value {
+                Datum::String(text) => text.parse().ok(),
+                other => other.as_f64(),
+            };
+            let number: f64 = number.ok_or_else(invalid)?;
+            match primitive {
+                Primitive::Float if number.is_finite() && number.abs() > f32::MAX.into() => {
+                    return Err(invalid());
+                }
+                #[expect(clippy::cast_possible_truncation, reason = "the schema requires a float")]
+                Primitive::Float => out.extend((number as f32).to_le_bytes()),
+                _ => out.extend(number.to_le_bytes()),
+            }
+        }
+        (Kind::Primitive(Primitive::Bytes), _) if decimal_scale(schema, id).is_some() => {
+            let number = match value {
+                Datum::String(text) => Decimal::parse(text.trim()),
+                other => other.as_decimal(),
+            };
+            let scale = decimal_scale(schema, id).unwrap_or(0);
+            let fitted =
+                number.and_then(|number| number.with_exact_scale(scale)).ok_or_else(invalid)?;
+            write_sized(&fitted.unscaled.to_signed_bytes_be(), out);
+        }
+        (Kind::Primitive(Primitive::Bytes), Datum::Bytes(bytes)) => write_sized(bytes, out),
+        (Kind::Primitive(Primitive::Bytes), Datum::String(text)) => {
+            write_sized(&STANDARD.decode(&**text).map_err(|_| invalid())?, out);
+        }
+        (
+            Kind::Primitive(Primitive::String),
+            Datum::Array(_) | Datum::Map(_) | Datum::Struct(_),
+        ) => return Err(invalid()),
+        (Kind::Primitive(Primitive::String), _) => write_sized(value.to_string().as_bytes(), out),
+        (Kind::Enum(_, symbols), Datum::String(text)) => {
+            let index = symbols.symbols.iter().position(|symbol| **symbol == **text);
+            write_count(index.ok_or_else(invalid)?, out);
+        }
+        (Kind::Array(element), Datum::Array(elements)) => {
+            begin_block(elements.len(), out);
+            elements.iter().try_for_each(|value| encode(schema, *element, value, out))?;
+            out.push(0);
+        }
+        (Kind::Array(entry), Datum::Map(_) | Datum::Struct(_)) if schema.is_map_entry(*entry) => {
+            let entries = map_entries(value);
+            begin_block(entries.len(), out);
+            for (key, value) in entries {
+                let fields = [(Arc::from("key"), key), (Arc::from("value"), value)];
+                encode(schema, *entry, &Datum::Struct(fields.into()), out)?;
+            }
+            out.push(0);
+        }
+        (Kind::Map(value_id), Datum::Map(_) | Datum::Struct(_)) => {
+            let entries = map_entries(value);
+            begin_block(entries.len(), out);
+            for (key, value) in entries {
+                write_sized(key.to_string().as_bytes(), out);
+                encode(schema, *value_id, &value, out)?;
+            }
+            out.push(0);
+        }
+        (Kind::Record(_, record), Datum::Struct(fields)) => {
+            for field in &record.fields {
+                let default = || field.default.as_ref().map(default_value);
+                let value =
+                    member(fields, &field.name).cloned().or_else(default).unwrap_or_default();
+                let start = out.len();
+                let written = encode(schema, field.schema, &value, out).or_else(|error| {
+                    // Write the default value if the field does not allow null.
+                    out.truncate(start);
+                    let default = default().filter(|_| value.is_null()).ok_or(error)?;
+                    encode(schema, field.schema, &default, out)
+                });
+                written.map_err(|error| format!("{error} in field {}", field.name))?;
+            }
+        }
+        _ => return Err(invalid()),
+    }
+    Ok(())
+}
+
+fn map_entries(value: &Datum) -> Vec<(Datum, Datum)> {
+    match value {
+        Datum::Map(entries) => {
+            entries.iter().map(|(key, value)| (key.clone(), value.clone())).collect()
+        }
+        Datum::Struct(fields) => {
+            fields.iter().map(|(key, value)| (Datum::string(key), value.clone())).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn default_value(default: &SchemaJson) -> Datum {
+    match default {
+        SchemaJson::Null => Datum::Null,
+        SchemaJson::Bool(value) => Datum::Boolean(*value),
+        SchemaJson::Number(number) => {
+            Decimal::parse(&number.to_string()).map_or(Datum::Null, Datum::Decimal)
+        }
+        SchemaJson::Text(text) => Datum::string(text),
+        SchemaJson::Array(elements) => Datum::array(elements.iter().map(default_value)),
+        SchemaJson::Object(members) => {
+            let fields =
+                members.iter().map(|(name, value)| (Arc::from(&name[..]), default_value(value)));
+            Datum::Struct(fields.collect())
+        }
+    }
+}
