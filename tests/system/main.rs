@@ -40,6 +40,7 @@
 //! - `schemas`: registries that crash, hang and lose their brokers
 //! - `hung_broker`: changes in a registry and a SQL server while a broker hangs
 //! - `schema_validation`: brokers that validate produced records against a registry
+//! - `avro_bytes`: the encoding of the Avro schema `"bytes"`
 //! - `sql_queries`: results of generated and handwritten SQL queries, with several partitions
 //! - `permissions`: ACLs; `group_acls`: ACLs for the groups in OAuth tokens
 //! - `topic_rules`: rules for creating, changing and deleting topics
@@ -60,6 +61,7 @@
 #![cfg(target_os = "linux")]
 
 mod audit;
+mod avro_bytes;
 mod background_jobs;
 mod balancing;
 mod blocked_output;
