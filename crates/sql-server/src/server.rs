@@ -515,7 +515,7 @@ impl Server {
         }
         let replaced = replaced.or(terminating);
         if starts {
-            self.launch(&running, replaced);
+            self.launch(running, replaced);
         }
     }
 

@@ -57,7 +57,7 @@ fn add_outputs(builder: &StreamsBuilder, has: impl Fn(Output) -> bool) -> Result
         regrouped.group_by_key().reduce(concatenate).to_stream().to(&Output::Regrouped.name());
     }
     if has(Output::Windowed) {
-        let windowed = items.group_by_key().windowed_by(windows.clone()).reduce(concatenate);
+        let windowed = items.group_by_key().windowed_by(windows).reduce(concatenate);
         windowed.to_stream().to(&Output::Windowed.name());
     }
     if has(Output::Closed) {

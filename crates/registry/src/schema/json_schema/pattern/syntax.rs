@@ -145,8 +145,9 @@ fn item_length(pattern: &str) -> usize {
     while let Some(character) = rest.next() {
         match character {
             '\\' => {
+                let is_property = matches!(rest.next(), Some('p' | 'P'));
                 // A property has either a name in braces or a single letter.
-                if matches!(rest.next(), Some('p' | 'P')) && rest.next() == Some('{') {
+                if is_property && rest.next() == Some('{') {
                     rest.find(|next| *next == '}');
                 }
             }
