@@ -123,6 +123,10 @@ impl ResponseBuffer {
                 self.failure = Some(error.clone());
             }
             self.has_ended |= matches!(item, ResultItem::Final(_) | ResultItem::Error(_));
+            if self.encoder.has_ended() {
+                self.has_ended = true;
+                break;
+            }
         }
         self.has_ended |= items.is_none();
         if self.has_ended {

@@ -112,6 +112,11 @@ impl Encoder {
         self.response_format
     }
 
+    /// Returns whether a final message has been encoded, after which no item may follow.
+    pub fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
     /// Encodes one item.
     pub fn encode_item(&mut self, item: &ResultItem) -> String {
         if self.response_format == ResponseFormat::Internal {
@@ -135,8 +140,11 @@ impl Encoder {
             (ResultItem::Deletion(_), ResponseFormat::Lines | ResponseFormat::Array) => {
                 return String::new();
             }
-            (ResultItem::Row(row), _) => row_object(self.row_content(row)),
-            (ResultItem::Deletion(row), _) => deletion_object(self.row_content(row)),
+            (ResultItem::Row(row) | ResultItem::Deletion(row), _) => match self.row_content(row) {
+                Ok(content) if matches!(item, ResultItem::Row(_)) => row_object(content),
+                Ok(content) => deletion_object(content),
+                Err(message) => return self.encode_item(&ResultItem::Error(message)),
+            },
             (ResultItem::Final(message), ResponseFormat::Objects | ResponseFormat::Protobuf) => {
                 return self.encode_final(&object([("finalMessage", text(*message))]));
             }
@@ -163,14 +171,12 @@ impl Encoder {
         }
     }
 
-    fn row_content(&self, row: &[Datum]) -> RowContent {
-        match &self.protobuf {
-            Some(codec) => {
-                let bytes = codec.write(row).unwrap_or_default();
-                ("protobufBytes", text(STANDARD.encode(bytes)))
-            }
-            None => columns(row),
-        }
+    fn row_content(&self, row: &[Datum]) -> Result<RowContent, String> {
+        let Some(codec) = &self.protobuf else { return Ok(columns(row)) };
+        let bytes = codec
+            .write(row)
+            .map_err(|error| format!("Cannot encode a row in Protobuf: {error}"))?;
+        Ok(("protobufBytes", text(STANDARD.encode(bytes))))
     }
 
     /// Encodes the message that ends the result.
