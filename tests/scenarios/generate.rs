@@ -35,7 +35,7 @@ pub fn scenario(seed: u64) -> Scenario {
     let mut random = Random::from_seed(seed);
     let has_long_groups = random.one_in(5);
     let mut generator = Generator { random, has_long_groups };
-    let deployment = generator.deployment(KINDS[seed as usize % KINDS.len()]);
+    let mut deployment = generator.deployment(KINDS[seed as usize % KINDS.len()]);
     let history = if generator.random.one_in(2) { generator.events() } else { Vec::new() };
 
     let mut step_generators = generator.subset(step_generators(&deployment), 4);
@@ -56,6 +56,9 @@ pub fn scenario(seed: u64) -> Scenario {
         let disruption = generator.random.choose(&disruptions);
         let step = generator.random.choose(&step_generators)(&mut generator);
         steps.push((Some(disruption), step));
+    }
+    if generator.random.one_in(3) {
+        deployment.threads = 2;
     }
     Scenario { deployment, history, steps }
 }
@@ -140,6 +143,7 @@ impl Generator {
             outputs,
             brokers: self.random.choose(&[1, 1, 3, 4]),
             partitions: 1 + self.random.below(3),
+            threads: 1,
             is_exactly_once,
             starts_at_latest: has_queries && self.random.one_in(2),
             membership,

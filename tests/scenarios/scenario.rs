@@ -20,6 +20,8 @@ pub struct Deployment {
     pub brokers: usize,
     /// The initial partition count of the input topics.
     pub partitions: usize,
+    /// The number of stream threads of the Streams application, or of each query.
+    pub threads: usize,
     pub is_exactly_once: bool,
     pub starts_at_latest: bool,
     pub membership: Membership,

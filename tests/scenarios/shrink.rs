@@ -75,6 +75,7 @@ fn candidates(scenario: &Scenario) -> Vec<Scenario> {
     add(&|candidate| candidate.history.clear());
     add(&|candidate| candidate.deployment.brokers = 1);
     add(&|candidate| candidate.deployment.partitions = 1);
+    add(&|candidate| candidate.deployment.threads = 1);
     candidates
 }
 

@@ -32,6 +32,7 @@ pub fn process(
 ) -> Process {
     let instance = format!("instance-{number}");
     let state_directory = directory.join(STATE_DIRECTORY).display().to_string();
+    let threads = deployment.threads.to_string();
     let is_streams = deployment.kind == Kind::Streams;
     let mut settings = vec![
         ("bootstrap.servers", cluster.bootstrap_servers()),
@@ -50,6 +51,7 @@ pub fn process(
     if is_streams {
         settings.push(("application.id", GROUP));
         settings.push(("state.dir", &state_directory));
+        settings.push(("num.stream.threads", &threads));
         settings.push(("commit.interval.ms", "200"));
     } else {
         settings.extend([("group.id", GROUP), ("enable.auto.commit", "false")]);

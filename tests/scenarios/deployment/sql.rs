@@ -37,6 +37,7 @@ pub fn settings(scenario: &Scenario, cluster: &TestCluster, directory: &Path) ->
          ksql.query.retry.backoff.max.ms=2000
          ksql.streams.state.dir={}
          ksql.streams.processing.guarantee={guarantee}
+         ksql.streams.num.stream.threads={}
          ksql.streams.commit.interval.ms=200
          ksql.streams.metadata.max.age.ms=1000
          ksql.streams.consumer.isolation.level=read_committed
@@ -45,6 +46,7 @@ pub fn settings(scenario: &Scenario, cluster: &TestCluster, directory: &Path) ->
         cluster.bootstrap_servers(),
         cluster.http_address("schema_registry"),
         directory.join(STATE_DIRECTORY).display(),
+        deployment.threads,
     )
 }
 
@@ -101,9 +103,8 @@ fn join() -> String {
 
 fn filter(threshold: i64) -> String {
     format!(
-        "{EARLIEST} CREATE OR REPLACE TABLE filtered {} AS
-         SELECT k, CAST(amount AS STRING) AS v FROM balances WHERE amount > {threshold};
-         UNSET 'auto.offset.reset';",
+        "CREATE OR REPLACE TABLE filtered {} AS
+         SELECT k, CAST(amount AS STRING) AS v FROM balances WHERE amount > {threshold};",
         sink(Output::Filtered)
     )
 }
