@@ -40,6 +40,9 @@ struct Origin {
     current: Span,
     /// The previous topic, until the application commits an offset of the current one.
     replaced: Option<Span>,
+    /// True if the current topic has replaced another one. Unlike `replaced`, this outlasts a
+    /// commit, which may fail.
+    is_successor: bool,
     assigned_at: Instant,
 }
 
@@ -56,7 +59,8 @@ impl OffsetOrigins {
         let span = Span { topic_id, first: offset, last: offset };
         let mut origins = self.0.lock();
         let Some(origin) = origins.get_mut(partition) else {
-            let origin = Origin { current: span, replaced: None, assigned_at: Instant::now() };
+            let assigned_at = Instant::now();
+            let origin = Origin { current: span, replaced: None, is_successor: false, assigned_at };
             origins.insert(partition.clone(), origin);
             return None;
         };
@@ -67,6 +71,7 @@ impl OffsetOrigins {
         }
         let replaced = std::mem::replace(&mut origin.current, span);
         origin.replaced = Some(replaced);
+        origin.is_successor = true;
         Some(replaced.topic_id)
     }
 
@@ -115,20 +120,17 @@ impl OffsetOrigins {
     }
 
     /// Returns where a partition without a committed offset continues, if the topic with this ID
-    /// has replaced one that the consumer was reading.
+    /// has replaced one that the consumer was reading. That is the beginning, unless the application
+    /// has tried to commit an offset: records that were only polled may not have been processed.
     pub fn start_in_successor(&self, partition: &TopicPartition, topic_id: Uuid) -> Option<i64> {
         let origins = self.0.lock();
         let is_other = |origin: &Origin| is_other_topic(origin.current.topic_id, topic_id);
-        if let Some(origin) = origins.get(partition) {
-            if is_other(origin) {
-                return Some(0);
-            }
-            return origin.replaced.map(|_| origin.current.last);
-        }
         let first = TopicPartition::new(Arc::clone(&partition.topic), 0);
         let mut siblings =
             origins.range(first..).take_while(|(key, _)| key.topic == partition.topic);
-        siblings.any(|(_, origin)| is_other(origin) || origin.replaced.is_some()).then_some(0)
+        let is_successor = siblings.any(|(_, origin)| is_other(origin) || origin.is_successor);
+        let own = origins.get(partition).filter(|own| !is_other(own) && own.replaced.is_none());
+        is_successor.then(|| own.map_or(0, |own| own.current.first))
     }
 
     fn assigned_at(&self, partition: &TopicPartition) -> Option<Instant> {
@@ -245,6 +247,19 @@ mod tests {
         assert_eq!(origins.start_in_successor(&key(), NEW), Some(0));
         assert_eq!(origins.start_in_successor(&sibling, NEW), Some(0));
         assert_eq!(origins.start_in_successor(&TopicPartition::new("s", 0), NEW), None);
-        assert_eq!(recreated(4).start_in_successor(&key(), NEW), Some(4));
+    }
+
+    #[test]
+    fn rebalance_before_the_first_commit_in_a_successor_skips_nothing() {
+        let origins = recreated(4);
+        let sibling = TopicPartition::new("t", 1);
+        origins.record(&sibling, NEW, 0);
+        origins.record(&sibling, NEW, 3);
+        assert_eq!(origins.start_in_successor(&key(), NEW), Some(0));
+        assert_eq!(origins.start_in_successor(&sibling, NEW), Some(0));
+        // The brokers reject this commit.
+        origins.record(&key(), NEW, 25);
+        assert_eq!(commit(&origins, 2), NEW);
+        assert_eq!(origins.start_in_successor(&key(), NEW), Some(2));
     }
 }

@@ -25,16 +25,19 @@ pub(crate) struct FirstStart {
     pub offsets: Vec<i64>,
 }
 
-/// What a task knew about a source partition at its last commit.
+/// What a task knew about an input partition at its last commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LastCommit {
     pub topic_id: Uuid,
-    /// The metadata of the committed offset, or nothing if the task has no state.
+    pub offset: i64,
+    /// The metadata of the committed offset.
     pub metadata: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
+    /// Instances that start together may each write one, and the first one counts. The key includes
+    /// the offsets, so that compaction does not replace it with a later one.
     Source(Arc<str>, FirstStart),
     /// The application has started with this source pattern, so a matching topic without a
     /// `Source` entry was created later.
@@ -51,12 +54,13 @@ impl Entry {
         let key = match self {
             Self::Source(topic, start) => {
                 value.put_slice(start.topic_id.as_bytes());
-                start.offsets.iter().for_each(|offset| value.put_i64(*offset));
-                format!("source {topic}")
+                let offsets: Vec<_> = start.offsets.iter().map(i64::to_string).collect();
+                format!("source {topic} {}", offsets.join(" "))
             }
             Self::Pattern(pattern) => format!("pattern {pattern}"),
             Self::Partition(key, commit) => {
                 value.put_slice(commit.topic_id.as_bytes());
+                value.put_i64(commit.offset);
                 value.put_slice(commit.metadata.as_bytes());
                 format!("partition {} {}", key.topic, key.partition)
             }
@@ -80,14 +84,17 @@ impl Entry {
         match kind {
             "source" => {
                 let topic_id = read_id(&mut value)?;
-                let offsets = std::iter::from_fn(|| value.try_get_i64().ok()).collect();
-                Some(Self::Source(name.into(), FirstStart { topic_id, offsets }))
+                let (topic, offsets) = name.split_once(' ')?;
+                let offsets = offsets.split_whitespace().map(|offset| offset.parse().ok());
+                let offsets = offsets.collect::<Option<_>>()?;
+                Some(Self::Source(topic.into(), FirstStart { topic_id, offsets }))
             }
             "pattern" => Some(Self::Pattern(name.to_owned())),
             "partition" => {
                 let topic_id = read_id(&mut value)?;
+                let offset = value.try_get_i64().ok()?;
                 let metadata = String::from_utf8(value.to_vec()).ok()?;
-                Some(Self::Partition(partition()?, LastCommit { topic_id, metadata }))
+                Some(Self::Partition(partition()?, LastCommit { topic_id, offset, metadata }))
             }
             "gaps" => {
                 let partition = partition()?;
@@ -161,14 +168,17 @@ mod tests {
         let cases = [
             (
                 Entry::Source("in".into(), FirstStart { topic_id, offsets: vec![1, 2] }),
-                "source in",
-                [id, &number(1), &number(2)].concat(),
+                "source in 1 2",
+                id.to_vec(),
             ),
             (Entry::Pattern("a b.*".to_owned()), "pattern a b.*", Vec::new()),
             (
-                Entry::Partition(partition(), LastCommit { topic_id, metadata: "Ag".to_owned() }),
+                Entry::Partition(
+                    partition(),
+                    LastCommit { topic_id, offset: 8, metadata: "Ag".to_owned() },
+                ),
                 "partition in 3",
-                [id, b"Ag"].concat(),
+                [id, &number(8), b"Ag"].concat(),
             ),
             (
                 Entry::Gaps(partition(), gaps),

@@ -1,6 +1,6 @@
 //! Applies the reset policy to the source topics that an application has not seen before.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::TopicPartition;
@@ -26,16 +26,16 @@ pub(super) async fn register(application: &Application) -> Result<()> {
     }
     // Another instance stores a topic's entry before it commits an offset. Reading in this order
     // therefore shows which offsets are older than the progress topic.
-    let committed = committed_topics(application).await?;
+    let committed = committed_offsets(application).await?;
     let history = read(application, IsolationLevel::ReadUncommitted).await?;
     let (known, new): (Vec<_>, Vec<_>) =
         patterns.iter().partition(|pattern| history.has_pattern(pattern.as_str()));
     let mut entries = Vec::new();
     for name in topics.into_iter().filter(|topic| !history.has_source(topic)) {
         let Some(topic) = image.topic(&name) else { continue };
-        let has_started =
-            committed.contains(&name) || known.iter().any(|pattern| pattern.is_match(&name));
         let partitions = image.partitions_of(&name);
+        let has_started = partitions.iter().any(|partition| committed.contains_key(partition))
+            || known.iter().any(|pattern| pattern.is_match(&name));
         let offsets = match application.reset_policy(&name) {
             OffsetReset::Latest if !has_started => {
                 offsets(application, &partitions, OffsetSpec::Latest).await?
@@ -51,7 +51,7 @@ pub(super) async fn register(application: &Application) -> Result<()> {
                 let or_end = |(found, end)| if found < 0 { end } else { found };
                 found.into_iter().zip(ends).map(or_end).collect()
             }
-            _ => vec![0; partitions.len()],
+            _ => partitions.iter().map(|key| committed.get(key).copied().unwrap_or(0)).collect(),
         };
         entries.push(Entry::Source(name, FirstStart { topic_id: topic.topic_id, offsets }));
     }
@@ -62,7 +62,9 @@ pub(super) async fn register(application: &Application) -> Result<()> {
 
 /// Returns the current metadata and the source topics in it, without repartition topics. A topic
 /// with a leaderless partition is left for a later call, so that it does not hold up the others.
-async fn source_topics(application: &Application) -> Result<(Arc<MetadataImage>, Vec<Arc<str>>)> {
+pub(super) async fn source_topics(
+    application: &Application,
+) -> Result<(Arc<MetadataImage>, Vec<Arc<str>>)> {
     let named = application.input_topics()?;
     let names: Vec<&str> = named.iter().map(|topic| &**topic).collect();
     let patterns = application.topology.source_patterns()?;
@@ -85,13 +87,12 @@ async fn source_topics(application: &Application) -> Result<(Arc<MetadataImage>,
     Ok((image, topics))
 }
 
-/// Returns the topics for which the group has committed an offset.
-async fn committed_topics(application: &Application) -> Result<BTreeSet<Arc<str>>> {
+/// Returns the group's committed offsets.
+async fn committed_offsets(application: &Application) -> Result<BTreeMap<TopicPartition, i64>> {
     let group = &application.settings.application_id;
     let offsets = application.admin.list_group_offsets(group, None).await;
     let offsets = offsets.map_err(|error| client_error(&error))?.into_iter();
-    let committed = offsets.filter(|(_, offset)| matches!(offset, Ok(Some(_))));
-    Ok(committed.map(|(partition, _)| partition.topic).collect())
+    Ok(offsets.filter_map(|(key, offset)| Some((key, offset.ok()??.offset))).collect())
 }
 
 /// Lists the offsets of all partitions of a topic, as the main consumer sees them.

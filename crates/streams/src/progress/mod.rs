@@ -6,8 +6,9 @@
 //!
 //! - Before it first joins the group, an instance applies the reset policy to all partitions of each
 //!   source topic and stores the offsets with the topic ID. The policy is never applied again.
-//! - With its commits, a task stores the topic ID and the times of each source partition. Under
-//!   exactly-once, the record is part of the transaction.
+//! - With each commit that changes them, a task stores the topic ID, offset and times of its input
+//!   partitions. Under exactly-once, the records are part of the transaction. Otherwise they are
+//!   written after the output has been acknowledged.
 //! - A task stores a gap before it commits an offset after the gap.
 //!
 //! A committed offset always takes precedence, so tools can still move the application. The
@@ -29,9 +30,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use ottla_client::admin::{IsolationLevel, NewTopic, OffsetSpec};
+use ottla_client::admin::{CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
 use ottla_client::cluster::Topics;
-use ottla_client::{Consumer, Error as ClientError, Producer, ProducerRecord, TopicPartition};
+use ottla_client::{
+    Consumer, Error as ClientError, ErrorCode, Producer, ProducerRecord, TopicPartition,
+};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -151,16 +154,45 @@ async fn create(application: &Application) -> Result<()> {
     let mut configs = settings.topic_configs.clone();
     configs.entry("segment.bytes".to_owned()).or_insert_with(|| SEGMENT_BYTES.to_owned());
     configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
-    let topic = NewTopic {
+    let mut topic = NewTopic {
         name: names[0].to_owned(),
         partitions: Some(1),
         replication_factor: settings.replication_factor,
         configs,
         ..NewTopic::default()
     };
+    if topic.replication_factor.is_none() {
+        topic.replication_factor = raised_replication_factor(application, &topic).await?;
+    }
     topics::create(&application.admin, vec![topic], settings).await?;
     let known = cluster.metadata_once_known(&names, TOPIC_PROPAGATION_TIMEOUT).await;
     known.map(drop).map_err(|error| client_error(&error))
+}
+
+/// Returns the highest replication factor of the source topics, as far as there are brokers for it,
+/// or `None` if the brokers' default is at least as high. Every commit writes to the progress topic,
+/// so it must be as available as the input.
+async fn raised_replication_factor(
+    application: &Application,
+    topic: &NewTopic,
+) -> Result<Option<i16>> {
+    let (image, sources) = first_start::source_topics(application).await?;
+    // A partition has additional replicas while it is reassigned.
+    let factors = sources.iter().filter_map(|name| {
+        image.topic(name)?.partitions.iter().map(|partition| partition.replicas.len()).min()
+    });
+    let wanted = factors.max().unwrap_or(1).min(image.nodes.len());
+    let Ok(wanted @ 2..) = i16::try_from(wanted) else { return Ok(None) };
+    let options = CreateTopicsOptions { validate_only: true };
+    let validated = application.admin.create_topics(std::slice::from_ref(topic), options).await;
+    let validated = validated.map_err(|error| client_error(&error))?.pop();
+    match validated.map(|(_, outcome)| outcome) {
+        Some(Ok(default)) => Ok((default.replication_factor < wanted).then_some(wanted)),
+        Some(Err(error)) if error.code == ErrorCode::PolicyViolation => Ok(Some(wanted)),
+        Some(Err(error)) if error.code.is_retriable() => Err(client_error(&error.into())),
+        // The creation reports any other error.
+        _ => Ok(None),
+    }
 }
 
 /// Reads the whole topic and remembers its gaps. With `read_committed`, this waits for transactions
@@ -168,7 +200,9 @@ async fn create(application: &Application) -> Result<()> {
 async fn read(application: &Application, isolation: IsolationLevel) -> Result<History> {
     let partition = &application.progress.partition;
     let query = [(partition.clone(), OffsetSpec::Latest)];
-    let end = topics::offsets(&application.admin, &query).await?.pop().map_or(0, |(_, end)| end);
+    let found = topics::offsets(&application.admin, &query).await;
+    let end = found.map_err(|error| inaccessible(application, &error))?.pop();
+    let end = end.map_or(0, |(_, end)| end);
     let mut history = History::default();
     if end == 0 {
         return Ok(history);
@@ -222,10 +256,19 @@ async fn within_api_timeout(
     access: impl Future<Output = std::result::Result<(), ClientError>>,
 ) -> Result<()> {
     let limit = application.settings.admin.api_timeout;
-    let Ok(outcome) = tokio::time::timeout(limit, access).await else {
-        let topic = &application.progress.partition.topic;
-        let message = format!("Topic {topic} was not accessible for {} ms.", limit.as_millis());
-        return Err(Error::new(ErrorKind::Timeout, message));
+    let error = match tokio::time::timeout(limit, access).await {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(error)) => client_error(&error),
+        Err(_) => {
+            Error::new(ErrorKind::Timeout, format!("timed out after {} ms", limit.as_millis()))
+        }
     };
-    outcome.map_err(|error| client_error(&error))
+    Err(inaccessible(application, &error))
+}
+
+/// Adds the topic's name to an error.
+fn inaccessible(application: &Application, error: &Error) -> Error {
+    let topic = &application.progress.partition.topic;
+    let message = format!("The progress topic {topic} is not accessible: {}", error.message());
+    Error::new(error.kind(), message)
 }

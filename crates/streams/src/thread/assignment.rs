@@ -16,6 +16,7 @@ use super::tasks::{LocalTask, TaskRole};
 use super::worker::Worker;
 use crate::application::Application;
 use crate::errors::{client_error, streams_error};
+use crate::progress::Start;
 use crate::state::ThreadState;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
@@ -50,6 +51,7 @@ impl Worker<'_> {
         self.application.mark_joined();
         self.rejected_since = None;
         self.waits_for_state = false;
+        self.history = None;
         let mut uncommitted = Vec::new();
         for (id, partitions) in active {
             let partitions = partitions
@@ -71,7 +73,7 @@ impl Worker<'_> {
                 Some(role) => {
                     // A new topic may match a source pattern, or a topic may have been deleted.
                     let added = self.shared.tasks.lock().assign(id, partitions);
-                    let committed = self.committed_offsets(added.clone()).await?;
+                    let committed = self.offsets_to_resume(added.clone()).await?;
                     uncommitted.extend(without_offset(added, &committed));
                     if let Some(task) = self.shared.tasks.lock().get_mut(id) {
                         task.resume_from(&committed);
@@ -181,7 +183,7 @@ impl Worker<'_> {
             let uncommitted = Instant::now();
             task.measure_by(Arc::new(move || uncommitted.elapsed()));
         }
-        let committed = self.committed_offsets(partitions.iter().cloned().collect()).await?;
+        let committed = self.offsets_to_resume(partitions.iter().cloned().collect()).await?;
         let uncommitted = without_offset(partitions.iter().cloned().collect(), &committed);
         let Some(found) = self.open_state(id, &task, &changelogs).await? else { return Ok(None) };
         if let Some(state) = &found.state {
@@ -219,7 +221,14 @@ impl Worker<'_> {
         let read: Vec<_> =
             changelogs.values().filter(|partition| self.reads(partition)).cloned().collect();
         let mut limits: Positions = read.iter().map(|partition| (partition.clone(), 0)).collect();
-        let committed = self.committed_offsets(read).await?.into_iter();
+        let committed = self.committed_offsets(read.clone()).await?;
+        for (partition, (_, start)) in self.stored_starts(&without_offset(read, &committed)).await?
+        {
+            if let Start::Lost(commit) = start {
+                limits.insert(partition, commit.offset);
+            }
+        }
+        let committed = committed.into_iter();
         limits.extend(committed.map(|committed| (committed.partition, committed.offset.offset)));
         Ok(limits)
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::FutureExt as _;
-use ottla_client::admin::OffsetSpec;
+use ottla_client::admin::TopicOffset;
 use ottla_client::consumer::{Discontinuity, OffsetReset};
 use ottla_client::{ErrorCode, TopicPartition, Uuid};
 use ottla_streams_core::{ErrorKind, Result};
@@ -11,8 +11,7 @@ use ottla_streams_core::{ErrorKind, Result};
 use super::worker::Worker;
 use crate::errors::{client_error, streams_error};
 use crate::gaps::InputGap;
-use crate::progress::{self, Start};
-use crate::topics;
+use crate::progress::{self, History, Start};
 
 impl Worker<'_> {
     /// Positions the partitions that have no committed offset, and commits their positions.
@@ -36,9 +35,14 @@ impl Worker<'_> {
                 Some((topic_id, Start::Unread(offset))) => {
                     self.consumer.seek_in_topic(&partition, topic_id, offset)
                 }
-                Some((topic_id, Start::Lost(first))) => {
-                    let offset = self.offset_after_loss(&partition, first).await?;
-                    self.consumer.seek_in_topic(&partition, topic_id, offset)
+                Some((topic_id, Start::Lost(commit))) => {
+                    tracing::warn!(
+                        thread = self.handle.name(), %partition, offset = commit.offset,
+                        "the committed offset has expired or was deleted; resuming from the \
+                         progress topic"
+                    );
+                    self.shared.tasks.lock().resume_times(&partition, &commit);
+                    self.consumer.seek_in_topic(&partition, topic_id, commit.offset)
                 }
                 None if known.is_new(&partition, &image) => {
                     self.consumer.seek_to_beginning(std::slice::from_ref(&partition))
@@ -56,24 +60,24 @@ impl Worker<'_> {
 
     /// Returns the current topic ID and the start of each partition that the progress topic knows.
     /// With `auto.offset.reset=none`, a missing offset is an error instead.
-    async fn stored_starts(
-        &self,
+    pub async fn stored_starts(
+        &mut self,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, (Uuid, Start)>> {
         let application = self.application;
         let has_policy = |partition: &&TopicPartition| {
-            !self.is_repartition_topic(&partition.topic)
-                && application.reset_policy(&partition.topic) != OffsetReset::None
+            self.is_repartition_topic(&partition.topic)
+                || application.reset_policy(&partition.topic) != OffsetReset::None
         };
         let partitions: Vec<_> = partitions.iter().filter(has_policy).collect();
         let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
         if topics.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let history = progress::history(application).await?;
         let topics: Vec<_> = topics.into_iter().collect();
         let image = self.consumer.cluster().metadata_from_several(&topics).await;
         let image = image.map_err(|error| client_error(&error))?;
+        let history = self.history().await?;
         let start = |partition: &TopicPartition| {
             let topic_id = image.topic(&partition.topic)?.topic_id;
             Some((partition.clone(), (topic_id, history.start(partition, topic_id)?)))
@@ -81,21 +85,25 @@ impl Worker<'_> {
         Ok(partitions.into_iter().filter_map(start).collect())
     }
 
-    /// Returns where to read a partition whose committed offset is gone. `first` is the offset at
-    /// which the application first started.
-    async fn offset_after_loss(&self, partition: &TopicPartition, first: i64) -> Result<i64> {
-        let query = [(partition.clone(), OffsetSpec::Earliest)];
-        let found = topics::offsets(&self.application.admin, &query).await?;
-        let log_start = found.first().map_or(0, |(_, offset)| *offset);
-        let offset = match self.application.reset_policy(&partition.topic) {
-            OffsetReset::Earliest => log_start,
-            _ => log_start.max(first),
+    /// Returns the committed offsets of a task's partitions, with the times to resume at.
+    pub async fn offsets_to_resume(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+    ) -> Result<Vec<TopicOffset>> {
+        let mut committed = self.committed_offsets(partitions).await?;
+        if committed.iter().any(|one| one.offset.metadata.is_empty()) {
+            self.history().await?.restore_metadata(&mut committed);
+        }
+        Ok(committed)
+    }
+
+    /// Returns the contents of the progress topic, which is read at most once for each assignment.
+    async fn history(&mut self) -> Result<&History> {
+        let history = match self.history.take() {
+            Some(history) => history,
+            None => progress::history(self.application).await?,
         };
-        tracing::warn!(
-            thread = self.handle.name(), %partition, offset,
-            "the committed offset has expired or was deleted; reading the partition again"
-        );
-        Ok(offset)
+        Ok(self.history.insert(history))
     }
 
     async fn commit_start_offsets(&mut self, partitions: Vec<TopicPartition>) -> Result<()> {

@@ -49,8 +49,11 @@ impl Shared {
         }
         let progress_topic = self.progress_topic.lock().clone();
         if let Some(topic) = progress_topic {
-            let is_source = |topic: &str| !self.repartition_topics.contains(topic);
-            let mut progress = self.tasks.lock().take_progress(&topic, is_source);
+            if !self.exactly_once {
+                // A stored offset must not be ahead of the output.
+                output.flush().await?;
+            }
+            let mut progress = self.tasks.lock().take_progress(&topic);
             output.send(&mut progress).await?;
         }
         if !self.exactly_once {

@@ -219,19 +219,14 @@ impl LocalTask {
         offsets.into_iter().map(with_times).collect()
     }
 
-    /// Returns the entries for the progress topic that have changed since the last call. A task
-    /// without state writes only its topic IDs.
-    fn take_progress(&mut self, is_source: impl Fn(&str) -> bool) -> Vec<Entry> {
+    /// Returns the entries for the progress topic that have changed since the last call.
+    fn take_progress(&mut self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for (partition, topic_id) in &self.topic_ids {
-            let has_offset =
-                self.offsets.contains_key(partition) || self.committed.contains_key(partition);
-            if !has_offset || !is_source(&partition.topic) {
-                continue;
-            }
-            let metadata =
-                if self.changelogs.is_empty() { String::new() } else { self.metadata(partition) };
-            let commit = LastCommit { topic_id: *topic_id, metadata };
+            let offset = self.offsets.get(partition).or_else(|| self.committed.get(partition));
+            let Some(&offset) = offset else { continue };
+            let metadata = self.metadata(partition);
+            let commit = LastCommit { topic_id: *topic_id, offset, metadata };
             if self.stored_progress.get(partition) != Some(&commit) {
                 self.stored_progress.insert(partition.clone(), commit.clone());
                 entries.push(Entry::Partition(partition.clone(), commit));
@@ -361,7 +356,7 @@ impl TaskManager {
         task.changelogs.values().any(|changelog| changelog == partition)
     }
 
-    /// Resumes the times that a task had when it last read a topic that no longer exists.
+    /// Resumes the times that a task had at a commit that the group no longer has.
     pub fn resume_times(&mut self, partition: &TopicPartition, commit: &LastCommit) {
         if let Some(task) = self.owner_mut(partition) {
             task.resume_times(partition, &commit.metadata);
@@ -560,12 +555,8 @@ impl TaskManager {
     }
 
     /// Returns the records for the progress topic that belong to the commit being prepared.
-    pub fn take_progress(
-        &mut self,
-        topic: &Arc<str>,
-        is_source: impl Fn(&str) -> bool,
-    ) -> Vec<ProducerRecord> {
-        let entries = self.running().flat_map(|task| task.take_progress(&is_source));
+    pub fn take_progress(&mut self, topic: &Arc<str>) -> Vec<ProducerRecord> {
+        let entries = self.running().flat_map(LocalTask::take_progress);
         let record = |(key, value)| ProducerRecord {
             topic: Arc::clone(topic),
             partition: Some(0),

@@ -56,6 +56,8 @@ pub(super) struct Worker<'a> {
     pub subtopologies: Vec<SubtopologyTopics>,
     /// Set if the thread preserves timestamp order across repartition topics.
     ordered: Option<OrderedScheduler>,
+    /// The contents of the progress topic, if the assignment being applied has needed them.
+    pub history: Option<progress::History>,
     /// True if a gap has been reported since the last commit.
     pub has_skipped_gap: bool,
     /// True if a source topic that is also a store's changelog was recreated.
@@ -155,6 +157,7 @@ impl<'a> Worker<'a> {
             backlog: Backlog::default(),
             ordered: settings.keeps_order.then(|| OrderedScheduler::new(&subtopologies)).flatten(),
             subtopologies,
+            history: None,
             has_skipped_gap: false,
             must_rebuild_stores: false,
             next_rebalance_ms: None,

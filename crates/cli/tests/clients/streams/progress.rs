@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use ottla_client::admin::{OffsetAndMetadata, OffsetSpec};
 use ottla_streams::{CloseOptions, TimeWindows};
 
 use super::*;
@@ -72,6 +73,21 @@ async fn delete_before(node: &Node, partition: i32, offset: i64) {
 async fn recreate(node: &Node) {
     node.delete("lines").await;
     node.create("lines", 2).await;
+}
+
+const PROGRESS_TOPIC: &str = "word-count-ottla-progress-changelog";
+
+async fn delete_group(node: &Node) {
+    let deleted = node.admin().delete_groups(&["word-count".to_owned()]).await;
+    deleted.expect("the server responds").remove(0).1.expect("the group is deleted");
+}
+
+/// Commits an offset without metadata, as the tools do.
+async fn move_offset(node: &Node, offset: i64) {
+    let offset = OffsetAndMetadata { offset, ..OffsetAndMetadata::default() };
+    let offsets = [(TopicPartition::new("lines", 0), offset)];
+    let moved = node.admin().alter_group_offsets("word-count", &offsets).await;
+    moved.expect("the server responds").remove(0).1.expect("the offset is committed");
 }
 
 fn gaps(streams: &KafkaStreams) -> Vec<String> {
@@ -144,6 +160,78 @@ async fn windows_stay_closed_after_a_restart_and_in_a_recreated_topic() {
         assert_eq!(counts.words["0"], [1]);
     })
     .await;
+}
+
+#[tokio::test]
+async fn lost_offsets_repeat_nothing_and_hide_no_gap() {
+    for_each_mode(async |node, config| {
+        let topology = word_count(&config);
+        let mut counts = Counts::new(node).await;
+        let streams = started(&topology, config.clone()).await;
+        node.write("lines", 0, 7..9).await;
+        counts.read_to(&[("7", 1), ("8", 1)]).await;
+        assert!(streams.close(WAIT_TIMEOUT).await);
+
+        delete_group(node).await;
+        node.write("lines", 1, 0..2).await;
+        delete_before(node, 1, 1).await;
+        node.write("lines", 0, 8..10).await;
+        let streams = started(&topology, config).await;
+        counts.read_to(&[("1", 1), ("8", 2), ("9", 1)]).await;
+        let gaps = gaps(&streams);
+        assert!(gaps[0].contains("Offsets 0 to 0 of lines-1 were deleted before"), "{gaps:?}");
+        assert!(streams.close(WAIT_TIMEOUT).await);
+        assert_eq!(counts.words["7"], [1]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn windows_stay_closed_if_offsets_are_lost_or_moved_forward() {
+    for_each_mode(async |node, config| {
+        let topology = count_by_key(&config);
+        let mut counts = Counts::new(node).await;
+        for run in 1..=3 {
+            if run == 2 {
+                delete_group(node).await;
+            } else if run == 3 {
+                write_times(node, &[50_000]).await;
+                move_offset(node, 5).await;
+            }
+            let streams = started(&topology, config.clone()).await;
+            write_times(node, &[1, 50_000]).await;
+            counts.read_to(&[("50000", run)]).await;
+            assert!(streams.close(WAIT_TIMEOUT).await);
+        }
+        assert_eq!(counts.words["0"], [1]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn offsets_that_are_older_than_the_progress_topic_are_kept_and_idle_tasks_write_nothing() {
+    let node = node().await;
+    let state = TempDir::new().expect("temp dir is created");
+    let settings = [("auto.offset.reset", "latest"), ("commit.interval.ms", "10")];
+    let config = config(&node, &state, &settings);
+    let topology = copy(&config);
+    let mut counts = Counts::new(&node).await;
+    node.write("lines", 0, 0..3).await;
+    move_offset(&node, 3).await;
+    let streams = started(&topology, config.clone()).await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert!(streams.close(WAIT_TIMEOUT).await);
+    let query = [(TopicPartition::new(PROGRESS_TOPIC, 0), OffsetSpec::Latest)];
+    let end = node.admin().list_offsets(&query, IsolationLevel::ReadUncommitted).await;
+    let end = end.expect("the server responds").remove(0).1.expect("the topic exists").offset;
+    assert_eq!(end, 3, "one record for the topic and one for each partition");
+
+    delete_group(&node).await;
+    node.write("lines", 0, 3..4).await;
+    let streams = started(&topology, config).await;
+    counts.read_to(&[("3", 1)]).await;
+    assert_eq!(counts.order.len(), 1, "{:?}", counts.order);
+    assert!(streams.close(WAIT_TIMEOUT).await);
 }
 
 #[tokio::test]
