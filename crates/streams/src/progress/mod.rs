@@ -31,7 +31,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::admin::{CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
-use ottla_client::cluster::Topics;
+use ottla_client::cluster::{MetadataImage, Topics};
 use ottla_client::{
     Consumer, Error as ClientError, ErrorCode, Producer, ProducerRecord, TopicPartition,
 };
@@ -177,11 +177,7 @@ async fn raised_replication_factor(
     topic: &NewTopic,
 ) -> Result<Option<i16>> {
     let (image, sources) = first_start::source_topics(application).await?;
-    // A partition has additional replicas while it is reassigned.
-    let factors = sources.iter().filter_map(|name| {
-        image.topic(name)?.partitions.iter().map(|partition| partition.replicas.len()).min()
-    });
-    let wanted = factors.max().unwrap_or(1).min(image.nodes.len());
+    let wanted = highest_replication_factor(&image, &sources);
     let Ok(wanted @ 2..) = i16::try_from(wanted) else { return Ok(None) };
     let options = CreateTopicsOptions { validate_only: true };
     let validated = application.admin.create_topics(std::slice::from_ref(topic), options).await;
@@ -193,6 +189,15 @@ async fn raised_replication_factor(
         // The creation reports any other error.
         _ => Ok(None),
     }
+}
+
+/// Returns the highest replication factor of the topics, limited to the number of running brokers.
+fn highest_replication_factor(image: &MetadataImage, topics: &[Arc<str>]) -> usize {
+    // A partition has additional replicas while it is reassigned.
+    let factors = topics.iter().filter_map(|name| {
+        image.topic(name)?.partitions.iter().map(|partition| partition.replicas.len()).min()
+    });
+    factors.max().unwrap_or(1).min(image.nodes.len())
 }
 
 /// Reads the whole topic and remembers its gaps. With `read_committed`, this waits for transactions
@@ -271,4 +276,41 @@ fn inaccessible(application: &Application, error: &Error) -> Error {
     let topic = &application.progress.partition.topic;
     let message = format!("The progress topic {topic} is not accessible: {}", error.message());
     Error::new(error.kind(), message)
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::Uuid;
+    use ottla_client::cluster::{PartitionMetadata, TopicMetadata};
+
+    use super::*;
+
+    #[test]
+    fn replication_follows_the_sources_as_far_as_there_are_brokers() {
+        let mut image = MetadataImage::default();
+        for (name, counts) in [("single", [1, 1]), ("moving", [4, 3])] {
+            let partitions = (0..).zip(counts).map(|(partition, count)| PartitionMetadata {
+                partition,
+                error: None,
+                leader: Some(0),
+                leader_epoch: 0,
+                replicas: (0..count).collect(),
+                in_sync: Vec::new(),
+                offline: Vec::new(),
+            });
+            let topic = TopicMetadata {
+                name: name.into(),
+                topic_id: Uuid::ZERO,
+                is_internal: false,
+                partitions: partitions.collect(),
+            };
+            image.topics.insert(name.into(), topic);
+        }
+        let sources = ["single".into(), "moving".into()];
+        for (brokers, factor) in [(4, 3), (2, 2)] {
+            image.nodes = (0..brokers).map(|id| (id, image.node(id))).collect();
+            assert_eq!(highest_replication_factor(&image, &sources), factor);
+            assert_eq!(highest_replication_factor(&image, &sources[..1]), 1);
+        }
+    }
 }
