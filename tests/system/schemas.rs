@@ -297,10 +297,10 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     let started_at = Instant::now();
     for part in &registries.parts {
         assert_eq!(part.request_ok("GET", "/schemas/ids/1/schema", ""), "\"int\"");
-        assert_eq!(
-            part.request("GET", "/schemas/ids/99999", "").map(|response| response.0),
-            Some(404)
-        );
+        let status = |path| part.request("GET", path, "").map(|(status, _)| status);
+        assert_eq!(status("/subjects/unknown/versions"), Some(404));
+        // Without the brokers, an instance cannot know whether an ID has just been registered.
+        assert_eq!(status("/schemas/ids/99999"), Some(500));
     }
     // A client's pending write is waiting for the brokers, which must not delay the shutdown.
     registries.parts[0].process.stop();
