@@ -55,6 +55,14 @@ pub(super) fn translate(pattern: &str, nests_classes: bool) -> String {
                     translated.push_str(class(escaped));
                     is_character = false;
                 }
+                Some(property @ ('p' | 'P')) => {
+                    let after = rest.as_str();
+                    let (name, after) = after.split_at(property_name_length(after));
+                    translated.extend(['\\', property]);
+                    translated.push_str(name);
+                    rest = after.chars();
+                    is_character = false;
+                }
                 escaped => {
                     translated.push('\\');
                     translated.extend(escaped);
@@ -94,8 +102,17 @@ pub(super) fn translate(pattern: &str, nests_classes: bool) -> String {
 
 fn can_end_range(rest: &str) -> bool {
     match rest.strip_prefix('\\') {
-        Some(escaped) => !escaped.starts_with(is_class),
+        Some(escaped) => !escaped.starts_with(is_class) && !escaped.starts_with(['p', 'P']),
         None => !rest.starts_with(']'),
+    }
+}
+
+/// Returns the length of the name that follows `\p`: either text in braces or a single letter.
+fn property_name_length(rest: &str) -> usize {
+    if rest.starts_with('{') {
+        rest.find('}').map_or(rest.len(), |end| end + 1)
+    } else {
+        rest.chars().next().map_or(0, char::len_utf8)
     }
 }
 
@@ -146,9 +163,9 @@ fn item_length(pattern: &str) -> usize {
         match character {
             '\\' => {
                 let is_property = matches!(rest.next(), Some('p' | 'P'));
-                // A property has either a name in braces or a single letter.
-                if is_property && rest.next() == Some('{') {
-                    rest.find(|next| *next == '}');
+                if is_property {
+                    let after = rest.as_str();
+                    rest = after[property_name_length(after)..].chars();
                 }
             }
             '[' => depth += 1,
