@@ -27,7 +27,7 @@ fn parse(text: &str) -> ProtobufSchema {
 }
 
 fn decode(schema: &ProtobufSchema) -> Vec<u8> {
-    STANDARD.decode(schema.descriptor_text()).unwrap()
+    STANDARD.decode(schema.descriptor_text()).expect("the descriptor is Base64")
 }
 
 /// Generates files in which any element can have any option that a descriptor keeps.

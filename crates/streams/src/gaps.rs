@@ -15,7 +15,7 @@ const GAPS_PER_PARTITION: usize = 10;
 pub struct InputGap {
     /// When the task found the gap, in milliseconds since the Unix epoch.
     pub time_ms: i64,
-    /// What happened to the partition.
+    /// The event that caused the gap.
     pub cause: Discontinuity,
 }
 

@@ -337,7 +337,7 @@ mod tests {
 
     /// Compression levels, which need a codec (see above), and settings for the controller,
     /// replication, share groups, tiering, tables and schema validation.
-    const ELSEWHERE: [&str; 32] = [
+    const ELSEWHERE: [&str; 33] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",

@@ -13,7 +13,7 @@ use crate::error::{ApiError, TOO_MANY_QUERIES};
 /// Prefixes of the IDs of client queries, in uppercase.
 const ID_PREFIXES: [&str; 4] = ["TRANSIENT_", "SCALABLE_PUSH_QUERY_", "QUERY_", "PRINT_"];
 
-/// What `SHOW QUERIES` and `EXPLAIN` show about a client query.
+/// The details that `SHOW QUERIES` and `EXPLAIN` show about a client query.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientQueryDescription {
     pub id: String,

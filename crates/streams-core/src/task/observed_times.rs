@@ -16,7 +16,7 @@ use crate::hash::murmur3;
 /// limit the size of an offset's metadata.
 pub type ObservedTimes = BTreeMap<u32, i64>;
 
-/// What a time measures. Together with a store name, it identifies the time. The numbers are
+/// The meaning of a time. Together with a store name, it identifies the time. The numbers are
 /// stored, so they must not change.
 #[derive(Clone, Copy)]
 pub(crate) enum TimeKind {
