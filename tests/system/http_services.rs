@@ -158,3 +158,17 @@ fn inserts_take_the_columns_from_each_object() {
     });
     assert_eq!(rows[1..], [json!(["a", 1, {"A": 2}, 5]), json!(["d", null, null, 6])]);
 }
+
+#[test]
+fn inserts_match_the_exact_spelling_of_a_column() {
+    let (_cluster, address) = sql_server();
+    let create = "CREATE STREAM q (`userId` INT, v INT) \
+                  WITH (kafka_topic='q', value_format='JSON', partitions=1);";
+    assert_eq!(send(address, "POST /ksql", JSON, &json!({"ksql": create}).to_string()).status, 200);
+    send(address, "POST /inserts-stream", JSON, "{\"target\":\"q\"}\n{\"userId\":5,\"v\":6}\n");
+    let rows = until("the row is readable", || {
+        let reply = send(address, "POST /query-stream", JSON, r#"{"sql":"SELECT * FROM q;"}"#);
+        serde_json::from_str::<Vec<Value>>(&reply.body).ok().filter(|rows| rows.len() == 2)
+    });
+    assert_eq!(rows[1], json!([5, 6]));
+}

@@ -122,6 +122,24 @@ async fn redrive_tells_recreated_topics_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn copies_stay_pending_until_the_group_reads_the_new_topic() {
+    const REDRIVE: &str = "share-groups --redrive --group workers --execute";
+    let cluster = start();
+    configure_queue(&cluster, "errors.deadletterqueue.copy.record.enable=true");
+    fail_jobs(&cluster, ["a", "b"], 2).await;
+    recreate_jobs(&cluster);
+
+    let output = run(&cluster, REDRIVE, Stdio::piped());
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && errors.contains("has not read the new topic"), "{errors}");
+
+    write(&cluster, &["new"]).await;
+    tool(&cluster, &format!("{WORK} --max-messages 1"));
+    tool(&cluster, REDRIVE);
+    assert_eq!(read_jobs(&cluster).await, ["new", "a", "b"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn redrive_without_topic_ids_drops_only_equal_records() {
     let cluster = start();
     write(&cluster, &["current"]).await;

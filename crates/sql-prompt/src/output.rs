@@ -114,49 +114,9 @@ fn csv(values: impl Iterator<Item = String>) -> String {
     quoted.collect::<Vec<_>>().join(",") + "\n"
 }
 
-/// Extracts the column names from a schema such as `` `K` STRING KEY, `N` BIGINT ``.
-pub(crate) fn column_names(schema: &str) -> Vec<String> {
-    let mut names = Vec::new();
-    let mut depth = 0_i32;
-    let mut rest = schema.chars().peekable();
-    let mut begins = true;
-    while let Some(character) = rest.next() {
-        match character {
-            '<' | '(' => depth += 1,
-            '>' | ')' => depth -= 1,
-            ',' if depth == 0 => begins = true,
-            '`' => {
-                let mut name = String::new();
-                while let Some(character) = rest.next() {
-                    match character {
-                        '`' if rest.peek().is_some_and(|next| *next == '`') => {
-                            name.push('`');
-                            rest.next();
-                        }
-                        '`' => break,
-                        other => name.push(other),
-                    }
-                }
-                if begins && depth == 0 {
-                    names.push(name);
-                }
-                begins = false;
-            }
-            _ => {}
-        }
-    }
-    names
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_are_found_in_schemas() {
-        let schema = "`K` STRING KEY, `S` STRUCT<`A` INTEGER, `B` STRING>, `x``,y` DECIMAL(4, 2)";
-        assert_eq!(column_names(schema), ["K", "S", "x`,y"]);
-    }
 
     #[test]
     fn values_with_commas_are_quoted() {

@@ -9,11 +9,12 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command, Request};
 use ottla_sql::parser::statement_ranges;
 use ottla_sql::parser::syntax::Statement;
+use ottla_sql::types::column_names;
 
 use crate::arguments::Arguments;
 use crate::client::{RequestError, ResponseLines, Server, error_from_response, open, request_json};
 use crate::entities;
-use crate::output::{Format, RowPrinter, column_names, print};
+use crate::output::{Format, RowPrinter, print};
 
 /// How long to wait for each of the initial rows that determine the column widths.
 const FIRST_ROWS_TIMEOUT: Duration = Duration::from_millis(150);

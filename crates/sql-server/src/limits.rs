@@ -18,6 +18,7 @@ const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const CLEANUP_POLICY: &str = "cleanup.policy";
+const COMPRESSION_TYPE: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
 /// Topic configuration refresh interval.
@@ -82,6 +83,7 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     TIMESTAMP_BEFORE_MAX,
                     TIMESTAMP_TYPE,
                     CLEANUP_POLICY,
+                    COMPRESSION_TYPE,
                 ]
                 .map(str::to_owned)
                 .into(),
@@ -108,6 +110,9 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                 Ok(entries) => {
                     topic.is_topic_specific = true;
                     set(&topic.limits, &|key| effective_limit(entries, key));
+                    topic
+                        .limits
+                        .set_codec(value(entries, COMPRESSION_TYPE).map_or("", String::as_str));
                     let policy = value(entries, CLEANUP_POLICY);
                     topic
                         .limits

@@ -158,6 +158,8 @@ pub struct Engine {
     pub limits: Option<LimitsLookup>,
     /// Measures records that fit their topic only if they compress well.
     pub compressed_size: Option<CompressedSize>,
+    /// The `RETENTION_MS` in the statement that last created or replaced each stream or table.
+    pub declared_retention_ms: BTreeMap<String, i64>,
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
@@ -205,6 +207,7 @@ impl Engine {
             reporter: None,
             limits: None,
             compressed_size: None,
+            declared_retention_ms: BTreeMap::new(),
             zone: UTC.to_owned(),
             variables: HashMap::new(),
             next_query_number: 0,

@@ -1,7 +1,7 @@
 //! The rules that a record must meet to be written to a topic. Brokers and producers reject other
 //! records, and a query that kept retrying such a record would never reach the next.
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use ottla_streams_core::gate::LeavingRecord;
@@ -15,6 +15,10 @@ const RECORD_HEADER_BYTES_MAX: usize = 34;
 /// Maximum per-record overhead that a producer assumes in addition to the record's size.
 const PRODUCER_OVERHEAD_BYTES: i64 = 21;
 
+/// The values of a topic's `compression.type`. With the first, the broker keeps the producer's codec.
+const TOPIC_CODECS: [&str; 6] = ["producer", UNCOMPRESSED, "gzip", "snappy", "lz4", "zstd"];
+const UNCOMPRESSED: &str = "uncompressed";
+
 /// A topic's known limits. They may change while queries run.
 #[derive(Debug)]
 pub struct TopicLimits {
@@ -25,6 +29,8 @@ pub struct TopicLimits {
     /// How far a record's timestamp may be in the past, in milliseconds.
     past_ms_max: AtomicI64,
     is_compacted: AtomicBool,
+    /// The index of the topic's `compression.type` in [`TOPIC_CODECS`].
+    codec: AtomicUsize,
 }
 
 impl Default for TopicLimits {
@@ -34,6 +40,7 @@ impl Default for TopicLimits {
             future_ms_max: AtomicI64::new(i64::MAX),
             past_ms_max: AtomicI64::new(i64::MAX),
             is_compacted: AtomicBool::new(false),
+            codec: AtomicUsize::new(0),
         }
     }
 }
@@ -54,6 +61,18 @@ impl TopicLimits {
     /// Sets whether the topic is compacted, and therefore requires keys.
     pub fn set_compacted(&self, is_compacted: bool) {
         self.is_compacted.store(is_compacted, Ordering::Relaxed);
+    }
+
+    /// Sets the topic's `compression.type`.
+    pub fn set_codec(&self, name: &str) {
+        let index = TOPIC_CODECS.iter().position(|codec| *codec == name);
+        self.codec.store(index.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Returns the codec that the broker converts batches to, unless it keeps the producer's.
+    fn codec(&self) -> Option<&'static str> {
+        let index = self.codec.load(Ordering::Relaxed);
+        (index > 0).then(|| TOPIC_CODECS[index])
     }
 
     /// Returns the reason if this timestamp is too far in the future at time `now`.
@@ -183,7 +202,7 @@ impl RecordLimits {
         headers: &[Header],
     ) -> Option<String> {
         let mut bytes_max = self.producer.bytes_max;
-        if self.producer.compression.is_none() {
+        if self.producer.compression.is_none() || self.topic.codec() == Some(UNCOMPRESSED) {
             bytes_max = bytes_max.min(self.topic.bytes.load(Ordering::Relaxed));
         }
         let size = batch_bytes(key, value, headers);
@@ -206,8 +225,13 @@ impl RecordLimits {
         {
             return None;
         }
-        let size =
-            with_margin(batch_bytes(None, compressed_size(codec, &content()), record.headers));
+        // The broker checks a batch as it arrives, and again after converting it.
+        let converted =
+            self.topic.codec().filter(|other| ![&**codec, UNCOMPRESSED].contains(other));
+        let content = content();
+        let sizes =
+            converted.into_iter().chain([&**codec]).map(|codec| compressed_size(codec, &content));
+        let size = with_margin(batch_bytes(None, sizes.max().flatten(), record.headers));
         (size > bytes_max).then(|| {
             format!("the result is about {size} bytes after compression, but the topic's limit is {bytes_max}")
         })

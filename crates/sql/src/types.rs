@@ -169,8 +169,53 @@ impl fmt::Display for Column {
     }
 }
 
+/// Extracts the column names from a schema such as `` `K` STRING KEY, `N` BIGINT ``.
+pub fn column_names(schema: &str) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut depth = 0_i32;
+    let mut rest = schema.chars().peekable();
+    let mut begins = true;
+    while let Some(character) = rest.next() {
+        match character {
+            '<' | '(' => depth += 1,
+            '>' | ')' => depth -= 1,
+            ',' if depth == 0 => begins = true,
+            '`' => {
+                let mut name = String::new();
+                while let Some(character) = rest.next() {
+                    match character {
+                        '`' if rest.peek().is_some_and(|next| *next == '`') => {
+                            name.push('`');
+                            rest.next();
+                        }
+                        '`' => break,
+                        other => name.push(other),
+                    }
+                }
+                if begins && depth == 0 {
+                    names.push(name);
+                }
+                begins = false;
+            }
+            _ => {}
+        }
+    }
+    names
+}
+
 /// Formats columns as a comma-separated list for messages.
 pub fn column_list<'a>(columns: impl IntoIterator<Item = &'a Column>) -> String {
     let columns: Vec<_> = columns.into_iter().map(Column::to_string).collect();
     columns.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_found_in_schemas() {
+        let schema = "`K` STRING KEY, `S` STRUCT<`A` INTEGER, `B` STRING>, `x``,y` DECIMAL(4, 2)";
+        assert_eq!(column_names(schema), ["K", "S", "x`,y"]);
+    }
 }

@@ -198,6 +198,13 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     until_true("the table has its row", || {
         run("SELECT * FROM sums;").text().contains("9007199254740993 1.10")
     });
+    run("CREATE TABLE stock (item STRING PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='stock', VALUE_FORMAT='JSON', PARTITIONS=1);
+         INSERT INTO stock VALUES ('nail', 1); INSERT INTO stock VALUES ('nail', 0);");
+    until_true("a push query shows the deletion", || {
+        let query =
+            "SET 'cache.max.bytes.buffering' = '0'; SELECT * FROM stock WHERE n > 0 EMIT CHANGES;";
+        run(query).text().contains("2 rows")
+    });
 
     browser
         .get("/queries?action=run&statement=TERMINATE%20ALL%3B")

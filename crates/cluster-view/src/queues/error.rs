@@ -26,6 +26,11 @@ pub enum RedriveError {
     )]
     TopicDenied { topic: String },
     #[error(
+        "topic '{topic}' was deleted and created again, and the group has not read the new topic \
+         yet\nhint: start one of the group's workers, then try again"
+    )]
+    NewTopicUnread { topic: String },
+    #[error(
         "offset {offset} of {partition} is not committed yet, because a transaction is open in the \
          partition\nhint: try again once the transaction has ended"
     )]

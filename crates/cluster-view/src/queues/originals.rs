@@ -29,13 +29,21 @@ impl Verdict {
 /// The topics that a share group consumes.
 pub(super) struct Originals {
     admin: Admin,
-    /// The group's partitions. Records are never sent anywhere else, regardless of their headers.
+    /// The group's partitions. Records are never sent to other topics, regardless of their headers.
     group_partitions: HashMap<TopicPartition, Option<i64>>,
     needs_write: bool,
     committed: PartitionReader,
     uncommitted: PartitionReader,
-    /// The partition of the previous record, and its bounds unless the group does not read it.
-    current: Option<(TopicPartition, Option<Bounds>)>,
+    /// The partition of the previous record, and its state.
+    current: Option<(TopicPartition, Origin)>,
+}
+
+/// The current state of the partition that a dead-letter record came from.
+#[derive(Clone, Copy)]
+enum Origin {
+    Read(Bounds),
+    /// The group does not read the partition. Holds the topic's ID if the topic exists.
+    Unread(Option<Uuid>),
 }
 
 /// A partition's topic ID, log start offset, last stable offset and high watermark.
@@ -63,8 +71,12 @@ impl Originals {
     pub async fn verdict(&mut self, dead_letter: &DeadLetter) -> Result<Verdict, RedriveError> {
         let partition = &dead_letter.partition;
         let offset = dead_letter.offset;
-        let Some(bounds) = self.bounds(dead_letter).await? else {
-            return Ok(Verdict::Skip("the group does not read it"));
+        let bounds = match self.origin(dead_letter).await? {
+            Origin::Read(bounds) => bounds,
+            Origin::Unread(Some(topic_id)) if dead_letter.is_from_other_topic(topic_id) => {
+                return self.verdict_for_unread_successor(dead_letter);
+            }
+            Origin::Unread(_) => return Ok(Verdict::Skip("the group does not read it")),
         };
         if dead_letter.is_from_other_topic(bounds.topic_id) {
             return Ok(Verdict::for_deleted_topic(dead_letter));
@@ -93,31 +105,54 @@ impl Originals {
         Ok(record.map_or(Verdict::Skip("its record is gone"), Verdict::Send))
     }
 
-    /// Returns bounds that are recent enough for a dead-letter record, or `None` if the group does
-    /// not read its partition.
-    async fn bounds(&mut self, dead_letter: &DeadLetter) -> Result<Option<Bounds>, RedriveError> {
+    /// Decides what to send if the topic was created again, and the group has no offset for the
+    /// partition in the new topic.
+    fn verdict_for_unread_successor(
+        &self,
+        dead_letter: &DeadLetter,
+    ) -> Result<Verdict, RedriveError> {
+        let topic = &dead_letter.partition.topic;
+        match Verdict::for_deleted_topic(dead_letter) {
+            // The new topic may have fewer partitions.
+            Verdict::Send(copy) if self.reads_topic(topic) => {
+                Ok(Verdict::Send(ProducerRecord { partition: None, ..copy }))
+            }
+            Verdict::Send(_) => Err(RedriveError::NewTopicUnread { topic: topic.to_string() }),
+            skip @ Verdict::Skip(_) => Ok(skip),
+        }
+    }
+
+    fn reads_topic(&self, topic: &str) -> bool {
+        self.group_partitions.keys().any(|partition| *partition.topic == *topic)
+    }
+
+    /// Returns the state of a dead-letter record's partition, with bounds that are recent enough.
+    async fn origin(&mut self, dead_letter: &DeadLetter) -> Result<Origin, RedriveError> {
         let partition = &dead_letter.partition;
-        let is_recent = |bounds: Bounds| {
-            dead_letter.offset < bounds.stable_end
-                || dead_letter.is_from_other_topic(bounds.topic_id)
+        let is_recent = |origin: Origin| match origin {
+            Origin::Read(bounds) => {
+                dead_letter.offset < bounds.stable_end
+                    || dead_letter.is_from_other_topic(bounds.topic_id)
+            }
+            Origin::Unread(_) => true,
         };
-        if let Some((known, bounds)) = &self.current
+        if let Some((known, origin)) = &self.current
             && known == partition
-            && bounds.is_none_or(is_recent)
+            && is_recent(*origin)
         {
-            return Ok(*bounds);
+            return Ok(*origin);
         }
         let is_consumed = self.group_partitions.contains_key(partition);
-        let needs_write = self.needs_write && is_consumed;
+        let needs_write = self.needs_write && self.reads_topic(&partition.topic);
         let topic_id = permitted_topic_id(&self.admin, &partition.topic, needs_write).await?;
-        let bounds = match topic_id {
-            _ if !is_consumed => None,
-            Some(topic_id) => Some(fetch_bounds(&self.admin, partition, topic_id).await?),
+        let origin = match topic_id {
+            _ if !is_consumed => Origin::Unread(topic_id),
+            Some(topic_id) => Origin::Read(fetch_bounds(&self.admin, partition, topic_id).await?),
             // The topic was deleted during this run.
             None => return Err(Error::from(ErrorCode::UnknownTopicOrPartition).into()),
         };
-        self.current = Some((partition.clone(), bounds));
-        Ok(bounds)
+        self.current = Some((partition.clone(), origin));
+        Ok(origin)
     }
 }
 

@@ -257,12 +257,16 @@ fn record(
     let Json::Object(members) = &row else {
         return Err(bad_request("Invalid JSON in inserts stream: expected an object".to_owned()));
     };
-    let members: Vec<_> =
-        members.iter().map(|(name, value)| (normalize_identifier(name), value)).collect();
+    let source = engine.catalog.sources.get(target);
+    let column_name = |name: &String| {
+        let is_exact =
+            source.is_some_and(|source| source.columns.iter().any(|column| column.name == *name));
+        if is_exact { name.clone() } else { normalize_identifier(name) }
+    };
+    let members: Vec<_> = members.iter().map(|(name, value)| (column_name(name), value)).collect();
     let member = |column: &str| {
         members.iter().find(|(name, _)| name == column).map_or(&Json::Null, |(_, value)| *value)
     };
-    let source = engine.catalog.sources.get(target);
     let mut columns = Vec::new();
     let mut values = Vec::new();
     for column in source.iter().flat_map(|source| &source.columns) {

@@ -40,7 +40,7 @@ pub(super) async fn ensure_topic(
     let size = match (existing.get(topic), replaced) {
         (Some(size), None) => Ok(*size),
         (Some(size), Some(replaced)) => {
-            check_unchanged(server, replaced, *size, properties).await.map(|()| *size)
+            check_unchanged(server, engine, replaced, *size, properties).await.map(|()| *size)
         }
         (None, _) => {
             let query = parsed.statement.query();
@@ -61,6 +61,7 @@ pub(super) async fn ensure_topic(
 /// Rejects a replacement that asks for other topic settings, because it does not change the topic.
 async fn check_unchanged(
     server: &Server,
+    engine: &Engine,
     replaced: &Source,
     size: TopicSize,
     properties: &Properties,
@@ -75,7 +76,7 @@ async fn check_unchanged(
         );
         Err(ApiError::new(BAD_STATEMENT, message))
     };
-    // The original statement stays valid after the topic has been resized.
+    // The original statement stays valid even if the topic's settings differ from it.
     for (name, current, original) in [
         ("PARTITIONS", size.partitions, replaced.partitions),
         ("REPLICAS", size.replicas.into(), replaced.replicas.into()),
@@ -88,6 +89,10 @@ async fn check_unchanged(
         }
     }
     if let Some(requested) = requested("RETENTION_MS")
+        && engine
+            .declared_retention_ms
+            .get(&replaced.name)
+            .is_none_or(|original| requested.parse() != Ok(*original))
         && let Some(current) = retention_ms(server, topic).await?
         && requested.parse() != Ok(current)
     {

@@ -6,7 +6,7 @@ use super::properties::WithClause;
 use super::{Engine, PlanVersion, StatementOutcome, TopicSize};
 use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
-use crate::formats::codec::Layout;
+use crate::formats::codec::{Layout, codec};
 use crate::formats::{AVRO_LEGACY_BYTES, Format, FormatKind, SCHEMA_ID, avro, registered, support};
 use crate::parser::syntax::{Constraint, CreateSource, SourceKind};
 use crate::schemas::OUTAGE;
@@ -100,6 +100,7 @@ impl Engine {
             Err(error) if self.is_replaying && error.message.starts_with(OUTAGE) => {}
             registered => registered?,
         }
+        self.evolve_value_schema(&source)?;
         self.catalog.sources.insert(name.clone(), Arc::new(source));
         Ok(StatementOutcome::Done)
     }
@@ -368,7 +369,7 @@ impl Engine {
                 format.is_key_unwrapped,
                 source.key().map(pair).collect::<Vec<_>>(),
             ),
-            ("value", &format.value, format.is_value_unwrapped, source.value().map(pair).collect()),
+            ("value", &format.value, format.is_value_unwrapped, value_fields(source)),
         ];
         for (part, kind, is_unwrapped, columns) in parts {
             let subject = format!("{}-{part}", format.topic);
@@ -385,6 +386,39 @@ impl Engine {
             }
         }
         Ok(())
+    }
+
+    /// Makes the value schema follow the columns of a source that replaces another.
+    fn evolve_value_schema(&self, source: &Source) -> Result<()> {
+        let Some(replaced) = self.catalog.sources.get(&source.name).filter(|_| !self.is_replaying)
+        else {
+            return Ok(());
+        };
+        let subject = format!("{}-value", source.format.topic);
+        let is_unwrapped = source.format.is_value_unwrapped;
+        registered::evolve(
+            &source.format.value,
+            &Layout { columns: &value_fields(replaced), is_unwrapped, subject: &subject },
+            &Layout { columns: &value_fields(source), is_unwrapped, subject: &subject },
+            &record_name(&source.name, false),
+            &*self.schemas,
+        )
+    }
+
+    /// Rejects a new query's sink if its value schema lacks one of its columns.
+    pub(super) fn check_value_fields(&self, sink: &Source) -> Result<()> {
+        if self.is_replaying || !sink.format.value.kind.uses_registry() {
+            return Ok(());
+        }
+        let subject = format!("{}-value", sink.format.topic);
+        let columns = value_fields(sink);
+        let layout = Layout {
+            columns: &columns,
+            is_unwrapped: sink.format.is_value_unwrapped,
+            subject: &subject,
+        };
+        let codec = codec(&sink.format.value, &layout, &self.schemas)?;
+        registered::check_fields(&*codec, &subject, columns.iter().map(|(name, _)| name))
     }
 
     pub(super) fn alter(
@@ -421,6 +455,7 @@ impl Engine {
             }
             changed.columns.push(Column::value(column, kind.clone()));
         }
+        self.evolve_value_schema(&changed)?;
         self.catalog.sources.insert(name.to_owned(), Arc::new(changed));
         Ok(StatementOutcome::Done)
     }
@@ -460,6 +495,11 @@ impl Engine {
         }
         Ok(())
     }
+}
+
+/// Returns the names and types of a source's value columns.
+fn value_fields(source: &Source) -> Vec<(String, SqlType)> {
+    source.value().map(|column| (column.name.clone(), column.kind.clone())).collect()
 }
 
 /// Returns the Avro record name for a source's keys or values.

@@ -10,6 +10,7 @@ use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_enabled;
+use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
 use crate::plan::{PlannedQuery, TABLE_FIRST};
 use crate::time::UTC;
@@ -205,6 +206,9 @@ impl Engine {
     fn execute_planned(&mut self, parsed: &Parsed, plan: &StatementPlan) -> Result<ExecutedPlan> {
         let executed = |outcome| Ok(ExecutedPlan { outcome, error: None });
         let source = plan.source.clone().map(Arc::new);
+        if let Some(source) = &source {
+            self.record_retention(&source.name, &parsed.statement);
+        }
         let Some(query) = &plan.query else {
             return match (&parsed.statement, source) {
                 (
@@ -229,6 +233,20 @@ impl Engine {
                 Ok(ExecutedPlan { outcome, error: Some(error) })
             }
         }
+    }
+
+    fn record_retention(&mut self, name: &str, statement: &Statement) {
+        let properties = match statement {
+            Statement::Create(create) => &create.properties,
+            Statement::CreateAs(create) => &create.properties,
+            _ => return,
+        };
+        match property(properties, "RETENTION_MS")
+            .and_then(|value| value.to_string().trim().parse().ok())
+        {
+            Some(retention) => self.declared_retention_ms.insert(name.to_owned(), retention),
+            None => self.declared_retention_ms.remove(name),
+        };
     }
 
     /// Runs `operation` with a different default time zone.

@@ -310,6 +310,7 @@ impl Engine {
             let subject = format!("{}-{part}", sink.format.topic);
             registered::check_writer(format, &subject, &*self.schemas)?;
         }
+        self.check_value_fields(&sink)?;
         self.check_state(&id, &planned)?;
         let query = self.build_query(id, query, &planned, &sink)?;
         Ok(StatementOutcome::Query(Box::new(query)))

@@ -6,6 +6,7 @@ use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, Settings};
 use crate::formats::codec::{Layout, codec};
+use crate::formats::registered;
 use crate::parser::syntax::{Expr, SourceKind};
 use crate::types::{ColumnRole, SqlType};
 
@@ -129,6 +130,8 @@ impl Engine {
             let subject = format!("{}-{part}", source.format.topic);
             let codec =
                 codec(format, &Layout { columns, is_unwrapped, subject: &subject }, &self.schemas)?;
+            let written = columns.iter().zip(row).filter(|(_, value)| !value.is_null());
+            registered::check_fields(&*codec, &subject, written.map(|((name, _), _)| name))?;
             codec.write(row).map(Some).map_err(|error| {
                 Error::new(format!(
                     "Failed to insert values into '{name}'. Could not serialize {part}: {error}"

@@ -12,7 +12,7 @@ use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::model::{LogicalType, Meaning};
 use ottla_registry::schema::avro::binary::TopLevelBytes;
-use ottla_registry::schema::avro::{AvroSchema, TypeId};
+use ottla_registry::schema::avro::{AvroSchema, Kind, TypeId};
 
 use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
@@ -188,6 +188,18 @@ impl Codec for AvroCodec {
         let value = row_to_datum(row, &self.columns, self.is_unwrapped);
         let body = encode_payload(schema, &value, self.top_level_bytes)?;
         Ok(add_framing(*id, &body))
+    }
+
+    fn has_field(&self, column: &str) -> bool {
+        let writer = self.writer.as_ref().filter(|_| !self.is_unwrapped);
+        writer.is_none_or(|(_, schema)| match schema.kind(schema.root()) {
+            Kind::Union(branches) => branches.iter().any(|id| {
+                unions::has_field(schema, *id, column)
+                    || schema.kind(*id).simple_name().eq_ignore_ascii_case(column)
+            }),
+            Kind::Record(..) => unions::has_field(schema, schema.root(), column),
+            _ => true,
+        })
     }
 
     fn read(&self, bytes: &Bytes) -> std::result::Result<Row, String> {

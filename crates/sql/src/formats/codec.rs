@@ -26,6 +26,12 @@ pub trait Codec: Send + Sync {
         Ok(false)
     }
 
+    /// Returns false if the writer schema has no field for this column, so that
+    /// [`write`](Self::write) omits it.
+    fn has_field(&self, _column: &str) -> bool {
+        true
+    }
+
     /// Deserializes the value of a single-column row. Returns `None` if the caller must use
     /// [`read`](Self::read) instead.
     fn read_single_column(&self, _bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {

@@ -1,5 +1,6 @@
 //! Conversions between a record's values and a column's type. Unlike `CAST`, they never wrap,
-//! truncate or round: a value that does not fit is an error, and its record is skipped.
+//! truncate or round: a value that does not fit is an error, and its record is skipped. The
+//! exceptions are a decimal or text in a `DOUBLE` column, and a timestamp in a `DATE` column.
 
 use ottla_java::decimal::Decimal;
 
@@ -14,7 +15,8 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
         (SqlType::Integer, _) => integer(value).map(Datum::Integer),
         (SqlType::Bigint, _) => integer(value).map(Datum::Bigint),
         (SqlType::Decimal(precision, scale), _) => {
-            number(value).and_then(|number| decimal(&number, *precision, *scale))
+            let fit = |number: Decimal| decimal(&number, *precision, *scale);
+            number(value).and_then(fit).or_else(|| shortest_float(value).and_then(fit))
         }
         (SqlType::Double, Datum::Double(_)) => Some(value.clone()),
         (SqlType::Double, Datum::String(text)) => parse_double(text),
@@ -22,7 +24,6 @@ pub(super) fn convert(value: &Datum, to: &SqlType) -> Result<Datum, String> {
         (SqlType::Boolean, Datum::String(text)) => parse_boolean(text),
         (SqlType::Time, Datum::Time(millis)) => time(i64::from(*millis)),
         (SqlType::Time, Datum::Timestamp(millis)) => time(*millis),
-        (SqlType::Date, Datum::Timestamp(millis)) if millis % DAY != 0 => None,
         _ => return cast::convert(value, to),
     };
     converted.ok_or_else(|| format!("Cannot convert '{value}' to {to} without changing it"))
@@ -78,14 +79,19 @@ fn number(value: &Datum) -> Option<Decimal> {
     }
 }
 
-/// Converts an integer or a decimal to a double that identifies it.
+/// Returns the shortest decimal that identifies a 32-bit float. Decoders widen floats to doubles,
+/// which turns 19.99 into 19.989999771118164.
+fn shortest_float(value: &Datum) -> Option<Decimal> {
+    let Datum::Double(number) = value else { return None };
+    let float =
+        Some(*number as f32).filter(|float| f64::from(*float).to_bits() == number.to_bits())?;
+    Decimal::parse(&float.to_string())
+}
+
+/// Converts a decimal to the nearest finite double, or an integer to a double that equals it.
 fn double(value: &Datum) -> Option<Datum> {
-    let converted = Datum::Double(value.as_f64()?);
-    let is_same = match value.as_i64() {
-        Some(number) => integer(&converted) == Some(number),
-        None => converted.as_decimal() == value.as_decimal(),
-    };
-    is_same.then_some(converted)
+    let converted = Datum::Double(value.as_f64().filter(|number| number.is_finite())?);
+    value.as_i64().is_none_or(|number| integer(&converted) == Some(number)).then_some(converted)
 }
 
 #[cfg(test)]
@@ -111,7 +117,12 @@ mod tests {
             (Datum::string("1e999"), SqlType::Double, None),
             (Datum::string("maybe"), SqlType::Boolean, None),
             (Datum::Timestamp(DAY), SqlType::Date, Some("1970-01-02")),
-            (Datum::Timestamp(DAY + 1), SqlType::Date, None),
+            (Datum::Timestamp(DAY + 1), SqlType::Date, Some("1970-01-02")),
+            (Datum::Double(19.99_f32.into()), SqlType::Decimal(10, 2), Some("19.99")),
+            (Datum::Double(19.995_f32.into()), SqlType::Decimal(10, 2), None),
+            (Datum::Double(19.990_000_001), SqlType::Decimal(10, 2), None),
+            (number("1.500000000000000001"), SqlType::Double, Some("1.5")),
+            (number("1e999"), SqlType::Double, None),
             (Datum::Timestamp(DAY + 1), SqlType::Time, None),
         ] {
             let converted = convert(&value, &to).ok().map(|value| value.to_string());

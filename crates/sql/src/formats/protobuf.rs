@@ -154,6 +154,13 @@ fn widen(kind: &SqlType) -> SqlType {
 }
 
 impl Codec for ProtobufCodec {
+    fn has_field(&self, column: &str) -> bool {
+        // Without a schema ID, the message was generated from the columns.
+        let Some((Some(_), message)) = &self.writer else { return true };
+        message.fields().any(|field| field.name().eq_ignore_ascii_case(column))
+            || oneof::oneofs(message).any(|(name, _)| name.eq_ignore_ascii_case(column))
+    }
+
     fn write(&self, row: &[Datum]) -> CodecResult<Bytes> {
         let (id, message) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
         self.write_error.clone().map_or(Ok(()), Err)?;

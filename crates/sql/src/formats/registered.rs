@@ -8,9 +8,9 @@ use num_bigint::BigInt;
 use ottla_java::decimal::Decimal;
 use ottla_registry::decoding::Budget;
 use ottla_registry::model::Model;
-use ottla_registry::schema::SchemaType;
+use ottla_registry::schema::{ParsedSchema, SchemaType};
 
-use super::codec::Layout;
+use super::codec::{Codec, Layout};
 use super::infer::root_type;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, exact, json_schema, protobuf};
 use crate::datum::Datum;
@@ -136,16 +136,69 @@ pub fn ensure_registered(
     if !is_result && writer_schema(format, layout.subject, schemas)?.is_some() {
         return Ok(());
     }
-    let (kind, text) = generate_schema(format, layout, record);
-    let id = schemas.register(layout.subject, kind, &text).map_err(|error| {
-        Error::new(format!("Could not register schema for subject {}: {error}", layout.subject))
-    })?;
+    let id = register(format, layout, record, schemas)?;
     // Rules may come from the subject's earlier schema or from its settings.
     match schemas.try_by_id(id) {
         Ok(Some(schema)) if is_result && schema.restrictions.writes.is_some() => {
             Err(unsupported_rule_error(layout.subject, &schema))
         }
         _ => Ok(()),
+    }
+}
+
+fn register(
+    format: &Format,
+    layout: &Layout<'_>,
+    record: &str,
+    schemas: &dyn Schemas,
+) -> Result<u32> {
+    let (kind, text) = generate_schema(format, layout, record);
+    schemas.register(layout.subject, kind, &text).map_err(|error| {
+        Error::new(format!("Could not register schema for subject {}: {error}", layout.subject))
+    })
+}
+
+/// Registers the schema for changed columns if the subject's latest schema was generated from the
+/// previous columns. Any other schema belongs to another application, and is left alone.
+pub(crate) fn evolve(
+    format: &Format,
+    previous: &Layout<'_>,
+    layout: &Layout<'_>,
+    record: &str,
+    schemas: &dyn Schemas,
+) -> Result<()> {
+    // `JSON_SR` writes every column with any schema, and a new property would be incompatible.
+    let is_limited_by_schema = matches!(format.kind, FormatKind::Avro | FormatKind::Protobuf);
+    if !is_limited_by_schema
+        || format.property(SCHEMA_ID).is_some()
+        || previous.columns == layout.columns
+    {
+        return Ok(());
+    }
+    let Some(latest) = writer_schema(format, layout.subject, schemas)? else { return Ok(()) };
+    let (kind, generated) = generate_schema(format, previous, record);
+    let canonical = |text: &str| {
+        ParsedSchema::parse(kind, text, &[], false).ok().map(|schema| schema.canonical_text())
+    };
+    if canonical(&latest.text) == canonical(&generated) {
+        register(format, layout, record, schemas)?;
+    }
+    Ok(())
+}
+
+/// Rejects a write to columns whose values would be dropped, because the schema has no field for
+/// them.
+pub(crate) fn check_fields<'c>(
+    codec: &dyn Codec,
+    subject: &str,
+    columns: impl IntoIterator<Item = &'c String>,
+) -> Result<()> {
+    match columns.into_iter().find(|column| !codec.has_field(column)) {
+        Some(column) => refuse!(
+            "Cannot write column `{column}`: the schema of subject {subject} has no such field. \
+             Register a version of the schema that has the field."
+        ),
+        None => Ok(()),
     }
 }
 

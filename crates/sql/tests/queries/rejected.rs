@@ -3,6 +3,7 @@
 use ottla_sql::datum::Datum;
 use ottla_sql::formats::codec::{Layout, codec};
 use ottla_sql::formats::{Format, FormatKind};
+use ottla_sql::parser::syntax::Expr;
 use ottla_sql::types::SqlType;
 use ottla_streams_core::record::Header;
 
@@ -150,4 +151,76 @@ fn size_limits_follow_the_querys_producer_settings() {
         b"y"
     );
     assert_eq!(written(("compression.type", "lz4"), [vec![b'x'; 2000], vec![b'y'; 2000]]), b"x");
+}
+
+#[test]
+fn size_limits_follow_the_topics_codec() {
+    for (topic_codec, expected) in [("producer", 1), ("gzip", 1), ("uncompressed", 0), ("lz4", 0)] {
+        let (mut engine, _) = reporting_engine();
+        engine.limits = Some(Arc::new(move |_| {
+            let limits = TopicLimits::default();
+            limits.set(1000, i64::MAX);
+            limits.set_codec(topic_codec);
+            Arc::new(limits)
+        }));
+        engine.settings.insert("compression.type".to_owned(), "gzip".to_owned());
+        engine.compressed_size =
+            Some(|codec, content| Some(if codec == "gzip" { 10 } else { content.len() }));
+        let query = run(&mut engine, "CREATE STREAM s AS SELECT page, user_id FROM clicks;")
+            .expect("a query");
+        let record = (Some(vec![b'x'; 2000].into()), Some(Bytes::from("{}")), 0);
+        assert_eq!(
+            output(&query, [("clicks".to_owned(), record)]).len(),
+            expected,
+            "{topic_codec}"
+        );
+    }
+}
+
+fn declare(format: &str, name: &str, columns: &str) -> String {
+    format!(
+        "CREATE OR REPLACE STREAM {name} ({columns}) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='{format}', PARTITIONS=1);"
+    )
+}
+
+#[test]
+fn generated_schemas_follow_appended_and_widened_columns() {
+    for kind in [FormatKind::Avro, FormatKind::Protobuf] {
+        let mut engine = engine();
+        run(&mut engine, &declare(kind.name(), "s", "v INT"));
+        run(&mut engine, &declare(kind.name(), "s", "v BIGINT, x STRING"));
+        run(&mut engine, "ALTER STREAM s ADD COLUMN y INT;");
+        let columns = [("V", SqlType::Bigint), ("X", SqlType::String), ("Y", SqlType::Integer)]
+            .map(|(name, kind)| (name.to_owned(), kind));
+        let layout = Layout { columns: &columns, is_unwrapped: false, subject: "t-value" };
+        let codec = codec(&kind.into(), &layout, &engine.schemas).expect("a codec");
+        let row = [Datum::Bigint(1 << 32), Datum::string("kept"), Datum::Integer(1)];
+        assert_eq!(codec.read(&codec.write(&row).expect("a valid row")).expect("a row"), row);
+    }
+}
+
+#[test]
+fn column_that_another_owners_schema_lacks_is_not_written() {
+    for format in ["AVRO", "PROTOBUF"] {
+        let mut engine = engine();
+        run(&mut engine, &declare(format, "owner", "v INT, w INT"));
+        let schema = engine.schemas.latest("t-value");
+        run(&mut engine, &declare(format, "s", "v INT"));
+        run(&mut engine, &declare(format, "s", "v INT, x INT"));
+        assert_eq!(engine.schemas.latest("t-value"), schema);
+
+        let insert = |column: &str| {
+            let values = [Expr::Literal(Datum::Integer(1))];
+            engine.build_insert_record("S", &[column.to_owned()], &values, &engine.settings)
+        };
+        assert!(insert("V").is_ok());
+        assert!(insert("X").is_err_and(|error| error.message.contains("has no such field")));
+        let parsed =
+            engine.parse("INSERT INTO s SELECT v, w AS x FROM owner;").expect("a statement");
+        assert!(
+            engine
+                .execute(&parsed[0])
+                .is_err_and(|error| error.message.contains("has no such field"))
+        );
+    }
 }

@@ -41,6 +41,10 @@ fn topics_inherit_retention_and_replacements_cannot_change_it() {
         let error = sql.rejection(&replace(property));
         assert!(error.contains("CREATE OR REPLACE cannot change"), "{error}");
     }
+    // The topic exists, so its retention is not the statement's.
+    let declare = "CREATE OR REPLACE STREAM e (v INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON', RETENTION_MS=1000000);";
+    sql.run(declare);
+    sql.run(declare);
     sql.run("PAUSE CSAS_B_1;");
     sql.run(&replace("RETENTION_MS=172800000"));
     for _ in 0..2 {
@@ -49,6 +53,7 @@ fn topics_inherit_retention_and_replacements_cannot_change_it() {
         sql.stop();
         sql.start();
     }
+    sql.run(declare);
     sql.stop();
     cluster.stop();
 }

@@ -12,6 +12,7 @@ use ottla_sql::parser::request::{Command, Request};
 pub use ottla_sql::parser::statement_heads;
 use ottla_sql::parser::syntax::Statement;
 use ottla_sql::parser::{parse_script, statement_ranges};
+use ottla_sql::types::column_names;
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
@@ -26,6 +27,9 @@ pub const STATEMENTS_MAX: usize = 200;
 const BYTES_MAX: usize = 8 << 20;
 /// Timeout for a statement that completes on its own.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What surrounds the object on each line of a query's result, which is a single array.
+const ARRAY_PUNCTUATION: [char; 6] = ['[', ']', ',', ' ', '\r', '\n'];
 
 /// Options for queries whose rows are displayed. Persistent queries are affected only by `SET`.
 #[derive(Clone, Copy, Debug)]
@@ -179,24 +183,25 @@ impl Session<'_> {
             let reset = if self.options.is_from_oldest { "earliest" } else { "latest" };
             properties.insert("auto.offset.reset".to_owned(), reset.to_owned());
         }
-        let body =
-            json!({ "sql": text, "properties": properties, "sessionVariables": self.variables });
-        let response = self.service.open("/query-stream?warnings=true", &body).await?;
+        let body = json!({ "ksql": text, "streamsProperties": properties, "sessionVariables": self.variables });
+        // The default format of `/query-stream` omits deleted rows.
+        let response = self.service.open("/query?warnings=true", &body).await?;
         let mut lines = Lines::new(response, time);
         let mut table = Table::default();
         let mut failure = None;
         let mut warning = None;
         while let Some(line) = self.next_row(&mut lines, &table, time, outcome).await? {
-            let json =
-                Json::parse_exact(&line).map_err(|error| self.service.invalid_response(error))?;
-            match (&json, json.get("columnNames"), json.get("message")) {
-                (Json::Array(row), ..) => table.rows.push(row.iter().map(cell).collect()),
-                (_, Some(names), _) => table.columns = names.elements().iter().map(cell).collect(),
-                (_, _, Some(message)) => failure = Some(self.rejection(cell(message))),
-                _ => {
-                    let latest = json.get("warning").and_then(|warning| warning.get("message"));
-                    warning = latest.map(cell).or(warning);
-                }
+            let json = Json::parse_exact(line.trim_matches(ARRAY_PUNCTUATION))
+                .map_err(|error| self.service.invalid_response(error))?;
+            let member = |object: &str, name: &str| json.get(object)?.get(name);
+            if let Some(row) = member("row", "columns") {
+                table.rows.push(row.elements().iter().map(cell).collect());
+            } else if let Some(schema) = member("header", "schema").and_then(Json::as_str) {
+                table.columns = column_names(schema);
+            } else if let Some(message) = member("errorMessage", "message") {
+                failure = Some(self.rejection(cell(message)));
+            } else if let Some(message) = member("warning", "message") {
+                warning = Some(cell(message));
             }
         }
         outcome.notes.extend(warning);
@@ -245,7 +250,9 @@ impl Session<'_> {
     ) -> Result<Option<String>, ServiceError> {
         let bound = loop {
             match self.next(lines).await? {
-                Line::Text(line) if line.trim().is_empty() => {}
+                Line::Text(line) if matches!(line.trim(), "" | "]") => {}
+                // A message that ends the result is not a row beyond the limit.
+                Line::Text(line) if line.starts_with(r#"{"finalMessage""#) => {}
                 Line::Text(_) if table.rows.len() == ROWS_MAX => break format!("{ROWS_MAX} rows"),
                 Line::Text(line) => return Ok(Some(line)),
                 Line::End => return Ok(None),

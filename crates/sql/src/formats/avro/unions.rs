@@ -328,7 +328,8 @@ pub fn selected_branch<'a>(
     }
 }
 
-fn has_field(schema: &AvroSchema, id: TypeId, name: &str) -> bool {
+/// Returns true if a type is a record with this field.
+pub fn has_field(schema: &AvroSchema, id: TypeId, name: &str) -> bool {
     let Kind::Record(_, record) = schema.kind(id) else { return false };
     record.fields.iter().any(|declared| declared.name.eq_ignore_ascii_case(name))
 }
