@@ -25,7 +25,7 @@ pub(crate) struct FirstStart {
     pub offsets: Vec<i64>,
 }
 
-/// What a task knew about an input partition at its last commit.
+/// The state of an input partition at the last commit of its task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LastCommit {
     pub topic_id: Uuid,

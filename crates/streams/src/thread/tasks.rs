@@ -91,7 +91,7 @@ pub(crate) struct LocalTask {
     committed: BTreeMap<TopicPartition, i64>,
     /// The processor and operator times that were committed with every offset in `committed`.
     committed_times: (BTreeMap<String, i64>, ObservedTimes),
-    /// What this task has last written to the progress topic.
+    /// The entries that this task has last written to the progress topic.
     stored_progress: BTreeMap<TopicPartition, LastCommit>,
     /// Changelog partitions by store.
     changelogs: BTreeMap<Arc<str>, TopicPartition>,
