@@ -28,7 +28,7 @@ const BYTES_MAX: usize = 8 << 20;
 /// Timeout for a statement that completes on its own.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What surrounds the object on each line of a query's result, which is a single array.
+/// The text around the object on each line of a query's result, which is a single array.
 const ARRAY_PUNCTUATION: [char; 6] = ['[', ']', ',', ' ', '\r', '\n'];
 
 /// Options for queries whose rows are displayed. Persistent queries are affected only by `SET`.
