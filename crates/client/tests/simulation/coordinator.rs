@@ -209,7 +209,9 @@ pub fn consumer_heartbeat(
             let owned = request.topic_partitions.map(|topics| {
                 topics.into_iter().flat_map(|topic| topic.partitions).collect::<BTreeSet<_>>()
             });
-            state.group.heartbeat(&request.member_id, request.member_epoch, owned, count)
+            // As in Kafka, an acknowledgment of the owned partitions alone is not a full request.
+            let is_full = owned.is_some() && request.rebalance_timeout_ms != -1;
+            state.group.heartbeat(&request.member_id, request.member_epoch, owned, is_full, count)
         }
     };
     let (member_epoch, assigned) = match result {

@@ -173,6 +173,7 @@ impl Group {
         id: &str,
         epoch: i32,
         owned: Option<BTreeSet<i32>>,
+        is_full: bool,
         partitions: i32,
     ) -> Result<(i32, Option<BTreeSet<i32>>), ErrorCode> {
         let before = self.members.len();
@@ -183,7 +184,6 @@ impl Group {
             self.generation += 1;
             return Ok((epoch, None));
         }
-        let is_full = owned.is_some();
         if epoch == 0 && self.members.get(id).is_none_or(|known| known.previous_epoch != 0) {
             self.members.insert(id.to_owned(), Member::new(Bytes::new(), Duration::from_secs(2)));
             changed = true;
