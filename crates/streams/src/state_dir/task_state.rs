@@ -248,9 +248,13 @@ fn is_corruption(error: &fjall::Error) -> bool {
         std::iter::successors(Some(error as &(dyn StdError + 'static)), |&error| error.source());
     let io_errors = causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
     match (error, io_errors) {
+        // A file already exists if a crash interrupted the creation of the database.
         (_, Some(cause)) => matches!(
             cause.kind(),
-            io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData
+            io::ErrorKind::AlreadyExists
+                | io::ErrorKind::NotFound
+                | io::ErrorKind::UnexpectedEof
+                | io::ErrorKind::InvalidData
         ),
         // A later release may have written it.
         (fjall::Error::InvalidVersion(Some(_)) | fjall::Error::Poisoned, None) => false,
@@ -322,6 +326,15 @@ mod tests {
         assert!(state.matches_topic_ids(&ids(1)).expect("readable"));
         assert!(!state.matches_topic_ids(&ids(2)).expect("readable"));
         assert_eq!(state.positions().expect("readable"), positions);
+    }
+
+    #[test]
+    fn state_whose_creation_was_interrupted_is_corrupt() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        drop(TaskState::open(directory.path(), &[]).expect("opened"));
+        // The storage engine writes this file after its journal.
+        std::fs::remove_file(directory.path().join(DIRECTORY).join("version")).expect("removed");
+        assert!(matches!(TaskState::open(directory.path(), &[]), Err(OpenError::Corrupt(_))));
     }
 
     #[test]
