@@ -219,7 +219,14 @@ async fn offsets_that_are_older_than_the_progress_topic_are_kept_and_idle_tasks_
     node.write("lines", 0, 0..3).await;
     move_offset(&node, 3).await;
     let streams = started(&topology, config.clone()).await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    // An idle poll outlasts the commit interval, so each one is followed by a chance to commit.
+    let polls = || queries::value(&streams.metrics(), "stream-thread-metrics", "poll-total");
+    let first_poll = polls();
+    let started_at = Instant::now();
+    while polls() < first_poll + 5.0 {
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "the thread does not poll");
+        counts.read_more().await;
+    }
     assert!(streams.close(WAIT_TIMEOUT).await);
     let query = [(TopicPartition::new(PROGRESS_TOPIC, 0), OffsetSpec::Latest)];
     let end = node.admin().list_offsets(&query, IsolationLevel::ReadUncommitted).await;

@@ -12,7 +12,7 @@ use ottla_streams::{
 
 use super::*;
 
-fn value(metrics: &[Metric], group: &str, name: &str) -> f64 {
+pub(super) fn value(metrics: &[Metric], group: &str, name: &str) -> f64 {
     let found = metrics.iter().filter(|metric| metric.group == group && metric.name == name);
     let numbers = found.map(|metric| match &metric.value {
         MetricValue::Number(number) => *number,
