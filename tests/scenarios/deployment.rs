@@ -179,7 +179,12 @@ impl Instances {
             };
             Some((group, topic))
         };
-        self.deployment.outputs.iter().filter_map(reader).collect()
+        let mut outputs = self.deployment.outputs.clone();
+        // The Streams application reads the events even if no output depends on them.
+        if self.deployment.kind == Kind::Streams {
+            outputs.push(Output::Copied);
+        }
+        outputs.iter().filter_map(reader).collect()
     }
 
     pub fn set_paused(&self, is_paused: bool) {

@@ -254,7 +254,8 @@ impl Run<'_> {
         self.topics.delete_records(partition, offsets[deleted]);
         self.cluster.control("DELETE", "/faults", "");
         let offsets = position..=offsets[deleted] - 1;
-        self.gaps.push(Gap { partition, offsets, is_noticeable: position > 0 });
+        let is_read = self.instances.groups().iter().any(|(_, topic)| *topic == EVENTS);
+        self.gaps.push(Gap { partition, offsets, is_noticeable: is_read && position > 0 });
         self.model.delete(Some(partition));
         self.expect(&records[deleted..]);
     }
