@@ -9,7 +9,7 @@ use tokio::time::Instant;
 const INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs one request at a time, at a limited rate. A caller only gets the result of a request that
-/// started after its call, so the result is as current as that of its own request would be.
+/// started after its call, so the result is as current as that of a separate request.
 #[derive(Default)]
 pub(crate) struct SharedQuery<T> {
     /// The start of the last request, and its result if it succeeded.

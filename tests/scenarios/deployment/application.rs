@@ -1,4 +1,4 @@
-//! Runs the relay or the Streams application in a process of its own, so that it can be killed.
+//! Runs the relay or the Streams application in a separate process, so that it can be killed.
 //!
 //! The process is this test binary, which runs only the ignored test `main`.
 
