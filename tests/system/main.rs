@@ -30,6 +30,7 @@
 //! - `damage`: files corrupted by a crash or a disk; `full_disk`: no free space
 //! - `directories`: several log directories, one of which fails
 //! - `deleted_records`: DeleteRecords in a cluster that loses nodes
+//! - `joining`: the Rust consumer's first join of a classic group
 //! - `new_topics`: programs that read a topic immediately after creating it
 //! - `moves`: logs that move to another directory
 //! - `tiered`: old segments in object storage; `bucket`, `server`: the MinIO server for these tests
@@ -92,6 +93,7 @@ mod harness;
 mod hostile;
 mod http_services;
 mod hung_broker;
+mod joining;
 mod kept;
 mod kerberos;
 mod life;

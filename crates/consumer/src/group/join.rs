@@ -20,6 +20,14 @@ use super::{GroupMetadata, GroupPeer, GroupProtocolHandler, Heartbeats, Membersh
 /// Extra time allowed for a JoinGroup or SyncGroup response beyond the rebalance timeout.
 const JOIN_RESPONSE_GRACE: Duration = Duration::from_secs(5);
 
+/// The session timeout with which a new member asks for its member ID (KIP-394). If the member never
+/// uses the ID, because it crashed or the response was lost, the group's rebalances wait until this
+/// timeout expires. It is the lowest value that brokers accept by default.
+const MEMBER_ID_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The first version of JoinGroup in which a new dynamic member is only issued an ID.
+const MEMBER_ID_REQUIRED_VERSION: i16 = 4;
+
 /// A member's timeouts and heartbeat interval.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupTiming {
@@ -62,14 +70,27 @@ impl GroupJoin {
         handler: &mut dyn GroupProtocolHandler,
     ) -> Result<JoinedGroup, Error> {
         let mut retry = self.cluster.retry_within("JoinGroup", Duration::MAX);
+        let session_timeout = self.timing.session_timeout;
+        let metadata = self.membership.metadata();
+        let is_new = metadata.member_id.is_empty() && metadata.instance_id.is_none();
+        let mut id_timeout =
+            if is_new { session_timeout.min(MEMBER_ID_TIMEOUT) } else { session_timeout };
         loop {
-            let error = match self.attempt(handler).await {
+            let error = match self.attempt(handler, id_timeout).await {
                 Ok(joined) => return Ok(joined),
                 Err(error) => error,
             };
             match error.code() {
                 // `MEMBER_ID_REQUIRED` comes with the member ID for the next attempt (KIP-394).
                 Some(ErrorCode::MemberIdRequired | ErrorCode::RebalanceInProgress) => continue,
+                // The broker requires a longer timeout, or the ID expired before it was used.
+                Some(ErrorCode::InvalidSessionTimeout | ErrorCode::UnknownMemberId)
+                    if id_timeout < session_timeout =>
+                {
+                    id_timeout = session_timeout;
+                    self.membership.mark_joined(String::new(), -1);
+                    continue;
+                }
                 _ if is_removal(&error) => {
                     self.membership.mark_joined(String::new(), -1);
                     return Err(error);
@@ -84,8 +105,12 @@ impl GroupJoin {
         }
     }
 
-    async fn attempt(&self, handler: &mut dyn GroupProtocolHandler) -> Result<JoinedGroup, Error> {
-        let response = self.join_group(handler.protocols()).await?;
+    async fn attempt(
+        &self,
+        handler: &mut dyn GroupProtocolHandler,
+        id_timeout: Duration,
+    ) -> Result<JoinedGroup, Error> {
+        let response = self.join_group(handler.protocols(), id_timeout).await?;
         let protocol = response.protocol_name.unwrap_or_default();
         let member_id = response.member_id;
         let leader_id = response.leader;
@@ -121,9 +146,11 @@ impl GroupJoin {
         Ok(JoinedGroup { protocol, leader_id, metadata, assignment: synced.assignment })
     }
 
+    /// Sends JoinGroup. `id_timeout` is the session timeout if the request only asks for a member ID.
     async fn join_group(
         &self,
         protocols: Vec<(String, Bytes)>,
+        id_timeout: Duration,
     ) -> Result<JoinGroupResponse, Error> {
         let metadata = self.membership.metadata();
         let protocols: Vec<JoinGroupRequestProtocol> = protocols
@@ -134,9 +161,14 @@ impl GroupJoin {
                 ..JoinGroupRequestProtocol::default()
             })
             .collect();
+        let session_timeout = |version| {
+            let asks_for_id =
+                metadata.member_id.is_empty() && version >= MEMBER_ID_REQUIRED_VERSION;
+            if asks_for_id { id_timeout } else { self.timing.session_timeout }
+        };
         let build = |version| JoinGroupRequest {
             group_id: metadata.group_id.clone(),
-            session_timeout_ms: millis(self.timing.session_timeout),
+            session_timeout_ms: millis(session_timeout(version)),
             rebalance_timeout_ms: millis(self.timing.rebalance_timeout),
             member_id: metadata.member_id.clone(),
             group_instance_id: metadata.instance_id.clone().filter(|_| version >= 5),
