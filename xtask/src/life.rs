@@ -11,7 +11,7 @@ use tooling::{cargo_with_lints, target_directory};
 const TEST: &str = "life::results";
 
 /// Commit of the last release.
-const PREVIOUS_RELEASE: &str = "aa91d491";
+const PREVIOUS_RELEASE: &str = "bdd752ba";
 
 /// Runs of at least this length always start with an upgrade.
 const LONG_MINUTES: f64 = 30.0;

@@ -4,7 +4,9 @@
 //! # Layout
 //! - `node`: the processes, in a directory that is packed and unpacked
 //! - `storage`: the topics and the table in the bucket; `queue`: the share group; `joins`: the SQL queries
+//! - `aggregates`: the queries in a second archive, from release bdd752ba
 
+mod aggregates;
 mod joins;
 mod node;
 mod queue;
@@ -19,6 +21,7 @@ use crate::restore::fixture::{assert_contains_all, run, store_directory, url};
 use crate::restore::identity::confirmed_id;
 
 const ARCHIVE: &str = "depot.tar.gz";
+const AGGREGATES_ARCHIVE: &str = "aggregates.tar.gz";
 const INVENTORY: &str = "depot-inventory.txt";
 
 /// Checks that the depot has all its state and picks up where it left off.
@@ -92,4 +95,22 @@ fn write_the_depot() {
     storage::append_to_journal(node.address);
     node.kill();
     pack(&setup, &golden().join(ARCHIVE));
+}
+
+#[test]
+fn aggregates_continue() {
+    aggregates::continue_queries(&mut Depot::start(unpack(&golden().join(AGGREGATES_ARCHIVE))));
+}
+
+/// Writes the archive using the program in `OTTLA_TEST_PROGRAM`. See `tests/golden/state`.
+#[test]
+fn write_the_aggregates() {
+    if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {
+        println!("skipped: OTTLA_TEST_WRITE_STATE is not set");
+        return;
+    }
+    let mut depot = Depot::start(setup());
+    aggregates::begin(&mut depot);
+    depot.node.stop();
+    pack(&depot.setup, &golden().join(AGGREGATES_ARCHIVE));
 }

@@ -155,7 +155,7 @@ fn line_of<'a>(queries: &'a str, sink: &str) -> &'a str {
 }
 
 /// The values in a sink, sorted.
-fn results(depot: &Depot, sink: &str) -> Vec<String> {
+pub fn results(depot: &Depot, sink: &str) -> Vec<String> {
     let mut found = values(&depot.runtime, depot.node.address, sink);
     found.sort();
     found
@@ -211,7 +211,7 @@ fn customer_record(topic: &str, id: i32) -> ProducerRecord {
     record(topic, id, id.into(), format!(r#"{{"customer":{}}}"#, customer_of(id)))
 }
 
-fn record(topic: &str, id: i32, after_ms: i64, value: String) -> ProducerRecord {
+pub fn record(topic: &str, id: i32, after_ms: i64, value: String) -> ProducerRecord {
     let record = ProducerRecord::new(topic, value).with_key(id.to_be_bytes().to_vec());
     record.with_timestamp(TIME_MS + after_ms)
 }
