@@ -20,6 +20,13 @@ const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const COMPRESSION_TYPE: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+const VALIDATION_MODE: &str = "ottla.schema.validation.mode";
+/// Either of these settings enables schema validation for keys.
+const KEY_VALIDATION: [&str; 2] =
+    ["confluent.key.schema.validation", "redpanda.key.schema.id.validation"];
+/// Either of these settings enables schema validation for values.
+const VALUE_VALIDATION: [&str; 2] =
+    ["confluent.value.schema.validation", "redpanda.value.schema.id.validation"];
 
 /// Topic configuration refresh interval.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
@@ -84,9 +91,13 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     TIMESTAMP_TYPE,
                     CLEANUP_POLICY,
                     COMPRESSION_TYPE,
+                    VALIDATION_MODE,
                 ]
+                .into_iter()
+                .chain(KEY_VALIDATION)
+                .chain(VALUE_VALIDATION)
                 .map(str::to_owned)
-                .into(),
+                .collect(),
             ),
             ..DescribeConfigsOptions::default()
         };
@@ -117,6 +128,7 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     topic
                         .limits
                         .set_compacted(policy.is_some_and(|policy| policy.contains("compact")));
+                    set_validation(&topic.limits, entries);
                 }
                 // The topic does not exist yet, or this server is not authorized to describe its
                 // configuration.
@@ -125,6 +137,18 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
             }
         }
     }
+}
+
+fn set_validation(limits: &TopicLimits, entries: &[ConfigEntry]) {
+    let is_enabled = |keys: [&str; 2]| {
+        let mut values = keys.into_iter().filter_map(|key| value(entries, key));
+        values.any(|value| value.trim().eq_ignore_ascii_case("true"))
+    };
+    let mode = value(entries, VALIDATION_MODE).map_or("", |mode| mode.trim());
+    limits.set_validated(
+        mode == "content" && is_enabled(KEY_VALIDATION),
+        matches!(mode, "content" | "value-content") && is_enabled(VALUE_VALIDATION),
+    );
 }
 
 fn number(value: Option<&String>) -> i64 {

@@ -29,6 +29,10 @@ pub struct TopicLimits {
     /// How far a record's timestamp may be in the past, in milliseconds.
     past_ms_max: AtomicI64,
     is_compacted: AtomicBool,
+    /// Whether the broker validates the content of keys against their schema.
+    validates_keys: AtomicBool,
+    /// Whether the broker validates the content of values against their schema.
+    validates_values: AtomicBool,
     /// The index of the topic's `compression.type` in [`TOPIC_CODECS`].
     codec: AtomicUsize,
 }
@@ -40,6 +44,8 @@ impl Default for TopicLimits {
             future_ms_max: AtomicI64::new(i64::MAX),
             past_ms_max: AtomicI64::new(i64::MAX),
             is_compacted: AtomicBool::new(false),
+            validates_keys: AtomicBool::new(false),
+            validates_values: AtomicBool::new(false),
             codec: AtomicUsize::new(0),
         }
     }
@@ -61,6 +67,12 @@ impl TopicLimits {
     /// Sets whether the topic is compacted, and therefore requires keys.
     pub fn set_compacted(&self, is_compacted: bool) {
         self.is_compacted.store(is_compacted, Ordering::Relaxed);
+    }
+
+    /// Sets whether the broker validates the content of keys and of values against their schemas.
+    pub fn set_validated(&self, keys: bool, values: bool) {
+        self.validates_keys.store(keys, Ordering::Relaxed);
+        self.validates_values.store(values, Ordering::Relaxed);
     }
 
     /// Sets the topic's `compression.type`.
@@ -176,6 +188,16 @@ pub(crate) struct RecordLimits {
 }
 
 impl RecordLimits {
+    /// Returns true if the broker validates the content of keys.
+    pub fn validates_keys(&self) -> bool {
+        self.topic.validates_keys.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if the broker validates the content of values.
+    pub fn validates_values(&self) -> bool {
+        self.topic.validates_values.load(Ordering::Relaxed)
+    }
+
     /// Returns the reason if the producer or the broker would reject a row or a tombstone. `content`
     /// returns the record's key and value.
     pub fn rejection(

@@ -27,9 +27,15 @@ pub trait Codec: Send + Sync {
     }
 
     /// Returns false if the writer schema has no field for this column, so that
-    /// [`write`](Self::write) omits it.
+    /// [`write`](Self::write) fails unless the column is null.
     fn has_field(&self, _column: &str) -> bool {
         true
+    }
+
+    /// Checks a serialized row against the constraints of the writer schema that
+    /// [`write`](Self::write) does not enforce, as a broker that validates content does.
+    fn validate(&self, _written: &[u8]) -> std::result::Result<(), String> {
+        Ok(())
     }
 
     /// Deserializes the value of a single-column row. Returns `None` if the caller must use

@@ -4,13 +4,15 @@ mod legacy;
 mod values;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use ottla_registry::decoding::Budget;
 use ottla_registry::framing::SchemaId;
 use ottla_registry::model::{Kind, Model};
 use ottla_registry::schema::json_schema::JsonSchema;
+use ottla_registry::validation::Steps;
+use ottla_registry::validation::json::JsonValidator;
 
 use self::values::{base64_scale, find_decimals, unwrap_unions};
 use super::codec::{Codec, Layout, add_framing, parse_framing};
@@ -27,7 +29,9 @@ use crate::types::SqlType;
 /// Codec for the `JSON_SR` format.
 pub struct JsonSchemaCodec {
     json: JsonCodec,
-    writer: Option<u32>,
+    writer: Option<RegisteredSchema>,
+    /// Compiled on first use. It is `None` if the writer schema is invalid.
+    validator: OnceLock<Option<JsonValidator>>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
     /// Schema properties that have no corresponding column.
@@ -63,7 +67,8 @@ impl JsonSchemaCodec {
             unions: model.filter(has_unions),
             json: JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped)
                 .with_exact_integers(),
-            writer: writer.map(|schema| schema.id),
+            writer,
+            validator: OnceLock::new(),
             write_error,
             extra_properties,
             schemas: schemas.clone(),
@@ -101,7 +106,7 @@ fn has_unions(model: &Model) -> bool {
 
 impl Codec for JsonSchemaCodec {
     fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String> {
-        let id = self.writer.ok_or(NO_SCHEMA)?;
+        let id = self.writer.as_ref().ok_or(NO_SCHEMA)?.id;
         self.write_error.clone().map_or(Ok(()), Err)?;
         let mut json = self.json.to_json(row);
         if let Json::Object(members) = &mut json {
@@ -111,6 +116,19 @@ impl Codec for JsonSchemaCodec {
             unwrap_unions(model, model.root(), &mut json);
         }
         Ok(add_framing(id, format!("{json:#}").as_bytes()))
+    }
+
+    fn validate(&self, written: &[u8]) -> std::result::Result<(), String> {
+        let writer = self.writer.as_ref().ok_or(NO_SCHEMA)?;
+        let compile = || {
+            JsonValidator::new(&JsonSchema::parse(&writer.text, &writer.dependencies).ok()?).ok()
+        };
+        // The broker rejects every record of an invalid schema, which must fail the query.
+        let Some(validator) = self.validator.get_or_init(compile) else { return Ok(()) };
+        let data = parse_framing(None, written)?.data();
+        let checked = validator.validate(data, &mut Steps::for_input(data.len()));
+        checked
+            .map_err(|mismatch| format!("It is not valid for schema ID {}: {mismatch}", writer.id))
     }
 
     fn read(&self, bytes: &Bytes) -> std::result::Result<Row, String> {

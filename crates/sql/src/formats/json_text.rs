@@ -31,6 +31,9 @@ const COLUMN_BYTES: usize = 32;
 /// The scales of a document's Base64-encoded decimals, keyed by the address of each JSON string.
 pub(super) type Scales = BTreeMap<*const Json, i32>;
 
+/// Receives a number whose fraction was dropped.
+pub type TruncationListener = Box<dyn Fn(&str) + Send + Sync>;
+
 /// Codec for the `JSON` format.
 pub struct JsonCodec {
     columns: Vec<(String, SqlType)>,
@@ -38,6 +41,7 @@ pub struct JsonCodec {
     /// True if the fast path for flat objects applies to the columns.
     is_flat: bool,
     truncates_fractions: bool,
+    on_truncation: Option<TruncationListener>,
 }
 
 impl JsonCodec {
@@ -45,12 +49,18 @@ impl JsonCodec {
     pub fn new(columns: Vec<(String, SqlType)>, is_unwrapped: bool) -> Self {
         let is_unwrapped = is_unwrapped && columns.len() == 1;
         let is_flat = !is_unwrapped && flat::supports(&columns);
-        Self { columns, is_unwrapped, is_flat, truncates_fractions: true }
+        Self { columns, is_unwrapped, is_flat, truncates_fractions: true, on_truncation: None }
     }
 
     /// Rejects a fraction in an integer column. By default, the fraction is dropped, as in ksqlDB.
     pub(super) fn with_exact_integers(self) -> Self {
         Self { truncates_fractions: false, ..self }
+    }
+
+    /// Calls `listener` for each row in which a used column loses a fraction.
+    #[must_use]
+    pub fn with_truncation_listener(self, listener: TruncationListener) -> Self {
+        Self { on_truncation: Some(listener), ..self }
     }
 
     /// Converts a row to JSON.
@@ -79,8 +89,8 @@ impl JsonCodec {
         scales: &Scales,
         budget: Budget,
     ) -> Result<Row, String> {
-        let reader = Reader { scales, budget, truncates_fractions: self.truncates_fractions };
-        self.read_columns(document, reader, &|_| true)
+        let mut reader = Reader::new(scales, budget, self.truncates_fractions);
+        self.read_columns(document, &mut reader, &|_| true)
     }
 
     /// Parses a JSON document into a row and sets unused columns to null.
@@ -94,18 +104,19 @@ impl JsonCodec {
         {
             return Ok(row);
         }
-        let reader = Reader {
-            scales: &Scales::new(),
-            budget: Budget::for_json(text)?,
-            truncates_fractions: self.truncates_fractions,
-        };
-        self.read_columns(&Json::parse_exact(text)?, reader, is_used)
+        let scales = Scales::new();
+        let mut reader = Reader::new(&scales, Budget::for_json(text)?, self.truncates_fractions);
+        let row = self.read_columns(&Json::parse_exact(text)?, &mut reader, is_used)?;
+        if let (Some(listener), Some(number)) = (&self.on_truncation, &reader.truncated) {
+            listener(number);
+        }
+        Ok(row)
     }
 
     fn read_columns(
         &self,
         document: &Json,
-        mut reader: Reader<'_>,
+        reader: &mut Reader<'_>,
         is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
         if self.is_unwrapped {
@@ -124,7 +135,9 @@ impl JsonCodec {
             let is_used = is_used(index);
             // An unused column is read only to validate it, and a STRING is always valid.
             let value = (is_used || *kind != SqlType::String).then(|| member(members, name));
+            let earlier = reader.truncated.take();
             let value = value.flatten().map(|value| reader.read(value, kind)).transpose()?;
+            reader.truncated = earlier.or(reader.truncated.take().filter(|_| is_used));
             row.push(value.filter(|_| is_used).unwrap_or_default());
         }
         Ok(row)
@@ -220,9 +233,15 @@ struct Reader<'a> {
     scales: &'a Scales,
     budget: Budget,
     truncates_fractions: bool,
+    /// A number whose fraction was dropped.
+    truncated: Option<String>,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(scales: &'a Scales, budget: Budget, truncates_fractions: bool) -> Self {
+        Self { scales, budget, truncates_fractions, truncated: None }
+    }
+
     /// Reads a column value. Numbers may be given as strings.
     fn read(&mut self, value: &Json, kind: &SqlType) -> Result<Datum, String> {
         self.budget.spend_values(1)?;
@@ -295,20 +314,21 @@ impl Reader<'_> {
         }
     }
 
-    fn integer(&self, value: &Json) -> Option<i64> {
+    fn integer(&mut self, value: &Json) -> Option<i64> {
         if let Json::Number(text) = value
             && let Ok(integer) = text.parse()
         {
             return Some(integer);
         }
         let mut number = self.number(value)?;
-        if self.truncates_fractions {
+        if self.truncates_fractions && number.with_exact_scale(0).is_none() {
+            self.truncated = Some(value.to_string());
             number = number.with_scale(0, Rounding::Down);
         }
         exact::decimal_to_integer(&number)
     }
 
-    fn scalar(&self, value: &Json, kind: &SqlType) -> Option<Datum> {
+    fn scalar(&mut self, value: &Json, kind: &SqlType) -> Option<Datum> {
         match (kind, value) {
             (SqlType::Boolean, Json::Boolean(value)) => Some(Datum::Boolean(*value)),
             (SqlType::Integer, _) => Some(Datum::Integer(self.integer(value)?.try_into().ok()?)),

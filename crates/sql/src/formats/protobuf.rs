@@ -157,8 +157,7 @@ impl Codec for ProtobufCodec {
     fn has_field(&self, column: &str) -> bool {
         // Without a schema ID, the message was generated from the columns.
         let Some((Some(_), message)) = &self.writer else { return true };
-        message.fields().any(|field| field.name().eq_ignore_ascii_case(column))
-            || oneof::oneofs(message).any(|(name, _)| name.eq_ignore_ascii_case(column))
+        values::has_field(message, column)
     }
 
     fn write(&self, row: &[Datum]) -> CodecResult<Bytes> {

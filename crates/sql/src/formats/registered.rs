@@ -202,6 +202,19 @@ pub(crate) fn check_fields<'c>(
     }
 }
 
+/// Rejects a row or struct with a value that would be dropped, because the record or message `name`
+/// has no field for it.
+pub(super) fn check_members(
+    members: &[(Arc<str>, Datum)],
+    name: &str,
+    has_field: impl Fn(&str) -> bool,
+) -> std::result::Result<(), String> {
+    match members.iter().find(|(member, value)| !value.is_null() && !has_field(member)) {
+        Some((member, _)) => Err(format!("The schema of {name} has no field {member}")),
+        None => Ok(()),
+    }
+}
+
 /// Returns the error for a query whose output schema requires a rule to be executed.
 fn unsupported_rule_error(subject: &str, schema: &RegisteredSchema) -> Error {
     let reason = schema.restrictions.writes.as_deref().unwrap_or_default();

@@ -11,14 +11,14 @@ use super::aggregate::Aggregation;
 use super::flow::{Flow, Projection};
 use super::materialized::{RESULT_STORE, aggregate_below};
 use super::serdes::{CodecSerde, windowed};
-use super::source::topology_error;
 use super::used_columns::UsedColumns;
 use super::{StreamOrTable, TableUse, TopologyBuilder, predicate};
 use crate::catalog::Source;
 use crate::datum::Datum;
 use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
-use crate::formats::codec::{Layout, codec};
+use crate::formats::codec::{CodecRef, Layout};
+use crate::limits::RecordLimits;
 use crate::parser::syntax::SourceKind;
 use crate::plan::{PlannedQuery, Relation, Step, evaluate_or_null};
 use crate::row::RowValue;
@@ -36,15 +36,17 @@ pub(crate) struct Sink<'s> {
 impl TopologyBuilder<'_> {
     /// Returns the serde for a source's keys.
     pub(super) fn key_serde(&self, source: &Source) -> Result<SerdeRef> {
+        Ok(windowed(CodecSerde::for_keys(self.key_codec(source)?), source.format.window))
+    }
+
+    fn key_codec(&self, source: &Source) -> Result<CodecRef> {
         let format = &source.format;
         let columns: Vec<_> =
             source.key().map(|column| (column.name.clone(), column.kind.clone())).collect();
         let subject = format!("{}-key", format.topic);
         let layout =
             Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: &subject };
-        let codec =
-            codec(&format.key, &layout, &self.schemas).map_err(|error| topology_error(&error))?;
-        Ok(windowed(CodecSerde::for_keys(codec), format.window))
+        self.codec(&format.key, &layout)
     }
 
     /// Builds a query's nodes, including its sink.
@@ -52,7 +54,11 @@ impl TopologyBuilder<'_> {
         let format = &sink.source.format;
         let columns: Vec<_> =
             sink.source.value().map(|column| (column.name.clone(), column.kind.clone())).collect();
+        let topic = &format.topic;
+        let key = self.key_codec(sink.source)?;
+        let key = self.validating(key, &format.key, topic, RecordLimits::validates_keys);
         let value = self.value_codec(sink.source)?;
+        let value = self.validating(value, &format.value, topic, RecordLimits::validates_values);
         let rows = &sink.planned.rows.columns;
         let values: Vec<_> = sink
             .planned
@@ -73,7 +79,7 @@ impl TopologyBuilder<'_> {
             flow.steps.clock = Some(self.timestamp_reader(Some(index), columns.len(), format));
         }
         let options = Produced {
-            key_serde: Some(self.key_serde(sink.source)?),
+            key_serde: Some(windowed(CodecSerde::for_keys(key), format.window)),
             value_serde: Some(CodecSerde::for_values(value)),
             ..Produced::default()
         };

@@ -22,6 +22,8 @@ use super::{TableUse, TopologyBuilder, split_key};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::{CodecRef, Layout, codec};
+use crate::formats::json_text::JsonCodec;
+use crate::formats::{Format, FormatKind};
 use crate::limits::QueryLimits;
 use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
 use crate::row::RowValue;
@@ -158,7 +160,26 @@ impl TopologyBuilder<'_> {
             is_unwrapped: format.is_value_unwrapped,
             subject: &subject,
         };
-        codec(&format.value, &layout, &self.schemas).map_err(|error| topology_error(&error))
+        self.codec(&format.value, &layout)
+    }
+
+    /// Creates a codec. In the `JSON` format, it reports each number whose fraction it drops.
+    pub(super) fn codec(&self, format: &Format, layout: &Layout<'_>) -> Result<CodecRef> {
+        let (FormatKind::Json, Some((query, reporter))) = (format.kind, self.reporting.clone())
+        else {
+            return codec(format, layout, &self.schemas).map_err(|error| topology_error(&error));
+        };
+        let subject = layout.subject.to_owned();
+        let report = move |number: &str| {
+            let message = format!(
+                "The fraction of the number {number} in {subject} was dropped. Declare its column \
+                 as DOUBLE or DECIMAL to keep it."
+            );
+            let query = query.clone();
+            reporter(ProcessingError { query, message, location: None, raw_value: None });
+        };
+        let json = JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped);
+        Ok(Arc::new(json.with_truncation_listener(Box::new(report))))
     }
 }
 

@@ -81,6 +81,17 @@ fn datum(json: &Json) -> Datum {
     }
 }
 
+/// Converts an input for a format with a schema. Like ksqlDB's test serializers, this omits the
+/// members that the schema has no field for.
+fn input(engine: &Engine, part: &Part<'_>, json: &Json) -> Datum {
+    match (datum(json), codec(part.format, &part.layout(), &engine.schemas)) {
+        (Datum::Struct(members), Ok(codec)) => Datum::Struct(
+            members.iter().filter(|(name, _)| codec.has_field(name)).cloned().collect(),
+        ),
+        (value, _) => value,
+    }
+}
+
 fn plain(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }
@@ -116,13 +127,16 @@ pub fn encode(engine: &Engine, part: &Part<'_>, json: &Json) -> Result<Option<By
         },
         FormatKind::Avro => {
             let schema = schema()?;
-            add_framing(schema.id, &avro::encode_with(&schema, &datum(json))?)
+            add_framing(schema.id, &avro::encode_with(&schema, &input(engine, part, json))?)
         }
         FormatKind::JsonSr => add_framing(schema()?.id, json.to_string().as_bytes()),
         FormatKind::Protobuf => {
             let schema = schema()?;
             let name = part.format.property(FULL_SCHEMA_NAME);
-            add_framing(schema.id, &protobuf::encode_with(&schema, name, &datum(json))?)
+            add_framing(
+                schema.id,
+                &protobuf::encode_with(&schema, name, &input(engine, part, json))?,
+            )
         }
         FormatKind::ProtobufNosr => {
             let json_text = JsonCodec::new(part.columns.clone(), !matches!(json, Json::Object(_)));

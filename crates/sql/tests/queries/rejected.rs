@@ -1,5 +1,6 @@
 //! Records that do not fit a column or a topic. They are skipped and reported, and never altered.
 
+use ottla_registry::schema::SchemaType;
 use ottla_sql::datum::Datum;
 use ottla_sql::formats::codec::{Layout, codec};
 use ottla_sql::formats::{Format, FormatKind};
@@ -223,4 +224,84 @@ fn column_that_another_owners_schema_lacks_is_not_written() {
                 .is_err_and(|error| error.message.contains("has no such field"))
         );
     }
+}
+
+/// Inserts JSON rows into a stream whose subject has this schema. Returns the number of records
+/// that were written, and the reported errors.
+fn insert_into_schema(
+    (format, kind, schema): (&str, SchemaType, &str),
+    columns: &str,
+    is_validated: bool,
+    rows: &[&'static str],
+) -> (usize, Vec<String>) {
+    let (mut engine, reported) = reporting_engine();
+    engine.limits = Some(Arc::new(move |_| {
+        let limits = TopicLimits::default();
+        limits.set_validated(false, is_validated);
+        Arc::new(limits)
+    }));
+    engine.schemas.register("t-value", kind, schema).expect("a valid schema");
+    let statements = format!(
+        "{} CREATE STREAM input ({columns}) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
+         INSERT INTO s SELECT * FROM input;",
+        declare(format, "s", columns)
+    );
+    let query = run(&mut engine, &statements).expect("a query");
+    let record = |row: &&'static str| ("clicks".to_owned(), (None, Some(Bytes::from(*row)), 0));
+    let written = output(&query, rows.iter().map(record)).len();
+    let reported = reported.lock().expect("not poisoned").clone();
+    (written, reported)
+}
+
+#[test]
+fn row_with_a_nested_value_that_the_schema_lacks_is_skipped() {
+    let avro = r#"{"type":"record","name":"R","fields":[{"name":"v","type":["null",
+        {"type":"record","name":"Inner","fields":[{"name":"a","type":["null","int"]}]}]}]}"#;
+    let protobuf =
+        r#"syntax = "proto3"; message R { Inner v = 1; } message Inner { int32 a = 1; }"#;
+    for schema in [("AVRO", SchemaType::Avro, avro), ("PROTOBUF", SchemaType::Protobuf, protobuf)] {
+        let rows = [r#"{"v":{"a":1,"b":2}}"#, r#"{"v":{"a":1}}"#];
+        let (written, reported) =
+            insert_into_schema(schema, "v STRUCT<a INT, b INT>", false, &rows);
+        assert_eq!((written, reported.len()), (1, 1), "{reported:?}");
+        assert!(reported[0].contains("Inner has no field B"), "{reported:?}");
+    }
+}
+
+#[test]
+fn row_that_is_not_a_valid_message_is_skipped() {
+    let text = r#"syntax = "proto2";
+        message R { required int32 id = 1; oneof kind { int32 a = 2; int32 b = 3; } }"#;
+    let rows = [r#"{"a":1}"#, r#"{"id":1,"a":1,"b":2}"#, r#"{"id":1,"b":2}"#];
+    let schema = ("PROTOBUF", SchemaType::Protobuf, text);
+    let (written, reported) = insert_into_schema(schema, "id INT, a INT, b INT", false, &rows);
+    assert_eq!((written, reported.len()), (1, 2), "{reported:?}");
+    assert!(reported[0].contains("required field R.id"), "{reported:?}");
+    assert!(reported[1].contains("more than one value"), "{reported:?}");
+}
+
+#[test]
+fn row_that_a_validated_topic_would_reject_is_skipped() {
+    let text = r#"{"type":"object","properties":{"V":{"type":"integer","minimum":0}}}"#;
+    let schema = ("JSON_SR", SchemaType::Json, text);
+    let rows = [r#"{"v":-1}"#, r#"{"v":1}"#];
+    assert_eq!(insert_into_schema(schema, "v INT", false, &rows), (2, Vec::new()));
+    let (written, reported) = insert_into_schema(schema, "v INT", true, &rows);
+    assert_eq!((written, reported.len()), (1, 1), "{reported:?}");
+    assert!(reported[0].contains("not valid for schema ID"), "{reported:?}");
+}
+
+#[test]
+fn fraction_that_json_drops_from_a_used_column_is_reported() {
+    let (mut engine, reported) = reporting_engine();
+    let statements =
+        "CREATE STREAM input (a INT, b INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
+                      CREATE STREAM s AS SELECT a FROM input;";
+    let query = run(&mut engine, statements).expect("a query");
+    let rows = [r#"{"a":2.9,"b":1}"#, r#"{"a":3.0,"b":1.5}"#];
+    let record = |row| ("clicks".to_owned(), (None, Some(Bytes::from(row)), 0));
+    assert_eq!(output(&query, rows.map(record)).len(), 2);
+    let reported = reported.lock().expect("not poisoned");
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    assert!(reported[0].contains("fraction of the number 2.9"), "{reported:?}");
 }

@@ -11,7 +11,7 @@ use ottla_registry::schema::avro::binary::{TopLevelBytes, begin_block, write_cou
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::super::exact;
-use super::super::registered::member;
+use super::super::registered::{check_members, member};
 use super::{decimal_scale, unions};
 use crate::datum::Datum;
 
@@ -41,15 +41,21 @@ fn encode(
                 write_count(index, out);
                 return encode(schema, branches[index], value, out);
             }
+            let mut reason = None;
             for (number, branch) in branches.iter().enumerate() {
                 let start = out.len();
                 write_count(number, out);
-                if encode(schema, *branch, value, out).is_ok() {
-                    return Ok(());
+                match encode(schema, *branch, value, out) {
+                    Ok(()) => return Ok(()),
+                    Err(error) if matches!(schema.kind(*branch), Kind::Record(..)) => {
+                        reason.get_or_insert(error);
+                    }
+                    Err(_) => {}
                 }
                 out.truncate(start);
             }
-            return Err(invalid());
+            // A record's error names the field that does not fit.
+            return Err(reason.unwrap_or_else(invalid));
         }
         (Kind::Primitive(Primitive::Null), Datum::Null) => {}
         (_, Datum::Null) => return Err(invalid()),
@@ -122,6 +128,8 @@ fn encode(
             out.push(0);
         }
         (Kind::Record(_, record), Datum::Struct(fields)) => {
+            let has_field = |name: &str| unions::has_field(schema, id, name);
+            check_members(fields, schema.kind(id).simple_name(), has_field)?;
             for field in &record.fields {
                 let default = || field.default.as_ref().map(default_value);
                 let value =

@@ -99,9 +99,7 @@ fn convert(token: Token<'_>, kind: &SqlType) -> Option<Datum> {
         (Token::Integer(number), _) => Json::Number(number.to_string()),
         (Token::Other(source), _) => Json::parse_exact(source).ok()?,
     };
-    Reader { scales: &Scales::new(), budget: Budget::unlimited(), truncates_fractions: false }
-        .read(&value, kind)
-        .ok()
+    Reader::new(&Scales::new(), Budget::unlimited(), false).read(&value, kind).ok()
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@ use ottla_java::calendar::{DateTime, days};
 use ottla_java::decimal::Decimal;
 use ottla_registry::model::{LogicalType, Meaning, Vocabulary, wrapped_field};
 use protox::prost_reflect::{
-    DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage, Value,
+    Cardinality, DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage,
+    Value,
 };
 
 use super::super::exact;
-use super::super::registered::{decimal, member};
+use super::super::registered::{check_members, decimal, member};
 use super::oneof::{StructNames, oneofs};
 use super::{COLLECTION, CodecResult, LIST_VALUE};
 use crate::datum::Datum;
@@ -53,15 +54,31 @@ pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> CodecResult<
         return Ok(encoded);
     }
     let Datum::Struct(fields) = value else { return Err(invalid()) };
+    check_members(fields, message.name(), |name| has_field(message, name))?;
     set_fields(&mut encoded, message.fields(), fields)?;
     for (name, oneof) in oneofs(message) {
         if let Some(Datum::Struct(members)) = member(fields, &name)
             && message.get_field_by_name(&name).is_none()
         {
+            let is_member =
+                |name: &str| oneof.fields().any(|field| field.name().eq_ignore_ascii_case(name));
+            check_members(members, oneof.name(), is_member)?;
             set_fields(&mut encoded, oneof.fields(), members)?;
         }
     }
+    let is_missing = |field: &FieldDescriptor| {
+        field.cardinality() == Cardinality::Required && !encoded.has_field(field)
+    };
+    if let Some(field) = message.fields().find(is_missing) {
+        return Err(format!("The required field {} is null", field.full_name()));
+    }
     Ok(encoded)
+}
+
+/// Returns true if a message has a field or a `oneof` for this column or struct field.
+pub(super) fn has_field(message: &MessageDescriptor, name: &str) -> bool {
+    message.fields().any(|field| field.name().eq_ignore_ascii_case(name))
+        || oneofs(message).any(|(oneof, _)| oneof.eq_ignore_ascii_case(name))
 }
 
 fn set_fields(
@@ -71,6 +88,12 @@ fn set_fields(
 ) -> CodecResult<()> {
     for field in fields {
         if let Some(value) = member(values, field.name()).filter(|value| !value.is_null()) {
+            // Setting a member of a `oneof` would clear the previous one.
+            if let Some(oneof) = field.containing_oneof()
+                && oneof.fields().any(|other| other != field && message.has_field(&other))
+            {
+                return Err(format!("The oneof {} has more than one value", oneof.full_name()));
+            }
             set_field(message, &field, value)?;
         }
     }
