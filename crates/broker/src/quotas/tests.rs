@@ -151,6 +151,24 @@ async fn consumers_over_their_quota_get_no_records() {
 }
 
 #[tokio::test]
+async fn batch_larger_than_the_burst_is_sent_and_paid_for_afterward() {
+    let mut fixture = Fixture::new();
+    fixture.create("a", 1, &[]);
+    let value = "x".repeat(10_000);
+    fixture.partition("a", 0).append(batch(&[value.as_str()]), append(1)).expect("appended");
+    fixture.apply([quota("consumer_byte_rate", Some(500.0))]);
+    let context = context(12);
+    let fetch_once = async || {
+        let output = crate::api::records::fetch(&fixture.broker, &context, fetch(-1)).await;
+        (output.slices.len(), output.response.throttle_time_ms / 1000)
+    };
+    assert_eq!(fetch_once().await, (1, 10), "the burst covers ten of the twenty seconds");
+    assert_eq!(fetch_once().await, (0, 10), "the client is still over its quota");
+    fixture.clock.advance(Duration::from_secs(12));
+    assert_eq!(fetch_once().await, (1, 10));
+}
+
+#[tokio::test]
 async fn replicas_fetch_without_a_quota() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);

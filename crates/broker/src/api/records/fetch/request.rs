@@ -51,9 +51,11 @@ pub(crate) async fn fetch(
         reads.into_iter().map(|partition_read| partition_response(partition_read, &params)),
     );
     results.append(&mut parts);
+    let mut throttle_time_ms = 0;
     if params.replica.is_none() {
-        let throttle_time_ms = throttle(broker, context, &results);
-        if throttle_time_ms > 0 {
+        let throttle = throttle(broker, context, &results);
+        throttle_time_ms = throttle.time_ms;
+        if throttle.withholds_records {
             return throttled_response(opened, throttle_time_ms);
         }
         let partitions = results.iter().filter_map(|(_, result)| {
@@ -63,12 +65,15 @@ pub(crate) async fn fetch(
     }
     let random = || broker.random.next_u64();
     let now_ms = broker.clock.now_ms();
-    match broker.fetch_sessions.close(opened, &mut results, reported_state, now_ms, random) {
+    let closed = broker.fetch_sessions.close(opened, &mut results, reported_state, now_ms, random);
+    let mut output = match closed {
         Ok(session_id) => assemble(broker, context, &params, session_id, results),
         Err((code, session_id)) => {
             let error_code = code.code();
             let response = FetchResponse { error_code, session_id, ..FetchResponse::default() };
             FetchOutput { response, slices: Vec::new() }
         }
-    }
+    };
+    output.response.throttle_time_ms = throttle_time_ms;
+    output
 }
