@@ -1,8 +1,13 @@
 //! Enforces `queued.max.request.bytes`, the limit on the total size of requests in memory.
 //!
 //! Before reading a request that exceeds its read buffer, a connection reserves the request's size
-//! from the budget. It releases the reservation when the request completes. A request larger than
-//! the limit reserves the entire budget.
+//! from the budget. A request larger than the limit reserves the entire budget.
+//!
+//! No request may hold a reservation while it waits for something that needs the same budget. A
+//! produce request releases its reservation once its records are appended, and any other request
+//! as soon as it has to wait. Before the append, a produce request may still wait for other
+//! requests, such as the followers' fetches that a transaction coordinator needs. Produce requests
+//! therefore have a separate budget.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout};
 
 use super::budget::{MemoryBudget, Reservation};
 use super::halves::{Incoming, Outgoing};
-use super::pipeline::{InFlight, Pipeline};
+use super::pipeline::Pipeline;
 use super::read_buffer::{READ_BYTES, ReadBuffer, ReadEvent, ReadSize, poll_once};
 use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
@@ -41,8 +41,8 @@ const WRITE_BUFFER_BYTES: usize = 256 * 1024;
 /// socket operations, which would let a busy producer hold a thread for a hundred requests.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
-/// The only API whose requests keep their memory reservation while waiting, because they hold
-/// records.
+/// The only API whose requests keep their memory reservation while their handler waits, because
+/// they hold records.
 const PRODUCE: [u8; 2] = ApiKey::Produce.number().to_be_bytes();
 
 /// APIs whose requests can be dropped at shutdown. Records acquired by a share fetch are released
@@ -57,7 +57,8 @@ pub(super) struct ConnectionLimits {
     pub idle_timeout: Duration,
     /// The first file descriptor reserved for logs.
     pub first_reserved: u64,
-    pub budget: MemoryBudget,
+    pub produce_budget: MemoryBudget,
+    pub other_budget: MemoryBudget,
     /// Becomes true at shutdown. Connections then finish their in-flight requests.
     pub stopping: watch::Receiver<bool>,
 }
@@ -318,24 +319,30 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         }
         // Requests that are read ahead have no reservation, so they could exceed a memory limit.
         let read_size = match api {
-            Some(PRODUCE) if self.limits.budget.is_unlimited() => ReadSize::for_requests(length),
+            Some(PRODUCE) if self.limits.produce_budget.is_unlimited() => {
+                ReadSize::for_requests(length)
+            }
             _ => ReadSize::Normal,
         };
         self.read_buffer.set_read_size(read_size);
         if !self.pipeline.is_drained() {
-            match api {
-                Some(PRODUCE) => self.pipeline.wait_for_capacity().await?,
-                _ => self.pipeline.drain().await?,
-            }
+            self.wait_for_turn(api).await?;
         }
         let queued = self.broker.monotonic_time().duration_since(arrived_at);
         self.broker.requests.add(number, Phase::Queue, queued);
-        let mut request = InFlight { api: number, bytes: length, reservation };
         let renewed = self.sasl.as_ref().map(|sasl| Arc::clone(sasl.connection()));
         let connection = renewed.as_ref().unwrap_or(self.connection);
         let handling = pin!(self.broker.handle(connection, frame));
-        let completion = self.await_handler(&mut request, handling).await?;
-        self.pipeline.add(request, completion)
+        let completion = self.await_handler(number.to_be_bytes(), reservation, handling).await?;
+        self.pipeline.add(number, length, completion)
+    }
+
+    /// Waits until the earlier requests allow a request of this API to be handled.
+    async fn wait_for_turn(&mut self, api: Option<[u8; 2]>) -> Result<(), Disconnect> {
+        match api {
+            Some(PRODUCE) => self.pipeline.wait_for_capacity().await,
+            _ => self.pipeline.drain().await,
+        }
     }
 
     /// Handles a reauthentication request after all earlier requests have completed.
@@ -351,49 +358,51 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         // Requests that fit in the read buffer are not counted, so large requests never block small
         // ones. Memory for a large request is reserved once its first bytes have arrived.
         let prefix_bytes = (4 + length).min(READ_BYTES);
-        self.wait_for_bytes(prefix_bytes, length, false).await?;
+        self.wait_for_bytes(prefix_bytes, length, None).await?;
         if 4 + length <= READ_BYTES {
             return Ok(None);
         }
-        let reservation = self.reserve_memory(length).await?;
-        self.wait_for_bytes(4 + length, length, true).await?;
+        let api = self.read_buffer.frame_api();
+        let budget = match api {
+            Some(PRODUCE) => &self.limits.produce_budget,
+            _ => &self.limits.other_budget,
+        };
+        if budget.is_unlimited() {
+            self.wait_for_bytes(4 + length, length, None).await?;
+            return Ok(None);
+        }
+        let budget = budget.clone();
+        // Neither the followers nor a client that does not read may keep the memory reserved.
+        self.wait_for_turn(api).await?;
+        self.pipeline.write().await?;
+        let reservation = self.pipeline.write_while(pin!(budget.reserve(length))).await?;
+        self.wait_for_bytes(4 + length, length, Some(&budget)).await?;
         Ok(Some(reservation))
     }
 
     /// Waits until the first `needed` bytes of a request have arrived. Completed responses are
-    /// written before and during the wait.
+    /// written before and during the wait. Pass `budget` if memory is reserved for the request.
     async fn wait_for_bytes(
         &mut self,
         needed: usize,
         length: usize,
-        has_reservation: bool,
+        budget: Option<&MemoryBudget>,
     ) -> Result<(), Disconnect> {
         if self.read_buffer.has(needed) {
             return Ok(());
         }
         self.pipeline.write().await?;
-        let budget = has_reservation.then_some(&self.limits.budget);
         let filling = pin!(self.read_buffer.fill(&mut self.reader, needed, budget));
         let filled = self.pipeline.write_while(filling).await??;
         filled.map_err(|next| incomplete_request(next, length))
-    }
-
-    /// Reserves memory for a request, writing any ready responses before waiting.
-    async fn reserve_memory(&mut self, length: usize) -> Result<Reservation, Disconnect> {
-        let budget = self.limits.budget.clone();
-        let mut reserving = pin!(budget.reserve(length));
-        if let Poll::Ready(reservation) = poll_once(reserving.as_mut()).await {
-            return Ok(reservation);
-        }
-        self.pipeline.write().await?;
-        self.pipeline.write_while(reserving).await
     }
 
     /// Waits for the response to a request while writing earlier responses. If the node shuts down
     /// first, a fetch request is dropped and the connection is closed.
     async fn await_handler<Handling: Future<Output = Completion>>(
         &mut self,
-        request: &mut InFlight,
+        api: [u8; 2],
+        reservation: Option<Reservation>,
         mut handling: Pin<&mut Handling>,
     ) -> Result<Completion, Disconnect> {
         let started_at = self.broker.monotonic_time();
@@ -401,12 +410,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
             self.busy_time += self.broker.monotonic_time().duration_since(started_at);
             return Ok(completion);
         }
-        let api = request.api.to_be_bytes();
-        if api != PRODUCE {
-            // A long poll or a group join is small and may wait for minutes, so release its
-            // reservation.
-            request.reservation = None;
-        }
+        // A long poll or a group join is small and may wait for minutes, so release its reservation.
+        let _reservation = reservation.filter(|_| api == PRODUCE);
         self.pipeline.write().await?;
         if !FETCHES.contains(&api) {
             return self.pipeline.write_while(handling).await;

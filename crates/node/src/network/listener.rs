@@ -303,7 +303,8 @@ fn connection_limits(
         request_bytes_max: options.request_bytes_max,
         idle_timeout: options.idle_timeout,
         first_reserved: super::descriptors::raise_limit(),
-        budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
+        produce_budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
+        other_budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
         stopping,
     })
 }

@@ -12,7 +12,6 @@ use std::pin::Pin;
 use ottla_broker::{Broker, Completion, DelayedProduce, RequestOutcome};
 use tokio::time::Instant;
 
-use super::budget::Reservation;
 use super::connection::{CloseReason, Disconnect};
 use super::halves::Outgoing;
 use super::response_times::ResponseTimes;
@@ -44,15 +43,6 @@ struct PendingResponse {
     request_bytes: usize,
     completion: Completion,
     allows_pipelining: bool,
-    _reservation: Option<Reservation>,
-}
-
-/// A request being handled.
-pub(super) struct InFlight {
-    pub(super) api: i16,
-    pub(super) bytes: usize,
-    /// Memory reserved for the request until it completes.
-    pub(super) reservation: Option<Reservation>,
 }
 
 impl<'a, O: Outgoing> Pipeline<'a, O> {
@@ -90,10 +80,10 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
     /// The request requires closing the connection.
     pub(super) fn add(
         &mut self,
-        request: InFlight,
+        api: i16,
+        request_bytes: usize,
         completion: Completion,
     ) -> Result<(), Disconnect> {
-        let InFlight { api, bytes, reservation } = request;
         let allows_pipelining = match completion {
             Completion::Ready(outcome) if self.pending.is_empty() => {
                 return self.push(api, outcome);
@@ -103,15 +93,13 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
             Completion::Ready(_) => true,
             Completion::Delayed(ref delayed) => delayed.allows_pipelining(),
         };
-        self.pending_bytes += bytes;
-        let response = PendingResponse {
+        self.pending_bytes += request_bytes;
+        self.pending.push_back(PendingResponse {
             api,
-            request_bytes: bytes,
+            request_bytes,
             completion,
             allows_pipelining,
-            _reservation: reservation,
-        };
-        self.pending.push_back(response);
+        });
         Ok(())
     }
 

@@ -137,6 +137,11 @@ impl ReadBuffer {
         self.buffer.first_chunk::<4>().map(|prefix| i32::from_be_bytes(*prefix))
     }
 
+    /// Returns the API key of the next frame, once it has arrived.
+    pub(super) fn frame_api(&self) -> Option<[u8; 2]> {
+        self.buffer.get(4..)?.first_chunk().copied()
+    }
+
     /// Reads until the first `needed` bytes have arrived. Pass `budget` if memory is reserved for
     /// them; a slow request is then aborted when other connections wait for memory.
     ///
