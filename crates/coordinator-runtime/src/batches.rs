@@ -1,5 +1,4 @@
-//! Builds record batches from a coordinator's records. Records from a single operation stay in the
-//! same batch.
+//! Builds record batches from a coordinator's records.
 
 use bytes::{Bytes, BytesMut};
 use ottla_log::{AppendOrigin, Verification};
@@ -39,14 +38,15 @@ pub(super) fn fits(bytes: usize, compression: Compression, bytes_max: usize) -> 
     HEADER_BYTES + bytes + headroom <= bytes_max
 }
 
-/// Builds the batches for records that may be too large or must not share a batch. Tombstones are
-/// independent of each other, so they can be split across several batches.
+/// Builds the batches for records that may be too large or must not share a batch. Records that
+/// exceed `bytes_max` are split across several batches if `may_split` is set.
 ///
 /// # Errors
 /// Returns `UNKNOWN_SERVER_ERROR` if the records exceed `bytes_max` and cannot be split.
 pub(super) fn split_into_batches(
     batch_type: BatchType,
     entries: &[EncodedRecord],
+    may_split: bool,
     compression: Compression,
     bytes_max: usize,
     now_ms: i64,
@@ -55,16 +55,12 @@ pub(super) fn split_into_batches(
     if batch.len() <= bytes_max {
         return Ok(vec![batch]);
     }
-    let can_split = matches!(batch_type, BatchType::Plain { .. })
-        && entries.len() > 1
-        && entries.iter().all(|entry| entry.value.is_none());
-    if !can_split {
+    if !may_split || entries.len() == 1 {
         return Err(ErrorCode::UnknownServerError);
     }
+    let split = |half| split_into_batches(batch_type, half, true, compression, bytes_max, now_ms);
     let (first, second) = entries.split_at(entries.len() / 2);
-    let mut batches = split_into_batches(batch_type, first, compression, bytes_max, now_ms)?;
-    batches.extend(split_into_batches(batch_type, second, compression, bytes_max, now_ms)?);
-    Ok(batches)
+    Ok([split(first)?, split(second)?].concat())
 }
 
 /// Builds a single batch.

@@ -55,6 +55,12 @@ pub trait CoordinatorShard: Send + Sync + Sized + 'static {
         Self::PLAIN
     }
 
+    /// Returns true if two consecutive records of a decision must be written atomically. A decision
+    /// that exceeds `max.message.bytes` is split between records that need not be.
+    fn must_share_batch(_first: &RecordOf<Self>, _second: &RecordOf<Self>) -> bool {
+        true
+    }
+
     /// Returns a sample record if `request` is a transactional write. The log uses it to validate
     /// the producer before the request is processed, because a decision cannot be rolled back.
     fn transactional_record(_request: &RequestOf<Self>) -> Option<RecordOf<Self>> {

@@ -19,7 +19,7 @@ use super::loading::{DeferredCommands, load};
 use super::runtime::{Command, QueuedRequest, ShardContext};
 use super::shard::{CoordinatorShard, RequestOf, ResponseOf};
 use super::timer::DeadlineTimer;
-use super::writes::WriteBuffer;
+use super::writes::{Trigger, WriteBuffer};
 use crate::metrics::{ShardState, Span};
 
 /// Minimum interval between loads, so that a log that rejects every append does not cause a busy
@@ -226,8 +226,9 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
             None => Ok(()),
         };
         let decided = admitted.and_then(|()| {
-            let add = |records: &[_]| writes.add(records, wall_ms);
-            if responder.is_none() {
+            let trigger = if responder.is_some() { Trigger::Request } else { Trigger::Internal };
+            let add = |records: &[_]| writes.add(records, trigger, wall_ms);
+            if trigger == Trigger::Internal {
                 // Nothing retries an internal request, so it must be accepted even under overload.
                 return runner.notify_if(token, request, now, add);
             }
@@ -255,7 +256,7 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
     fn tick(&mut self) -> Result<(), ErrorCode> {
         let (now, wall_ms) = self.read_clocks();
         let step = self.runner.tick(now);
-        self.writes.add(&step.records, wall_ms)?;
+        self.writes.add(&step.records, Trigger::Internal, wall_ms)?;
         self.reply(step.replies);
         Ok(())
     }

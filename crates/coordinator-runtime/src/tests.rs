@@ -18,7 +18,7 @@ use ottla_wire::codec::EncodeError;
 use ottla_wire::records::{BatchHeader, Batches, Compression, CompressionType, Record};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::writes::WriteBuffer;
+use super::writes::{Trigger, WriteBuffer};
 use super::{
     CoordinatorLogConfig, CoordinatorRuntime, CoordinatorShard, Linger, RuntimeParts, ShardContext,
     partition_for,
@@ -111,6 +111,10 @@ impl CoordinatorShard for WordShard {
 
     fn encode((word, additions): &(Bytes, bool)) -> Result<(Bytes, Option<Bytes>), EncodeError> {
         Ok((word.clone(), additions.then(Bytes::new)))
+    }
+
+    fn must_share_batch(first: &(Bytes, bool), second: &(Bytes, bool)) -> bool {
+        first.0 == second.0
     }
 
     fn on_commit(context: &ShardContext<Self>, _machine: &WordCounter, offsets: Range<i64>) {
@@ -252,15 +256,41 @@ async fn batches_respect_the_size_limit_and_never_split_decisions() {
     );
     let additions = |words: usize| vec![(Bytes::from_static(b"word"), true); words];
     for words in [3, 3, 3, 3, 1] {
-        writes.add(&additions(words), START_MS).expect("the records fit in a batch");
+        writes
+            .add(&additions(words), Trigger::Request, START_MS)
+            .expect("the records fit in a batch");
     }
-    assert_eq!(writes.add(&additions(100), START_MS), Err(ErrorCode::UnknownServerError));
+    assert_eq!(
+        writes.add(&additions(100), Trigger::Request, START_MS),
+        Err(ErrorCode::UnknownServerError)
+    );
     assert_eq!(writes.flush(), Ok(13));
     assert_eq!(records_per_batch(&partition), [9, 4]);
     let tombstones = vec![(Bytes::from_static(b"word"), false); 100];
-    writes.add(&tombstones, START_MS).expect("tombstones can be split across batches");
+    writes
+        .add(&tombstones, Trigger::Request, START_MS)
+        .expect("tombstones can be split across batches");
     assert_eq!(writes.flush(), Ok(113));
     assert!(records_per_batch(&partition).len() > 4);
+}
+
+#[tokio::test]
+async fn decision_that_exceeds_a_batch_is_split_between_its_independent_parts() {
+    let fixture = fixture();
+    let shards = shards(&fixture, Linger::Adaptive);
+    let words = [vec!["first"; 20], vec!["second"; 15]].concat();
+    assert_eq!(call(&shards, || WordRequest::Add(words.clone())).await, Ok(0));
+    assert_eq!(records_per_batch(&fixture.partition(OFFSETS_TOPIC, 0)), [20, 15]);
+}
+
+#[tokio::test]
+async fn internal_work_is_written_even_if_one_part_exceeds_a_batch() {
+    let fixture = fixture();
+    let shards = shards(&fixture, Linger::Adaptive);
+    let large = || WordRequest::Add(vec!["word"; 100]);
+    assert_eq!(call(&shards, large).await, Err(ErrorCode::UnknownServerError));
+    assert!(shards.queue_at(0).expect("a task").send_internal(large()));
+    assert_eq!(call(&shards, || WordRequest::Count).await, Ok(100));
 }
 
 #[tokio::test]
@@ -275,7 +305,7 @@ async fn records_are_compressed_as_configured() {
         let mut writes =
             WriteBuffer::<WordShard>::new(Arc::clone(&partition), LeaderEpoch(0), log_config);
         writes
-            .add(&vec![(Bytes::from_static(b"word"), true); 9], START_MS)
+            .add(&vec![(Bytes::from_static(b"word"), true); 9], Trigger::Request, START_MS)
             .expect("the records fit in a batch");
         let end = writes.flush().expect("written");
         let options = ReadOptions {
@@ -331,7 +361,9 @@ async fn reloaded_shard_does_not_reveal_uncommitted_records() {
         LeaderEpoch(0),
         log_config(Linger::Adaptive),
     );
-    writes.add(&[(Bytes::from_static(b"a"), true)], START_MS).expect("the records fit in a batch");
+    writes
+        .add(&[(Bytes::from_static(b"a"), true)], Trigger::Request, START_MS)
+        .expect("the records fit in a batch");
     assert_eq!(writes.flush(), Ok(1));
     let shards = shards(&fixture, Linger::Adaptive);
     let queue = shards.queue_at(0).expect("a task");
@@ -429,7 +461,7 @@ async fn large_partition_does_not_block_loading_a_small_one() {
     );
     for _ in 0..2_000 {
         writes
-            .add(&[(Bytes::from_static(b"word"), true)], START_MS)
+            .add(&[(Bytes::from_static(b"word"), true)], Trigger::Request, START_MS)
             .expect("the records fit in a batch");
         writes.flush().expect("written");
     }

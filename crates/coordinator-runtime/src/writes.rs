@@ -1,6 +1,10 @@
 //! Accumulates records until they are appended. Several decisions can share a batch
-//! (`group.coordinator.append.linger.ms`), but a decision is never split across batches unless it
-//! consists only of tombstones.
+//! (`group.coordinator.append.linger.ms`).
+//!
+//! A decision is split across batches only if it exceeds `max.message.bytes`, and then between its
+//! independent parts, such as the records of different groups. If a single part is too large, a
+//! client's request is rejected. The coordinator's own work, such as a timeout, is split further
+//! instead: nobody could be told of the rejection, and every retry would fail in the same way.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -29,6 +33,15 @@ pub(super) struct WriteBuffer<S: CoordinatorShard> {
     open_bytes: usize,
     flush: Option<Flush>,
     shard: PhantomData<fn(S)>,
+}
+
+/// The cause of a decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trigger {
+    /// A request whose sender waits for the response.
+    Request,
+    /// A timer or an internal request.
+    Internal,
 }
 
 /// Condition for appending the open batch.
@@ -87,7 +100,12 @@ impl<S: CoordinatorShard> WriteBuffer<S> {
     ///
     /// # Errors
     /// Returns `UNKNOWN_SERVER_ERROR` if the records exceed the topic's `max.message.bytes`.
-    pub(super) fn add(&mut self, records: &[RecordOf<S>], now_ms: i64) -> Result<(), ErrorCode> {
+    pub(super) fn add(
+        &mut self,
+        records: &[RecordOf<S>],
+        trigger: Trigger,
+        now_ms: i64,
+    ) -> Result<(), ErrorCode> {
         let Some(first) = records.first() else { return Ok(()) };
         let batch_type = S::batch_type(first);
         let entries = encode_records::<S>(records, now_ms)?;
@@ -103,13 +121,25 @@ impl<S: CoordinatorShard> WriteBuffer<S> {
             self.open.extend(entries);
             return Ok(());
         }
-        let split = batches::split_into_batches(
-            batch_type,
-            &entries,
-            self.log_config.compression,
-            bytes_max,
-            now_ms,
-        );
+        let compression = self.log_config.compression;
+        let build = |part: &[EncodedRecord], may_split| {
+            batches::split_into_batches(batch_type, part, may_split, compression, bytes_max, now_ms)
+        };
+        let split = build(&entries, false).or_else(|code| {
+            if !matches!(batch_type, BatchType::Plain { .. }) {
+                return Err(code);
+            }
+            let mut batches = Vec::new();
+            let mut rest = entries.as_slice();
+            for records in records.chunk_by(S::must_share_batch) {
+                let (part, later) = rest.split_at(records.len());
+                rest = later;
+                // Tombstones are independent of each other.
+                let has_values = part.iter().any(|entry| entry.value.is_some());
+                batches.extend(build(part, trigger == Trigger::Internal || !has_values)?);
+            }
+            Ok(batches)
+        });
         let batches = split.inspect_err(|_| {
             let coordinator = S::NAME;
             let partition = self.partition.index();

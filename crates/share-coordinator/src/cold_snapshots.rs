@@ -7,8 +7,7 @@ use ottla_time::MonotonicMillis;
 use super::coordinator::{ShareCoordinator, SoftChange, SoftStateUpdate};
 use super::record::{Change, Record};
 
-/// Maximum number of snapshots per operation. They share a single batch, which must fit within the
-/// topic's `max.message.bytes`.
+/// Maximum number of snapshots per operation, so that requests are served in between.
 const SNAPSHOTS_MAX: usize = 500;
 /// Maximum number of state batches per operation, unless a single snapshot has more.
 const STATES_MAX: usize = 10_000;

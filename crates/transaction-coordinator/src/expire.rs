@@ -8,7 +8,7 @@ use super::record::Record;
 use super::request::Response;
 use super::state::{Transaction, TxnState};
 
-/// Maximum number of records per decision, because they are appended as one batch. Any remaining
+/// Maximum number of records per decision, so that requests are served in between. Any remaining
 /// work is due immediately.
 const RECORDS_MAX: usize = 1_000;
 

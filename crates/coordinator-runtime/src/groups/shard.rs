@@ -103,6 +103,10 @@ impl CoordinatorShard for GroupShard {
         }
     }
 
+    fn must_share_batch(first: &Record, second: &Record) -> bool {
+        group_id(first) == group_id(second)
+    }
+
     fn transactional_record(request: &Request) -> Option<Record> {
         match &request.body {
             Body::TxnOffsetCommit(request) => {
@@ -128,5 +132,18 @@ impl CoordinatorShard for GroupShard {
 
     fn unload(machine: &GroupCoordinator) -> Vec<Answer<Response>> {
         machine.unload()
+    }
+}
+
+fn group_id(record: &Record) -> Option<&str> {
+    match record {
+        Record::OffsetCommit { key, .. } | Record::TransactionalOffset { key, .. } => {
+            Some(&key.group)
+        }
+        Record::GroupMetadata { key, .. } => Some(&key.group),
+        Record::Consumer(record) => Some(record.group_id()),
+        Record::Share(record) => Some(record.group_id()),
+        Record::Streams(record) => Some(record.group_id()),
+        Record::EndTransaction(_) | Record::Unknown { .. } => None,
     }
 }

@@ -49,6 +49,10 @@ impl CoordinatorShard for ShareShard {
     /// Kafka's share coordinator writes sequence 0 even though it is not an idempotent producer.
     const PLAIN: BatchType = BatchType::Plain { base_sequence: 0 };
 
+    fn must_share_batch(first: &Record, second: &Record) -> bool {
+        first.key == second.key
+    }
+
     fn first_command() -> Option<Request> {
         Some(Request::ForgetMissingTopics)
     }

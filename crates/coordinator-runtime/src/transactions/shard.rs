@@ -54,6 +54,11 @@ impl CoordinatorShard for TransactionShard {
         record.encode()
     }
 
+    /// Each record holds the whole state of a transactional ID.
+    fn must_share_batch(_first: &Record, _second: &Record) -> bool {
+        false
+    }
+
     /// Spawns a marker task for each transaction whose prepare record was just committed. There is
     /// at most one task per transactional ID.
     fn on_commit(
