@@ -58,7 +58,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} brokers in {{ $labels.job }} are fenced"
-          description: A broker is down, has a full disk, cannot reach the controller, or was removed but not unregistered.
+          description: A broker is down, cannot reach the controller, or was removed but not unregistered.
 
       - alert: OttlaDirectoryOffline
         expr: kafka_log_logmanager_logdirectoryoffline{job=~"ottla.*"} > 0

@@ -273,8 +273,8 @@ impl Broker {
         self.is_serving() && !self.is_cordoned
     }
 
-    /// Returns a full directory of a broker that is fenced but still reports its directories. A
-    /// broker asks to be fenced while it cannot write to one.
+    /// Returns a full directory of a broker that is fenced but still reports its directories,
+    /// which can happen once the space reserved for its metadata log is used up.
     pub(crate) fn fencing_directory(&self) -> Option<&Directory> {
         let is_fenced = self.state == BrokerState::Fenced;
         self.directories.iter().find(|directory| is_fenced && directory.is_full())

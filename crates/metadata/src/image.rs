@@ -124,6 +124,17 @@ impl MetadataImage {
         self.topics.by_id(topic)?.partition(partition)
     }
 
+    /// Returns true if an in-sync replica other than `replica` is able to lead the partition.
+    #[must_use]
+    pub fn can_lead_without(&self, partition: &PartitionImage, replica: NodeId) -> bool {
+        partition.isr.iter().filter(|other| **other != replica).any(|other| {
+            self.broker(*other).is_some_and(|broker| {
+                let directory = partition.directory_of(*other);
+                broker.is_active() && directory.is_some_and(|id| broker.has_online_directory(id))
+            })
+        })
+    }
+
     /// Returns the diskless topics, sorted by name.
     pub fn diskless_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         let diskless = self.configs.iter().filter(|(resource, own)| {

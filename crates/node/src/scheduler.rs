@@ -21,7 +21,7 @@ const REMOVAL_INTERVAL: Duration = Duration::from_secs(10);
 /// How often to retry creating logs after a failure.
 const CREATION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Interval at which logs that ran out of disk space are retried.
+/// How often to free space in full directories, and to retry the logs that ran out of space.
 const RESUMPTION_INTERVAL: Duration = Duration::from_secs(1);
 
 struct ScheduledTask {

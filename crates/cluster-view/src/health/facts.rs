@@ -19,6 +19,11 @@ use crate::topics::is_internal;
 use crate::traffic::NodeReport;
 use crate::transactions::IdleTransaction;
 
+/// A volume is considered full when its free space is below both this value and 1% of its size.
+const FREE_BYTES_MIN: i64 = 256_000_000;
+/// A small volume is also full when a batch of the default `max.message.bytes` does not fit.
+const BATCH_BYTES: i64 = 1_100_000;
+
 /// Time without a fetch after which a controller is considered unavailable. Followers fetch twice
 /// per second.
 const VOTER_TIMEOUT_MS: i64 = 10_000;
@@ -133,6 +138,20 @@ impl NodeFacts {
     pub fn disk_space(&self) -> Option<(i64, i64)> {
         let online = self.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok());
         online.filter_map(|directory| directory.usable_bytes.zip(directory.total_bytes)).min()
+    }
+
+    /// Returns the paths of the log directories whose volume is full.
+    pub(super) fn full_directories(&self) -> Vec<&str> {
+        let is_full = |(free, total): (i64, i64)| {
+            free < (total / 100).min(FREE_BYTES_MIN) || free < (total / 8).min(BATCH_BYTES)
+        };
+        let online = self.directories.iter().filter_map(|(_, directory)| directory.as_ref().ok());
+        online
+            .filter(|directory| {
+                directory.usable_bytes.zip(directory.total_bytes).is_some_and(is_full)
+            })
+            .map(|directory| directory.path.as_str())
+            .collect()
     }
 }
 

@@ -94,6 +94,11 @@ impl Controller {
         if !partition.replicas.contains(&broker) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+        if directory::is_full(directory) && !self.image.can_lead_without(partition, broker) {
+            // The other replicas have left since the broker decided. The last one stays, so that
+            // the partition can still be read and its records can be deleted.
+            return Ok(());
+        }
         let rules = self.election_rules(topic);
         let mut change = self.change_after(changed, rules, key, partition);
         change.directories.insert(broker, directory);

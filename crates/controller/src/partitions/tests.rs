@@ -296,6 +296,17 @@ fn assign(fixture: &mut TestController, broker_id: i32, directory: Uuid) {
     );
 }
 
+#[test]
+fn replicas_on_full_volumes_leave_the_isr_except_for_the_last() {
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[1, 2]]);
+    for broker in [1, 2] {
+        assign(&mut fixture, broker, directory::full(Uuid::from_halves(1_000, broker as u64)));
+        let partition = fixture.partition("t", 0);
+        assert_eq!((partition.leader, partition.isr), (NodeId(2), vec![NodeId(2)]));
+    }
+}
+
 /// Sets up `t-0` with broker 1 as leader and broker 2 in the ELR after a clean shutdown.
 fn fixture_with_eligible_replica() -> TestController {
     let mut fixture = TestController::with_brokers(&[1, 2]);

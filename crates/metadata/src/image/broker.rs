@@ -162,6 +162,7 @@ impl BrokerImage {
     #[must_use]
     pub fn has_online_directory(&self, id: Uuid) -> bool {
         id != super::directory::LOST
+            && !super::directory::is_full(id)
             && (self.directories.is_empty()
                 || super::directory::is_reserved(id)
                 || self.directories.contains(&id))

@@ -27,6 +27,25 @@ pub mod directory {
     /// The directory is offline and its ID is unknown.
     pub const LOST: Uuid = Uuid::from_halves(0, 2);
 
+    /// The first half of the IDs that [`full`] returns. No random ID starts like this.
+    const FULL_PREFIX: [u8; 8] = *b"is-full:";
+
+    /// Returns the ID under which a broker reports a replica in directory `id` that has no space to
+    /// grow. No broker registers this ID, so every controller, including Apache Kafka's, treats the
+    /// replica as offline.
+    #[must_use]
+    pub fn full(id: Uuid) -> Uuid {
+        let mut bytes = *id.as_bytes();
+        bytes[..FULL_PREFIX.len()].copy_from_slice(&FULL_PREFIX);
+        Uuid::from_bytes(bytes)
+    }
+
+    /// Returns true for the IDs that [`full`] returns.
+    #[must_use]
+    pub fn is_full(id: Uuid) -> bool {
+        id.as_bytes().starts_with(&FULL_PREFIX)
+    }
+
     /// Returns true for the first 100 IDs, which Kafka reserves.
     #[must_use]
     pub fn is_reserved(id: Uuid) -> bool {

@@ -35,10 +35,6 @@ const FAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum heartbeat interval during shutdown.
 const SHUTDOWN_INTERVAL_MAX: Duration = Duration::from_millis(50);
 
-/// How long a broker stays fenced after a disk was full, since the disk would otherwise fill up
-/// again immediately.
-const DISK_FULL_HOLD: Duration = Duration::from_secs(5);
-
 /// How long a broker waits for an active controller during shutdown.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -81,10 +77,6 @@ pub struct BrokerRegistration {
     retry_timeouts: RetryTimeouts,
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
-    /// True once the controller has unfenced the broker for the first time.
-    has_started: AtomicBool,
-    /// When the broker stops asking to be fenced for lack of disk space.
-    disk_full_until: Mutex<Option<Instant>>,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
 }
@@ -163,8 +155,6 @@ impl BrokerRegistration {
             partitions,
             retry_timeouts,
             is_ready: AtomicBool::new(false),
-            has_started: AtomicBool::new(false),
-            disk_full_until: Mutex::default(),
             controller_jobs: Mutex::default(),
         })
     }
@@ -238,10 +228,7 @@ impl BrokerRegistration {
         let started_at = Instant::now();
         loop {
             match self.heartbeat(false).await {
-                Ok(response) if !response.is_fenced => {
-                    self.has_started.store(true, Ordering::Release);
-                    return Ok(());
-                }
+                Ok(response) if !response.is_fenced => return Ok(()),
                 Ok(_) => tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await,
                 Err(code) if started_at.elapsed() < self.retry_timeouts.for_error(code) => {
                     tokio::time::sleep(FAST_HEARTBEAT_INTERVAL).await;
@@ -294,27 +281,6 @@ impl BrokerRegistration {
         }
     }
 
-    /// Returns true while a disk is full and other brokers can take over. This broker then asks to
-    /// be fenced, so that other brokers lead its partitions and commits do not wait for it.
-    fn is_fenced_for_full_disk(&self) -> bool {
-        if !self.has_started.load(Ordering::Acquire) {
-            return false;
-        }
-        let now = Instant::now();
-        let mut until = self.disk_full_until.lock();
-        if self.partitions.is_replaceable_while_full() {
-            if until.replace(now + DISK_FULL_HOLD).is_none() {
-                tracing::warn!(
-                    "a disk is full: this broker asks to be fenced, so that other brokers lead \
-                     its partitions until space is available"
-                );
-            }
-        } else if until.take_if(|until| *until <= now).is_some() {
-            tracing::info!("disk space is available again: this broker is no longer fenced");
-        }
-        until.is_some()
-    }
-
     /// Returns the background jobs that keep failing on the active controller.
     pub fn controller_jobs(&self) -> Vec<JobFailure> {
         self.controller_jobs.lock().clone()
@@ -337,7 +303,7 @@ impl BrokerRegistration {
             broker_epoch: self.epoch.0,
             current_metadata_offset,
             want_shut_down,
-            want_fence: !want_shut_down && self.is_fenced_for_full_disk(),
+            want_fence: false,
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
             unknown_tagged_fields: vec![JobFailures::question()],

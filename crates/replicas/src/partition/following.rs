@@ -48,6 +48,8 @@ pub(crate) enum FollowerError {
     Cancelled,
     #[error("the log can't be written")]
     Storage,
+    #[error("the disk of this broker is full")]
+    DiskFull,
     #[error("the leader's records can't be appended: {0}")]
     Rejected(String),
 }
@@ -109,12 +111,15 @@ impl Partition {
         now_ms: i64,
     ) -> Result<(), FollowerError> {
         let bytes = fetched.records.len();
-        let (advanced, is_flush_due, has_padding) =
+        let (advanced, is_flush_due, has_padding, lacks_space) =
             self.with_follower_state(leader_epoch, |state| {
                 let log =
                     Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
                 let log_end = log.log_end_offset();
-                if !fetched.records.is_empty() && fetched.fetch_offset == log_end {
+                let has_records = !fetched.records.is_empty() && fetched.fetch_offset == log_end;
+                // A full log still adopts the leader's offsets, which lets it delete records.
+                let lacks_space = has_records && log.is_disk_full();
+                if has_records && !lacks_space {
                     // After an unclean election, the leader's log may start at this offset in the
                     // middle of a batch. Only an empty log accepts such a batch.
                     let first =
@@ -137,7 +142,8 @@ impl Partition {
                 let has_padding = log.has_padding();
                 state.lag = lag;
                 self.mark_if_emptied(state, fetched.log_start_offset);
-                Ok(((after > before).then_some(after), state.is_flush_due(), has_padding))
+                let advanced = (after > before).then_some(after);
+                Ok((advanced, state.is_flush_due(), has_padding, lacks_space))
             })?;
         let topic = self.topic();
         let index = self.index();
@@ -150,7 +156,7 @@ impl Partition {
             self.request_trim();
         }
         self.on_high_watermark_moved(advanced);
-        Ok(())
+        if lacks_space { Err(FollowerError::DiskFull) } else { Ok(()) }
     }
 
     /// Truncates the records that diverge from the leader, and returns the number of offsets
@@ -241,7 +247,7 @@ impl Partition {
                 let partition = self.index();
                 tracing::debug!(%topic, partition, leader_epoch = leader_epoch.0, %error, "cannot follow the leader");
                 self.on_failure(&error);
-                FollowerError::Storage
+                if error.is_disk_full() { FollowerError::DiskFull } else { FollowerError::Storage }
             }
         })
     }
@@ -389,6 +395,20 @@ mod tests {
         fixture.partitions().log_start_raised().await;
         assert!(fixture.partitions().checkpoint_log_starts().is_empty());
         assert_eq!(reported(), 2);
+    }
+
+    #[tokio::test]
+    async fn follower_on_a_full_disk_deletes_the_records_that_the_leader_has_deleted() {
+        let mut fixture = Fixture::new();
+        let partition = follower(&mut fixture);
+        fixture.fill_disk();
+        for _ in 0..2 {
+            let raised = FetchedRecords { log_start_offset: 2, ..fetched(3, replicated(1, 3), 4) };
+            let outcome = partition.append_fetched(LeaderEpoch(1), raised, START_MS);
+            assert_eq!(outcome, Err(FollowerError::DiskFull));
+        }
+        let offsets = partition.log_offsets().expect("open");
+        assert_eq!((offsets.log_start, offsets.log_end), (2, 3));
     }
 
     async fn is_checkpoint_requested(fixture: &Fixture) -> bool {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_log::Log;
+use ottla_metadata::directory;
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 use tokio::time::Instant;
@@ -61,6 +62,8 @@ pub(super) struct Leadership {
     led_since: LeaderEpoch,
     /// The number of replicas that a reassignment is still adding.
     adding_count: usize,
+    /// The replicas that have no space to grow. They fetch, but must not join the ISR.
+    full_replicas: Vec<NodeId>,
 }
 
 /// The controller's decision on a proposed ISR change.
@@ -82,7 +85,13 @@ impl Default for Leadership {
             leader_epoch: LeaderEpoch::NONE,
             ..Assignment::default()
         };
-        Self { assignment, role: Role::Follower, led_since: LeaderEpoch::NONE, adding_count: 0 }
+        Self {
+            assignment,
+            role: Role::Follower,
+            led_since: LeaderEpoch::NONE,
+            adding_count: 0,
+            full_replicas: Vec::new(),
+        }
     }
 }
 
@@ -238,6 +247,7 @@ impl PartitionState {
             |id, follower| {
                 follower.is_caught_up(leader_end, cluster.now(), cluster.lag_max)
                     && cluster.is_isr_eligible(id, follower.broker_epoch)
+                    && !self.leadership.full_replicas.contains(&id)
             },
         );
         match reached.filter(|reached| *reached > log.high_watermark()) {
@@ -270,6 +280,7 @@ impl Partition {
             // Metadata changes arrive in batches, so another broker may have been the leader in a
             // skipped epoch.
             let is_unbroken = assignment.leader_epoch.0 <= known.leader_epoch.0.saturating_add(1);
+            state.leadership.full_replicas = self.full_replicas();
             let leader = assignment.leader;
             let is_recovering = assignment.is_recovering;
             let leads = leader == self.identity.broker_id;
@@ -329,6 +340,15 @@ impl Partition {
         adding.iter().filter(|replica| assignment.replicas.contains(replica)).count()
     }
 
+    /// Returns the replicas whose brokers have reported that their volume is full.
+    fn full_replicas(&self) -> Vec<NodeId> {
+        let image = self.cluster.image();
+        let partition = image.partition(self.identity.topic_id, self.identity.index);
+        let replicas =
+            partition.into_iter().flat_map(|known| known.replicas.iter().zip(&known.directories));
+        replicas.filter(|(_, id)| directory::is_full(**id)).map(|(replica, _)| *replica).collect()
+    }
+
     /// Starts a leader epoch. The log is not truncated, because records above the high watermark
     /// may be committed in this epoch.
     pub(super) fn make_leader(&self, state: &mut PartitionState) -> Result<(), ottla_log::Error> {
@@ -385,6 +405,7 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let offsets = state.log()?.offsets();
+        let has_space = !state.leadership.full_replicas.contains(&replica);
         if let Some((leader_state, assignment)) = state.leadership.leader_state_mut() {
             leader_state.record_fetch(fetch, offsets.log_end, self.cluster.now());
             // Otherwise, if it became the leader, the follower would bring back records that were
@@ -392,6 +413,7 @@ impl Partition {
             let has_deleted = log_start >= offsets.log_start;
             if !assignment.isr.contains(&replica)
                 && has_deleted
+                && has_space
                 && self.cluster.is_isr_eligible(replica, broker_epoch)
             {
                 let own_broker_epoch = self.cluster.own_broker_epoch();

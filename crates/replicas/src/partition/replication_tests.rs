@@ -151,6 +151,26 @@ async fn fenced_brokers_copy_and_are_not_in_sync() {
     assert!(partition.isr_proposal().is_some());
 }
 
+#[tokio::test]
+async fn follower_on_a_full_volume_neither_joins_the_isr_nor_delays_commits() {
+    let mut fixture = Fixture::new();
+    let (topic_id, partition) = leader(&mut fixture, "1", &[BROKER]);
+    let assigned = |id| {
+        let directories = Some(vec![ottla_metadata::directory::UNASSIGNED, id]);
+        let record =
+            PartitionChangeRecord { topic_id, partition_id: 0, directories, ..Default::default() };
+        MetadataRecord::PartitionChange(record)
+    };
+    let id = Uuid::from_halves(7, 7);
+    fixture.apply([registered(7, false), assigned(ottla_metadata::directory::full(id))]);
+    fetch(&partition, 0, 7);
+    put(&partition, "x");
+    assert_eq!((partition.isr_proposal(), high_watermark(&partition)), (None, 1));
+    fixture.apply([assigned(id)]);
+    fetch(&partition, 1, 7);
+    assert!(partition.isr_proposal().is_some());
+}
+
 /// Creates a partition with one record and a pending proposal to add the follower to the ISR.
 fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, IsrProposal) {
     let (id, partition) = leader(fixture, "1", &[BROKER]);

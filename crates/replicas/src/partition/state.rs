@@ -180,6 +180,11 @@ impl Partition {
         self.state.lock().log.as_ref().is_some_and(Log::is_offline)
     }
 
+    /// Returns true while the log rejects appends because its disk is full.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.state.lock().log.as_ref().is_some_and(Log::is_disk_full)
+    }
+
     /// Returns the log's offsets.
     ///
     /// # Errors

@@ -62,22 +62,6 @@ impl ReplicaManager {
         self.cluster.handovers.wait_max(self.cluster.now())
     }
 
-    /// Returns true if a full disk blocks a partition that has other in-sync replicas. Those
-    /// replicas can continue without this broker, which would reject records as the leader or hold
-    /// back the high watermark as a follower.
-    #[must_use]
-    pub fn is_replaceable_while_full(&self) -> bool {
-        let image = self.cluster.image();
-        let own_id = self.broker_id();
-        self.all().iter().any(|partition| {
-            partition.with_log(|log| log.is_disk_full()) == Some(true)
-                && image.partition(partition.topic_id(), partition.index()).is_some_and(|known| {
-                    let mut others = known.isr.iter().filter(|replica| **replica != own_id);
-                    others.any(|replica| image.broker(*replica).is_some_and(|it| it.is_active()))
-                })
-        })
-    }
-
     /// Requeues a proposal that the controller has neither accepted nor rejected.
     pub fn requeue_isr_proposal(&self, partition: &Partition) {
         self.cluster.propose(partition.key());

@@ -88,13 +88,6 @@ impl ReplicaManager {
         }
     }
 
-    /// Resumes appends to logs whose disk was full and now has space.
-    pub fn resume_full_logs(&self, now_ms: i64) {
-        for partition in self.all() {
-            partition.resume(now_ms);
-        }
-    }
-
     /// Expires producers that have been idle for `producer.id.expiration.ms`.
     pub fn expire_producers(&self, now_ms: i64) {
         for partition in self.all() {

@@ -5,8 +5,6 @@ use crate::format::{bytes, duration, pluralize};
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
 use crate::traffic::{DAY_MS, time_until_full_ms};
 
-/// A volume is considered full when its free space is below both this value and 1% of its size.
-const FREE_BYTES_MIN: i64 = 256_000_000;
 const CERTIFICATE_NOTICE_MS: i64 = 14 * DAY_MS;
 
 pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
@@ -59,8 +57,7 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
             .map(|ms| format!(" for {}", duration(ms)));
         let cause = node.request_error.clone().unwrap_or_else(|| match last_contact {
             Some(last_contact) => format!("the controllers have not heard from it{last_contact}"),
-            None => "it is down, is starting, has a full disk, or cannot reach the controllers"
-                .to_owned(),
+            None => "it is down, is starting, or cannot reach the controllers".to_owned(),
         });
         findings.push(Finding {
             urgency: Urgency::Lagging,
@@ -108,10 +105,9 @@ pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, node) in &facts.nodes {
         let Some((free, total)) = node.disk_space() else { continue };
+        let full = node.full_directories();
         let (urgency, rule, summary) = match node.report.as_ref().and_then(time_until_full_ms) {
-            _ if free < FREE_BYTES_MIN.min(total / 100) => {
-                (Urgency::Now, "disk-full", "has a full disk".to_owned())
-            }
+            _ if !full.is_empty() => (Urgency::Now, "disk-full", "has a full disk".to_owned()),
             Some(ms @ ..DAY_MS) => (
                 Urgency::Soon,
                 "disk-filling",
@@ -125,10 +121,14 @@ pub(super) fn disks(facts: &Facts) -> Vec<Finding> {
             subject: Subject::Broker(*id),
             summary,
             cause: format!("{} of {} are free", bytes(free), bytes(total)),
-            impact: "its partitions reject writes once the disk is full".to_owned(),
-            next_step:
-                "lower retention.ms or retention.bytes of the largest topics, or add disk space"
-                    .to_owned(),
+            impact: if full.is_empty() {
+                "its partitions reject writes once the disk is full".to_owned()
+            } else {
+                format!("the replicas in {} cannot store new records", format_names(&full))
+            },
+            next_step: "find the largest topics with ottla log-dirs --describe, then lower their \
+                 retention.ms or delete them; or add disk space"
+                .to_owned(),
             record: None,
         });
     }

@@ -68,6 +68,8 @@ pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
                 partition.replicas.iter().copied().filter(|id| !partition.in_sync.contains(id)),
             );
         }
+        let full: Vec<i32> =
+            missing.iter().copied().filter(|id| has_full_disk(facts, *id)).collect();
         Finding {
             urgency: Urgency::Now,
             rule: "under-min-in-sync",
@@ -79,7 +81,11 @@ pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
             cause: format!("broker {} is not in sync", format_names(&missing)),
             impact: "writes with acks=all are rejected, and consumers see no new records"
                 .to_owned(),
-            next_step: format!("bring back broker {}", format_names(&missing)),
+            next_step: if full.is_empty() {
+                format!("bring back broker {}", format_names(&missing))
+            } else {
+                format!("free disk space on broker {}", format_names(&full))
+            },
             record: None,
         }
     };
@@ -96,9 +102,12 @@ pub(super) fn out_of_sync(facts: &Facts) -> Vec<Finding> {
         rule: "out-of-sync",
         subject: Subject::Broker(id),
         summary: format!("has {} out of sync", pluralize(replicas, "replica")),
-        cause:
+        cause: if has_full_disk(facts, id) {
+            "one of its disks is full"
+        } else {
             "it is catching up after a restart, or replicates more slowly than the leaders write"
-                .to_owned(),
+        }
+        .to_owned(),
         impact: "those partitions can tolerate one fewer failure".to_owned(),
         next_step: "if the number does not decrease, check its disk, network and log".to_owned(),
         record: None,
@@ -126,6 +135,10 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
         .filter(|topic| !facts.diskless.contains(*topic))
         .map(finding)
         .collect()
+}
+
+fn has_full_disk(facts: &Facts, broker: i32) -> bool {
+    facts.nodes.get(&broker).is_some_and(|node| !node.full_directories().is_empty())
 }
 
 /// Returns the partitions that match `has_fault`, grouped by topic name.

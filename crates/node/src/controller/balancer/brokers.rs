@@ -6,7 +6,7 @@
 //! balancer works without the sizes of a broker that it cannot ask, and reports that it does. A broker
 //! to whose inter-broker listener it cannot connect is faulty, unless that is true of all brokers.
 //!
-//! Fenced brokers are asked too, because a broker with a full disk is fenced but still responds.
+//! Fenced brokers are asked too, because a broker that cannot write its metadata log may still respond.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -36,7 +36,7 @@ impl ReplicaManager {
     ) {
         let own = self.settings.broker_id;
         let known = image.directory_of(own);
-        let actual = self.directories[partition.directory()].id;
+        let actual = self.directory_to_report(partition, image);
         let replica = partition.key();
         let is_active = self.cluster.image().broker(own).is_some_and(|broker| broker.is_active());
         if known == Some(actual) {

@@ -2,8 +2,8 @@
 //!
 //! A directory requested in advance through AlterReplicaLogDirs takes precedence, followed by the
 //! directory in the metadata. Otherwise, the log goes to the directory with the fewest logs, as in
-//! Kafka, or with the most free space. Failed directories are skipped, as are cordoned directories
-//! if there is an alternative.
+//! Kafka, or with the most free space. Failed directories are skipped, as are cordoned and full
+//! directories if there is an alternative.
 
 use std::collections::HashMap;
 
@@ -164,7 +164,9 @@ impl ReplicaManager {
     fn sort(&self, candidates: &mut [usize]) {
         match self.placement {
             Placement::Logs => {
-                candidates.sort_by_key(|directory| self.states.logs(*directory));
+                candidates.sort_by_cached_key(|directory| {
+                    (self.is_out_of_space(*directory), self.states.logs(*directory))
+                });
             }
             Placement::Bytes => {
                 let free = |directory| self.space(directory).map_or(0, |space| space.free_bytes);

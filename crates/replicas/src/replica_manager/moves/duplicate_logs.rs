@@ -71,8 +71,10 @@ fn choose(
     let has_records =
         |(_, contents): &&DuplicateLog| contents.has_records && belongs_to_topic(contents);
     let with_records: Vec<usize> = found.iter().filter(has_records).map(|found| found.0).collect();
-    let is_named =
-        |holder: &usize| known.is_some_and(|known| known.directory == directories[*holder].id);
+    let is_named = |holder: &usize| {
+        let id = directories[*holder].id;
+        known.is_some_and(|known| [id, directory::full(id)].contains(&known.directory))
+    };
     match with_records[..] {
         [] => found.iter().map(|found| found.0).find(is_named).or(Some(found[0].0)),
         [only] => Some(only),

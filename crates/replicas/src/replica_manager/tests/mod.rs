@@ -8,6 +8,7 @@
 //! - `lost`: lost replicas
 //! - `reused_names`: new logs with the name of an earlier log
 mod directories;
+mod full;
 mod jobs;
 mod loading;
 mod lost;

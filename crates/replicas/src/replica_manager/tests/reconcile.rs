@@ -250,7 +250,7 @@ async fn full_disks_stop_appends_until_there_is_space() {
     for value in ["x", "y", "z"] {
         partition.append(batch(&[value]), append(1)).expect("enough disk space");
     }
-    fill(&fixture);
+    fixture.fill_disk();
     for _ in 0..2 {
         let failure = partition.append(batch(&["w"]), append(1)).expect_err("a full disk");
         assert_eq!(failure.code, ErrorCode::KafkaStorageError);
@@ -277,18 +277,11 @@ async fn full_disks_stop_appends_until_there_is_space() {
     assert_eq!(appended.base_offset, 3);
 }
 
-/// Fills the fixture's disk completely.
-fn fill(fixture: &Fixture) {
-    let space = fixture.disk.space(Path::new("/data")).expect("a disk");
-    let capacity_bytes = space.total_bytes - space.free_bytes;
-    fixture.disk.set_faults(Faults { capacity_bytes, ..Faults::default() });
-}
-
 #[tokio::test]
 async fn logs_are_created_once_the_disk_has_space() {
     let mut fixture = Fixture::new();
     fixture.create("a", 1, &[]);
-    fill(&fixture);
+    fixture.fill_disk();
     fixture.create("b", 1, &[]);
     let found = |fixture: &Fixture| fixture.partitions().find("b", 0, &fixture.image).err();
     assert_eq!(found(&fixture), Some(ErrorCode::KafkaStorageError));

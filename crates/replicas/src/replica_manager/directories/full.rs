@@ -1,0 +1,104 @@
+//! Handles log directories whose volume is full.
+//!
+//! A replica whose log has run out of space would reject records as the leader, and would hold back
+//! the high watermark as a follower. While another in-sync replica can lead, the broker therefore
+//! assigns it to [`directory::full`], and the controller removes it from the ISR like a replica in
+//! a failed directory. The broker's other replicas are not affected. The last in-sync replica
+//! remains the leader, so that consumers can read and DeleteRecords can free space.
+//!
+//! The replica keeps fetching, to learn of deleted records. Once its log accepts writes again, the
+//! broker reports the real directory, and the replica joins the ISR when it has caught up.
+
+use ottla_log::Log;
+use ottla_metadata::{PartitionImage, directory};
+use ottla_wire::Uuid;
+
+use crate::partition::Partition;
+use crate::replica_manager::ReplicaManager;
+
+/// A volume with less free space cannot hold a batch of the default `max.message.bytes`.
+const FREE_BYTES_MIN: u64 = 1_100_000;
+
+impl ReplicaManager {
+    /// Frees space in full directories, resumes appends to the logs that have space again, and
+    /// tells the controller which replicas have none.
+    pub fn resume_full_logs(&self, now_ms: i64) {
+        let mut full_logs = self.all();
+        full_logs.retain(|partition| partition.is_disk_full());
+        let is_full = |directory: &usize| {
+            !self.states.is_offline(*directory)
+                && (self.is_out_of_space(*directory)
+                    || full_logs.iter().any(|partition| partition.directory() == *directory))
+        };
+        let full_directories: Vec<usize> = (0..self.directories.len()).filter(is_full).collect();
+        if !full_directories.is_empty() {
+            self.free_space(&full_directories, now_ms);
+        }
+        for partition in full_logs {
+            partition.resume(now_ms);
+            let _state_change_guard = self.state_change_lock.lock();
+            let image = self.cluster.image();
+            if let Some(known) = image.partition(partition.topic_id(), partition.index()) {
+                self.compare_assignment(&partition, known);
+            }
+        }
+    }
+
+    /// Returns true if a directory's volume has next to no free space.
+    pub(super) fn is_out_of_space(&self, directory: usize) -> bool {
+        self.space(directory)
+            .is_ok_and(|space| space.free_bytes < FREE_BYTES_MIN.min(space.total_bytes / 8))
+    }
+
+    /// Returns the directory ID that the metadata should have for a replica.
+    pub(super) fn directory_to_report(
+        &self,
+        partition: &Partition,
+        known: &PartitionImage,
+    ) -> Uuid {
+        let id = self.directories[partition.directory()].id;
+        let image = self.cluster.image();
+        let steps_down = image.metadata_version().unwrap_or_default().supports_directories()
+            && image.can_lead_without(known, self.settings.broker_id)
+            && partition.is_disk_full();
+        if steps_down { directory::full(id) } else { id }
+    }
+
+    /// Applies retention and removes deleted files now, instead of after
+    /// `log.retention.check.interval.ms` and `file.delete.delay.ms`.
+    fn free_space(&self, directories: &[usize], now_ms: i64) {
+        let mut partitions = self.all();
+        partitions.retain(|partition| directories.contains(&partition.directory()));
+        let for_each_log = |work: fn(&mut Log, i64) -> ottla_log::Result<()>| {
+            for partition in &partitions {
+                // The log has logged the error itself.
+                if let Some(Err(error)) = partition.with_recovered_log(|log| work(log, now_ms)) {
+                    partition.report(&error);
+                }
+            }
+        };
+        for_each_log(roll_if_all_deleted);
+        self.run_retention(now_ms);
+        for_each_log(|log, _| {
+            // The cleaner opens segments by name, so the files of a compacted log have to wait.
+            if log.config().cleanup_policy.compact {
+                return Ok(());
+            }
+            log.remove_deleted_files(i64::MAX)
+        });
+        for deleted in self.deleted.lock().iter_mut() {
+            if directories.contains(&deleted.directory) {
+                deleted.due_ms = now_ms;
+            }
+        }
+        self.remove_deleted(now_ms);
+    }
+}
+
+/// Rolls a log whose records have all been deleted, so that its last segment can be removed.
+fn roll_if_all_deleted(log: &mut Log, now_ms: i64) -> ottla_log::Result<()> {
+    if log.log_start_offset() < log.log_end_offset() || log.is_disk_full() || log.is_offline() {
+        return Ok(());
+    }
+    log.roll(now_ms)
+}
