@@ -2,11 +2,14 @@
 //! system, if this process may mount one.
 
 use std::fs;
+use std::io;
 
 use crate::harness::client::Client;
+use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::disk::PrivateDisk;
 use crate::harness::node::{Node, Setup};
-use crate::harness::wait::until;
+use crate::harness::tools::Tools;
+use crate::harness::wait::{until, until_true};
 
 /// Kafka's error code for a partition whose disk has failed.
 const KAFKA_STORAGE_ERROR: i16 = 56;
@@ -118,7 +121,7 @@ fn a_full_disk_rejects_records_and_loses_none() {
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
 }
 
-/// Metadata changes are rejected too, while reads succeed.
+/// New topics are rejected too, while reads succeed.
 #[test]
 fn a_full_disk_does_not_end_the_node() {
     let setup = Setup::new();
@@ -149,4 +152,90 @@ fn a_full_disk_does_not_end_the_node() {
     });
     let ended = node.stop();
     assert!(!ended.output.contains("panicked"), "{}", ended.output);
+}
+
+/// Takes all free space, as another program on the same volume would.
+fn take_free_space(disk: &PrivateDisk) {
+    let ballast = fs::OpenOptions::new().create(true).append(true).open(disk.path("ballast"));
+    let copied = io::copy(&mut io::repeat(0), &mut ballast.expect("the file opens"));
+    assert_eq!(copied.expect_err("the disk is finite").kind(), io::ErrorKind::StorageFull);
+}
+
+#[test]
+fn a_full_volume_can_be_freed_after_restarts() {
+    let setup = Setup::new();
+    let Some(disk) = PrivateDisk::small(&setup.data, 64) else {
+        println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
+        return;
+    };
+    // Without the WAL, which would take a share of the space that each step frees.
+    let setup = setup.within(&disk.prefix()).set("ottla.durability", "os");
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    for topic in ["expired", "emptied", "deleted", "kept"] {
+        client.create_topic(topic, 1, &[]);
+        for number in 0..8 {
+            let offset = client.produce(topic, &[&value(number)]).expect("the server responds");
+            assert_eq!(offset, Ok(number as i64));
+        }
+    }
+    take_free_space(&disk);
+    node.kill();
+    take_free_space(&disk);
+    setup.start().stop();
+    take_free_space(&disk);
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    assert_eq!((client.end_offset("emptied"), client.read_all("kept").len()), (8, 8));
+
+    let tools = Tools::at(&setup, node.address.port(), "");
+    let run = |subcommand, arguments: &str| {
+        let arguments: Vec<&str> = arguments.split(' ').collect();
+        tools.run(subcommand, &arguments).expect("the tool succeeds");
+    };
+    let remedies: [&dyn Fn(); 3] = [
+        &|| run("configs", "--alter --topic expired --add-config retention.ms=1"),
+        &|| Client::connect(node.address).delete_records("emptied", 8),
+        &|| run("topics", "--delete --topic deleted"),
+    ];
+    for remedy in remedies {
+        let mut is_writable =
+            || client.produce("kept", &[&value(0)]).expect("the server responds").is_ok();
+        until_true("writes are rejected", || {
+            take_free_space(&disk);
+            !is_writable()
+        });
+        remedy();
+        until_true("writes resume", is_writable);
+    }
+    node.stop();
+}
+
+#[test]
+fn a_full_volume_affects_only_the_replicas_that_need_space() {
+    let setups = [Setup::new(), Setup::new()];
+    let Some(disk) = PrivateDisk::small(&setups[1].data, 64) else {
+        println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
+        return;
+    };
+    let [first, second] = setups;
+    let setups = vec![first, second.within(&disk.prefix())];
+    let cluster =
+        Cluster::start_on(setups, Voters::Configured, "broker.session.timeout.ms=30000\n");
+    for (topic, replicas) in [("shared", "2:1"), ("single", "2")] {
+        cluster.tool("topics", &["--create", "--topic", topic, "--replica-assignment", replicas]);
+        until_true("the topic accepts records", || {
+            cluster.client(2).produce(topic, &[b"before"]).expect("the server responds").is_ok()
+        });
+    }
+    let produce = |id| cluster.client(id).produce("shared", &[&value(0)]).expect("a response");
+    until_true("the other replica leads", || {
+        take_free_space(&disk);
+        produce(2).is_err() && produce(1).is_ok()
+    });
+    assert_eq!(cluster.partition("shared", 0).expect("a partition").isr_nodes, [1]);
+    assert_eq!(cluster.client(2).read_all("single"), ["before"]);
+
+    fs::remove_file(disk.path("ballast")).expect("the removal succeeds");
+    cluster.wait_for_isr_size("shared", 0, 2);
 }

@@ -6,6 +6,7 @@
 //! - [`inspect`]: a read-only view of a node, for the simulator's checks
 //! - `running_broker`, `running_controller`: the two roles of a node
 //! - [`storage`]: opens, validates and formats the log directories
+//! - `reserve`: space set aside for metadata changes and restarts on a full volume
 //! - `properties`: `meta.properties`
 //! - [`metadata_log`]: the metadata log on disk
 //! - [`quorum`]: this node as a voter or observer of the metadata log
@@ -51,6 +52,7 @@ mod properties;
 pub mod quorum;
 mod relay;
 mod remote_storage;
+mod reserve;
 mod running_broker;
 mod running_controller;
 mod scheduler;

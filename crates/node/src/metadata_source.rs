@@ -26,6 +26,7 @@ use crate::quorum::settings::{LocalReplica, quorum_config};
 use crate::quorum::{self, QuorumHandle, ReplicaParts};
 use crate::relay::spawn_relay;
 use crate::remote_storage::ControllerTasks;
+use crate::reserve::Reserve;
 use crate::storage::Storage;
 use crate::storage::vote_marker::{mark_metadata_log, require_metadata_log};
 
@@ -36,6 +37,8 @@ const READ_INTERVAL: Duration = Duration::from_millis(2);
 pub(crate) struct SourceParts<'a> {
     pub node: NodeContext<'a>,
     pub storage: &'a Storage,
+    /// The reserve of the metadata directory.
+    pub reserve: &'a Arc<Reserve>,
     /// The advertised endpoints of this node's controller.
     pub endpoints: &'a [Endpoint],
     /// TLS and SASL configuration for connections to other controllers.
@@ -66,6 +69,8 @@ pub(crate) struct MetadataSource {
     /// Set before the first subscription, on a controller that has object storage configured.
     pub controller_tasks: Option<ControllerTasks>,
     pub balancer: Arc<BalancerLink>,
+    /// The reserve of the metadata directory.
+    pub reserve: Arc<Reserve>,
     controller: Arc<dyn ControllerChannel>,
     /// The configured list of controllers.
     controllers: String,
@@ -80,7 +85,7 @@ impl MetadataSource {
     /// # Errors
     /// The metadata directory can't be used.
     pub(crate) fn open(parts: &SourceParts<'_>, stopper: NodeStopper) -> Result<Self, StartError> {
-        let SourceParts { node, storage, endpoints, controller_security, audit } = *parts;
+        let SourceParts { node, storage, reserve, endpoints, controller_security, audit } = *parts;
         let NodeContext { config, environment, node_id, membership } = node;
         let controller =
             if membership.is_controller { Some(controller_settings(parts)?) } else { None };
@@ -95,6 +100,7 @@ impl MetadataSource {
         let replica = ReplicaParts {
             disk: Arc::clone(&environment.disk),
             directory: storage.metadata_directory.clone(),
+            reserve: Arc::clone(reserve),
             config: config.clone(),
             quorum,
             static_voters,
@@ -148,6 +154,7 @@ impl MetadataSource {
             gate,
             controller_tasks: None,
             balancer,
+            reserve: Arc::clone(reserve),
             controller,
             controllers,
             is_standalone,

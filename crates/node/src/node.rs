@@ -46,6 +46,7 @@ use crate::network::{
     BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
 };
 use crate::remote_storage::{Bucket, ControllerTasks, Tiering};
+use crate::reserve::Reserves;
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
 use crate::running_controller::RunningController;
 use crate::starting_logs::UntouchedStorage;
@@ -95,6 +96,7 @@ pub struct Node {
     ready: Arc<AtomicBool>,
     fatal: mpsc::Receiver<FatalError>,
     departure: Departure,
+    _refilling: JoinSet<()>,
     /// Held by a node without a broker, whose directories have no other owner.
     _storage: Option<Storage>,
 }
@@ -149,6 +151,8 @@ impl Node {
         if Departure::is_complete(&config, environment.disk.as_ref())? {
             return Ok(None);
         }
+        let reserves = Reserves::new(&config, &environment.disk)?;
+        let environment = Environment { disk: reserves.disk(), ..environment };
         let network = environment.network.as_ref();
         let endpoints = Endpoints::from_config(&config, network)?;
         let membership = Membership::from_config(&config, node_id, &endpoints, network)?;
@@ -189,6 +193,7 @@ impl Node {
         let disk = &environment.disk;
         let random = environment.random.as_ref();
         let storage = Storage::open(&config, node_id, bootstraps_cluster, disk, random)?;
+        let refilling = reserves.start(&storage, &environment.jobs);
         let storage = UntouchedStorage::new(storage);
         let (stopper, mut fatal) = NodeStopper::new();
         let mut running_audit = RunningAudit::open(node, &storage)?;
@@ -197,6 +202,7 @@ impl Node {
             audit: audit.as_ref(),
             node,
             storage: &storage,
+            reserve: &reserves.metadata,
             endpoints: &controller_endpoints,
             controller_security: &peers.controllers,
         };
@@ -325,6 +331,7 @@ impl Node {
             ready,
             fatal,
             departure,
+            _refilling: refilling,
             _storage: storage,
         }))
     }

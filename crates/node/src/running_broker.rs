@@ -200,7 +200,9 @@ impl RunningBroker {
         };
         let channel = metadata.channel();
         let replicas = Arc::clone(&partitions);
-        let registration = BrokerRegistration::register(channel, replicas, request, timeout);
+        let reserve = Arc::clone(&metadata.reserve);
+        let registration =
+            BrokerRegistration::register(channel, replicas, reserve, request, timeout);
         let registration = Arc::new(registration.await?);
         logs.epoch = registration.epoch();
         let registered = Arc::clone(&registration);

@@ -156,6 +156,7 @@ fn defaults(nodes: u16) -> BTreeMap<String, String> {
         ("share.coordinator.state.topic.min.isr", 1),
         ("group.initial.rebalance.delay.ms", 0),
         ("group.streams.initial.rebalance.delay.ms", 0),
+        ("ottla.log.dir.reserve.bytes", 0),
     ];
     defaults.map(|(key, value)| (key.to_owned(), value.to_string())).into()
 }

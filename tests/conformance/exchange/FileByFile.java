@@ -128,8 +128,8 @@ final class FileByFile {
     private static void compare() throws Exception {
         List<String> found = new ArrayList<>();
         List<String> expected = folders(pair.kafka);
-        // Ottla keeps this file in addition to Kafka's.
-        expected.add("ottla-inventory");
+        // Ottla keeps these files in addition to Kafka's.
+        expected.addAll(List.of("ottla-inventory", "ottla-reserve"));
         expected.sort(null);
         differ("the data directory", expected, folders(pair.ottla), found);
         for (String topic : TOPICS) {

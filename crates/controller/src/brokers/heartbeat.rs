@@ -21,6 +21,10 @@ use super::fence::PARTITIONS_PER_STEP_MAX;
 use super::sessions::SessionUpdate;
 use crate::controller::{Controller, ControllerResult, SoftStateUpdate};
 
+/// An empty field with this tag in a heartbeat reports that the volume of the broker's copy of the
+/// metadata log is full.
+pub const VOLUME_FULL_TAG: u32 = 0x4f84;
+
 /// The state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BrokerControlState {
@@ -78,6 +82,9 @@ impl Controller {
         };
         let mut outcome = ControllerResult::new(records, response).with_session_updates(updates);
         outcome.updates.extend(entered);
+        if request.unknown_tagged_fields.iter().any(|field| field.tag == VOLUME_FULL_TAG) {
+            outcome.updates.extend(self.postpone_no_op(now));
+        }
         outcome
     }
 

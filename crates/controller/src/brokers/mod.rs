@@ -6,3 +6,5 @@ pub(crate) mod sessions;
 
 #[cfg(test)]
 mod tests;
+
+pub use heartbeat::VOLUME_FULL_TAG;

@@ -1,6 +1,7 @@
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::NO_LEADER;
 use ottla_state_machine::Machine;
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::*;
 use ottla_wire::{ErrorCode, Uuid};
 
@@ -322,4 +323,24 @@ fn local_brokers_register_at_once_after_a_crash() {
     assert_eq!(fixture.register(1, 3, -1), 0);
     fixture.heartbeat(1, false);
     assert_eq!(fixture.register(1, 4, -1), ErrorCode::DuplicateBrokerRegistration.code());
+}
+
+#[test]
+fn no_op_records_pause_while_a_broker_reports_a_full_volume() {
+    let mut fixture = TestController::with_brokers(&[1]);
+    let mut writes_no_op = |unknown_tagged_fields| {
+        let request = BrokerHeartbeatRequest {
+            broker_id: 1,
+            broker_epoch: fixture.epoch(1),
+            unknown_tagged_fields,
+            ..Default::default()
+        };
+        fixture.call(request, 2);
+        fixture.now += 1_000;
+        fixture.expire().iter().any(|record| matches!(record, MetadataRecord::NoOp(_)))
+    };
+    assert!(writes_no_op(Vec::new()));
+    let full = RawTaggedField { tag: super::VOLUME_FULL_TAG, data: Default::default() };
+    assert!(!writes_no_op(vec![full]));
+    assert!((0..20).any(|_| writes_no_op(Vec::new())));
 }

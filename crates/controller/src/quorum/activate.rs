@@ -66,6 +66,13 @@ impl Controller {
         decision
     }
 
+    /// Suspends no-op records for a session timeout. They would use up the space that a node with a
+    /// full volume has set aside.
+    pub(crate) fn postpone_no_op(&self, now: MonotonicMillis) -> Option<SoftStateUpdate> {
+        let pause_ms = self.settings.server.long("broker.session.timeout.ms");
+        self.no_op_due.map(|due| SoftStateUpdate::NoOpDue(due.max(now + pause_ms)))
+    }
+
     fn no_op_interval_ms(&self) -> Option<Millis> {
         let interval = self.settings.server.long("metadata.max.idle.interval.ms");
         (interval > 0).then_some(interval)

@@ -8,17 +8,18 @@
 use std::collections::{HashMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use ottla_controller::{Controller, Request, Response, Settings};
+use ottla_controller::{Controller, Request, RequestBody, Response, Settings};
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::{MetadataImage, MetadataVersion, Provenance};
 use ottla_raft::{AppendPosition, LogPosition};
-use ottla_state_machine::{Answer, Machine as _, Runner, Step, Token};
+use ottla_state_machine::{Answer, Machine as _, NotTaken, Runner, Step, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{BeginTransactionRecord, MetadataRecord};
 use ottla_world::worker::simulation;
 use tokio::sync::oneshot;
 
+use super::admission::admit;
 use crate::metadata_log::log::encode_batch;
 use crate::metadata_log::{LogError, Now, Publisher};
 
@@ -53,6 +54,8 @@ pub(crate) struct ActiveController {
     /// End offset of the activation records.
     activated_at: Option<i64>,
     stalls: Option<Stalls>,
+    /// True while the metadata log has space only for essential changes.
+    pub is_short_of_space: bool,
 }
 
 /// A series of stalls in quick succession, in monotonic time.
@@ -110,6 +113,7 @@ impl ActiveController {
             uncommitted: VecDeque::new(),
             activated_at: None,
             stalls: None,
+            is_short_of_space: false,
         }
     }
 
@@ -160,14 +164,23 @@ impl ActiveController {
         let token = Token(self.next_token);
         self.next_token += 1;
         self.runner.set_wall_clock_lead(now.wall_ms - now.monotonic_ms.0);
-        match self.runner.submit(token, request, now.monotonic_ms) {
+        let is_activation = matches!(request.body, RequestBody::Activate);
+        let level = self.runner.machine().image().metadata_version().unwrap_or_default();
+        let admit = |records: &[MetadataRecord]| {
+            if is_activation { Ok(()) } else { admit(records, level, self.is_short_of_space) }
+        };
+        match self.runner.submit_if(token, request, now.monotonic_ms, admit) {
             Ok(step) => {
                 self.responders.insert(token, responder);
                 self.apply_step(step, now)
             }
-            Err(_) => {
+            Err(rejection) => {
+                let code = match rejection {
+                    NotTaken::Busy => ErrorCode::RequestTimedOut,
+                    NotTaken::TurnedAway(code) => code,
+                };
                 // The caller may no longer be waiting.
-                let _ = responder.send(Err(ErrorCode::RequestTimedOut));
+                let _ = responder.send(Err(code));
                 Ok(())
             }
         }

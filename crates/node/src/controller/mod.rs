@@ -5,6 +5,7 @@
 //!
 //! # Layout
 //! - [`active`]: runs the state machine while this node is the active controller
+//! - `admission`: rejects requests for whose records the metadata log has no room
 //! - `apis`: the APIs on the controller listeners
 //! - `balancer`: runs the balancer's rounds, in a separate task
 //! - `kraft_version`: the only feature that the quorum upgrades itself
@@ -12,6 +13,7 @@
 //! - `settings`: controller settings
 //! - [`bootstrap`]: the files that formatting writes for the first startup
 pub(crate) mod active;
+mod admission;
 pub(crate) mod apis;
 pub(crate) mod balancer;
 pub mod bootstrap;

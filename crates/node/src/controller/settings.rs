@@ -129,6 +129,7 @@ mod tests {
             audit: None,
             node,
             storage: &storage,
+            reserve: &crate::reserve::Reserves::new(&config, &environment.disk)?.metadata,
             endpoints: &[],
             controller_security: &ottla_connection::Security::default(),
         };

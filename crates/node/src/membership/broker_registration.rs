@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_broker::{ControllerChannel, Requester};
+use ottla_controller::VOLUME_FULL_TAG;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_replicas::{ReplicaManager, assignment_request};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
 use ottla_wire::additions::{Addition as _, JobFailure, JobFailures};
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::alter_partition_request::TopicData;
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
 use ottla_wire::messages::{
@@ -22,6 +24,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
+use crate::reserve::Reserve;
 
 /// Request versions used with the controller.
 const REGISTRATION_VERSION: i16 = 4;
@@ -74,6 +77,8 @@ pub struct BrokerRegistration {
     /// Offset up to which the broker has read the metadata log; part of each heartbeat.
     metadata_offset: Mutex<i64>,
     partitions: Arc<ReplicaManager>,
+    /// The reserve of the metadata directory.
+    reserve: Arc<Reserve>,
     retry_timeouts: RetryTimeouts,
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
@@ -98,6 +103,7 @@ impl BrokerRegistration {
     pub async fn register(
         controller: Arc<dyn ControllerChannel>,
         partitions: Arc<ReplicaManager>,
+        reserve: Arc<Reserve>,
         request: BrokerRegistrationRequest,
         retry_timeouts: RetryTimeouts,
     ) -> Result<Self, StartError> {
@@ -153,6 +159,7 @@ impl BrokerRegistration {
             epoch,
             metadata_offset: Mutex::new(epoch.0),
             partitions,
+            reserve,
             retry_timeouts,
             is_ready: AtomicBool::new(false),
             controller_jobs: Mutex::default(),
@@ -298,7 +305,7 @@ impl BrokerRegistration {
         // directory state during startup must not have that effect.
         let is_ready = self.is_ready.load(Ordering::Acquire);
         let current_metadata_offset = if is_ready { *self.metadata_offset.lock() } else { -1 };
-        let request = BrokerHeartbeatRequest {
+        let mut request = BrokerHeartbeatRequest {
             broker_id: self.node_id.0,
             broker_epoch: self.epoch.0,
             current_metadata_offset,
@@ -308,6 +315,10 @@ impl BrokerRegistration {
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
             unknown_tagged_fields: vec![JobFailures::question()],
         };
+        if self.reserve.is_in_use() {
+            let field = RawTaggedField { tag: VOLUME_FULL_TAG, data: bytes::Bytes::new() };
+            request.unknown_tagged_fields.push(field);
+        }
         let request = RequestBody::from(request);
         match self.controller.send(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
             ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => {

@@ -41,7 +41,7 @@ const READ_BYTES: usize = 1024 * 1024;
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum size of a metadata batch, as in Kafka.
-const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
+pub(crate) const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
 
 /// The current wall-clock time, for timestamps, and monotonic time, for deadlines.
 #[derive(Clone, Copy, Debug)]

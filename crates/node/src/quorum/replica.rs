@@ -42,6 +42,7 @@ use crate::metadata_log::feature_check::first_unsupported;
 use crate::metadata_log::log::unsupported;
 use crate::metadata_log::snapshot_file::SnapshotId;
 use crate::metadata_log::{LogError, MetadataLog, Now, Publish, Publisher, StartingImage};
+use crate::reserve::Reserve;
 
 /// Maximum time the thread sleeps.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
@@ -59,6 +60,8 @@ pub struct ReplicaParts {
     pub disk: Arc<dyn Disk>,
     /// `metadata.log.dir`.
     pub directory: PathBuf,
+    /// The space set aside in that directory.
+    pub reserve: Arc<Reserve>,
     pub config: ServerConfig,
     pub quorum: QuorumConfig,
     /// The voter set that applies until the log defines one.
@@ -108,6 +111,8 @@ pub(super) struct Replica {
     /// Response channels for pending Raft requests.
     responders: HashMap<Token, oneshot::Sender<ResponseBody>>,
     next_token: u64,
+    /// True if this node has resigned since its reserve ran low.
+    has_resigned_for_space: bool,
     has_stopped: bool,
     /// The shutdown deadline.
     stop_by: MonotonicMillis,
@@ -204,6 +209,7 @@ impl Replica {
             active: None,
             responders: HashMap::new(),
             next_token: 0,
+            has_resigned_for_space: false,
             has_stopped: false,
             stop_by: MonotonicMillis::MAX,
         };
@@ -276,6 +282,7 @@ impl Replica {
         if self.quorum.next_deadline() <= self.parts.monotonic.now() {
             self.step(Event::Tick)?;
         }
+        self.resign_if_short_of_space()?;
         self.process_requests()?;
         self.clean()?;
         if wakeup.is_stop_requested {
@@ -283,6 +290,24 @@ impl Replica {
             self.step(Event::Shutdown)?;
         }
         Ok(())
+    }
+
+    /// Lets another controller take over, which may have space for the changes that this one has to
+    /// reject. Resigns only once, because all volumes may be full.
+    fn resign_if_short_of_space(&mut self) -> Result<(), LogError> {
+        if !self.parts.reserve.is_low() {
+            self.has_resigned_for_space = false;
+            return Ok(());
+        }
+        let has_successor = self.quorum.log().voters().len() > 1;
+        if self.has_resigned_for_space || self.active.is_none() || !has_successor {
+            return Ok(());
+        }
+        tracing::warn!(
+            "resigning as the active controller: the volume of the metadata log is full"
+        );
+        self.has_resigned_for_space = true;
+        self.step(Event::Resign { epoch: self.quorum.epoch() })
     }
 
     /// Returns true once the process may exit, because another controller is active or none can be
@@ -426,7 +451,10 @@ impl Replica {
         }
         let now = self.now();
         match &mut self.active {
-            Some(active) => active.decide(request, reply_to, now),
+            Some(active) => {
+                active.is_short_of_space = self.parts.reserve.is_low();
+                active.decide(request, reply_to, now)
+            }
             None => {
                 responder(reply_to, Err(ErrorCode::NotController));
                 Ok(())

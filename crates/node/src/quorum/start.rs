@@ -2,7 +2,7 @@
 //!
 //! Nothing is rolled back after a failure. Requests are rejected, and the log is reopened
 //! periodically until it is writable. In the meantime this node cannot learn which controller is
-//! active, so it tries the other controllers in turn to let its broker report the full disk.
+//! active, so it tries the other controllers in turn to let its broker report its full replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,9 +60,10 @@ pub fn start(
     };
     let parts = Arc::new(parts);
     let (mut replica, first) = Replica::load(&parts, channels.clone(), parts.open_log()?, 0)?;
-    replica
-        .join(first)
-        .map_err(|error| StartError::caused_by("cannot write the metadata log", &error))?;
+    replica.join(first).map_err(|error| {
+        StartError::caused_by("cannot write the metadata log", &error)
+            .hint(format!("check the free space and the disk of {}", parts.directory.display()))
+    })?;
     let handle = QuorumHandle {
         inbox: Arc::clone(&channels.inbox),
         state,

@@ -400,6 +400,16 @@ pub(super) static KEYS: &[BrokerKey] = &[
          fewest partitions, and bytes picks the directory with the most free space.",
     ),
     key(
+        "ottla.log.dir.reserve.bytes",
+        Kind::Long,
+        Some("8388608"),
+        Rule::Between(0, 1 << 31),
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "The space that each log directory and metadata.log.dir set aside for metadata changes \
+         and restarts on a full volume. At most 1/64 of the volume is used; 0 disables the reserve.",
+    ),
+    key(
         "ottla.journal.file.bytes",
         Kind::Long,
         Some("67108864"),
