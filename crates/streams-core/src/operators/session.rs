@@ -99,7 +99,7 @@ impl Operator for SessionAggregate {
             window.start = window.start.min(session.window.start);
             window.end = window.end.max(session.window.end);
         }
-        if window.end < close_time {
+        if window.end < close_time || self.emitter.has_expired(context, window.end)? {
             drop_record(context)?;
         } else {
             if window != own {

@@ -291,7 +291,9 @@ impl Operator for SlidingAggregate {
         let before = self.observed_time.get();
         let close_time = self.observed_time.advance(record.timestamp) - self.windows.grace;
         self.emit_expiring(context, &record, before, close_time)?;
-        if record.timestamp + self.windows.difference < close_time {
+        if record.timestamp + self.windows.difference < close_time
+            || self.emitter.has_expired(context, record.timestamp)?
+        {
             return drop_record(context);
         }
         let incoming = IncomingRecord { record: &record, key, close_time };

@@ -29,6 +29,14 @@ impl Emitter {
         self.store.id(context)
     }
 
+    /// Returns true if the store has expired the entries at `time`. Their window can still be open
+    /// if the store is ahead of the input, as a standby replica can be. An update would
+    /// then replace the window's result with that of a single record.
+    pub fn has_expired(&self, context: &mut ProcessorContext<'_>, time: i64) -> Result<bool> {
+        let id = self.store(context)?;
+        Ok(context.slot(id).has_expired(time))
+    }
+
     /// Initializes the emitter and resumes its operator's `observed_time`. `wait` is how far the
     /// window close time trails that time, in milliseconds.
     pub fn init(
@@ -267,7 +275,7 @@ impl Operator for WindowAggregate {
         let close_time = self.observed_time.advance(record.timestamp) - self.windows.grace();
         self.emit_expiring(context, &record, before, close_time)?;
         for window in self.windows.windows_for(record.timestamp) {
-            if window.end > close_time {
+            if window.end > close_time && !self.emitter.has_expired(context, window.start)? {
                 self.update(context, &record, &key, window)?;
             } else {
                 drop_record(context)?;

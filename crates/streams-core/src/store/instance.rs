@@ -187,6 +187,14 @@ impl StoreInstance {
         Some(first)
     }
 
+    /// Returns true if a windowed store can no longer read an entry at this time.
+    pub fn has_expired(&self, time: i64) -> bool {
+        match self.shape {
+            StoreShape::Session { .. } => time < self.retained_from(self.rows.observed_time),
+            _ => self.oldest().is_some_and(|(_, oldest)| time < oldest),
+        }
+    }
+
     /// Reads a row from the underlying store. Expired windows are treated as absent.
     pub fn stored(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
         if self.oldest().is_some_and(|(layout, oldest)| layout.read(key).time < oldest) {
@@ -210,11 +218,16 @@ impl StoreInstance {
 
     /// Writes a row to the underlying store. Returns false if its window has expired.
     pub fn store(&mut self, key: &[u8], value: Option<Bytes>) -> bool {
+        self.store_until(key, value, i64::MAX)
+    }
+
+    /// Like [`store`](Self::store), but advances the store's time no further than `time_max`.
+    pub(super) fn store_until(&mut self, key: &[u8], value: Option<Bytes>, time_max: i64) -> bool {
         let value = value.map(|value| self.to_stored(value));
         if let Some((layout, _)) = self.windows() {
             let entry = layout.read(key);
             let time = entry.time;
-            let first = self.observe(time).expect("the store is windowed");
+            let first = self.observe(time.min(time_max)).expect("the store is windowed");
             if layout.segment(time) < first {
                 return false;
             }

@@ -12,8 +12,8 @@ use crate::record::{Header, Headers, Record, RecordContext, RecordMetadata};
 use crate::task::InputRecord;
 
 impl StoreInstance {
-    /// Applies a changelog record.
-    pub(crate) fn restore(&mut self, record: &InputRecord) -> Result<()> {
+    /// Applies a changelog record, and advances the store's time no further than `time_max`.
+    pub(crate) fn restore(&mut self, record: &InputRecord, time_max: i64) -> Result<()> {
         let Some(key) = &record.key else { return Ok(()) };
         // Copy, because long-lived slices would keep the whole fetch buffer alive.
         let value = record.value.as_ref().map(|value| {
@@ -38,16 +38,17 @@ impl StoreInstance {
                 if duplicates {
                     self.rows.sequence = self.rows.sequence.max(second);
                 }
-                self.store(&layout.encode(&EntryKey { key, time, second }), value);
+                self.store_until(&layout.encode(&EntryKey { key, time, second }), value, time_max);
             }
             StoreShape::Session { layout, .. } => {
                 let (key, mut rest) = split_end(key, 16).ok_or_else(|| self.unreadable())?;
                 let end = rest.get_i64();
                 let start = rest.get_i64();
-                self.store(&layout.encode(&EntryKey::for_session(layout, key, start, end)), value);
+                let entry = EntryKey::for_session(layout, key, start, end);
+                self.store_until(&layout.encode(&entry), value, time_max);
             }
             StoreShape::Versioned { retention } => {
-                self.rows.observed_time = self.rows.observed_time.max(record.timestamp);
+                self.observe(record.timestamp.min(time_max));
                 let oldest = self.rows.observed_time - retention;
                 if record.timestamp >= oldest {
                     self.rows.put_version(key, value, record.timestamp, oldest)?;
@@ -58,7 +59,7 @@ impl StoreInstance {
                 self.restore_update(&Bytes::copy_from_slice(key), value, &record.headers)?
             }
             StoreShape::JoinBuffer { .. } => {
-                self.restore_held(&Bytes::copy_from_slice(key), value)?
+                self.restore_held(&Bytes::copy_from_slice(key), value, time_max)?
             }
         }
         Ok(())
@@ -82,7 +83,12 @@ impl StoreInstance {
         Ok(())
     }
 
-    fn restore_held(&mut self, store_key: &Bytes, value: Option<Bytes>) -> Result<()> {
+    fn restore_held(
+        &mut self,
+        store_key: &Bytes,
+        value: Option<Bytes>,
+        time_max: i64,
+    ) -> Result<()> {
         let Some(mut bytes) = value else {
             self.rows.set(store_key, None);
             self.join_buffer.remove(store_key);
@@ -95,7 +101,7 @@ impl StoreInstance {
         }
         let timestamp = (&key[1..9]).get_i64();
         self.rows.sequence = self.rows.sequence.max(i64::from(number.get_i32()));
-        self.rows.observed_time = self.rows.observed_time.max(timestamp);
+        self.observe(timestamp.min(time_max));
         let value = update.new.as_ref();
         let value =
             value.map(|value| self.value.deserialize(&self.serde_topic, value)).transpose()?;

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use super::context::ProcessorContext;
 use crate::error::Result;
 use crate::hash::murmur3;
+use crate::store::StoreInstance;
 
 /// The times of a task's operators and stores. The keys are hashes of their names, because brokers
 /// limit the size of an offset's metadata.
@@ -64,6 +65,8 @@ impl TimeCell {
 pub(crate) struct TaskTimes {
     /// The times of the last commit. Empty once the operators and stores have taken them over.
     committed: ObservedTimes,
+    /// True if the task resumes from a commit, which a standby task never does.
+    has_commit: bool,
     operators: Vec<(u32, TimeCell)>,
     /// The keys and indexes of the stores that have a time.
     stores: Vec<(u32, usize)>,
@@ -72,9 +75,25 @@ pub(crate) struct TaskTimes {
 impl TaskTimes {
     /// Merges in committed times, keeping the later time for each key.
     pub(super) fn add_committed(&mut self, committed: &ObservedTimes) {
+        self.has_commit = true;
         for (key, time) in committed {
             let known = self.committed.entry(*key).or_insert(*time);
             *known = (*known).max(*time);
+        }
+    }
+
+    /// Returns the time that restoration may advance a store to. After a crash under at-least-once,
+    /// the changelog is ahead of the last commit. Its later records must not expire the windows that
+    /// the replayed input still needs. The same holds for offsets that were rewound, which have no
+    /// stream time.
+    pub(super) fn restoration_limit(&self, store: &StoreInstance, stream_time: i64) -> i64 {
+        if !self.has_commit || !store.has_time() {
+            return i64::MAX;
+        }
+        match self.committed.get(&TimeKind::Store.key(&store.name)) {
+            Some(time) => *time,
+            None if stream_time < 0 => -1,
+            None => i64::MAX,
         }
     }
 
@@ -133,7 +152,7 @@ impl ProcessorContext<'_> {
 
 impl super::TaskState {
     pub(super) fn observed_times(&self) -> ObservedTimes {
-        let TaskTimes { committed, operators, stores } = &self.times;
+        let TaskTimes { committed, operators, stores, .. } = &self.times;
         let mut times = committed.clone();
         times.extend(operators.iter().map(|(key, cell)| (*key, cell.get())));
         times.extend(stores.iter().map(|(key, id)| (*key, self.stores[*id].rows.observed_time)));

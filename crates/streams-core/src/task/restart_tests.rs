@@ -267,3 +267,57 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
         assert_restarts_change_nothing(name, &topology);
     }
 }
+
+/// Returns the output of a task that processes all `events`, crashes, and processes them again
+/// from its last commit, which followed the first `committed` events.
+fn output_with_replay(
+    topology: &Topology,
+    events: &[(&str, &str, i64)],
+    committed: usize,
+    has_times: bool,
+) -> Vec<ProducerRecord> {
+    let feed = |run: &mut Run<'_>, events: &[(&str, &str, i64)]| {
+        for (topic, key, time) in events {
+            run.feed(topic, key, *time);
+        }
+    };
+    let mut crashed = Run::new(topology);
+    feed(&mut crashed, events);
+    let mut run = Run::new(topology);
+    feed(&mut run, &events[..committed]);
+    run.changelogs = crashed.changelogs;
+    run.output = crashed.output;
+    let times = if has_times { run.task.observed_times() } else { ObservedTimes::new() };
+    run.restart_with(&times);
+    feed(&mut run, &events[committed..]);
+    run.output
+}
+
+#[test]
+fn replayed_record_does_not_restart_a_window_that_later_input_expired() {
+    let topology = filtered_window_count();
+    let events = [("left", "a", 1), ("left", "a", 2), ("left", "a", 3), ("left", "b", 600_000)];
+    let counts = |committed, has_times| {
+        let output = output_with_replay(&topology, &events, committed, has_times).into_iter();
+        let of_a = output.filter(|record| record.key.as_deref() == Some(b"a"));
+        of_a.map(|record| record.value.expect("a count")[7]).collect::<Vec<_>>()
+    };
+    assert_eq!(counts(2, true), [1, 2, 3, 4]);
+    // The offsets were rewound.
+    assert_eq!(counts(0, false), [1, 2, 3, 4, 5, 6]);
+    // The store does not know the committed time, like a standby's, so the window is gone.
+    assert_eq!(counts(2, false), [1, 2, 3]);
+}
+
+#[test]
+fn replayed_record_still_finds_its_match() {
+    let topology = build_topology(|left, right| {
+        let windows = JoinWindows::of_time_difference_with_no_grace(5_i64).expect("valid");
+        left.left_join(right, |_, right| format!("{}", right.is_some()), windows).to("out");
+    });
+    let events =
+        [("right", "a", 1), ("left", "a", 2), ("right", "b", 600_000), ("left", "b", 600_000)];
+    let output = output_with_replay(&topology, &events, 1, true);
+    assert!(output.len() > 2);
+    assert!(output.iter().all(|record| record.value.as_deref() == Some(b"true")), "{output:?}");
+}

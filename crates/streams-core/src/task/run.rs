@@ -88,7 +88,10 @@ impl Task {
     /// Applies a record from a store's changelog.
     pub fn restore(&mut self, store: &str, record: &InputRecord) -> Result<()> {
         match self.state.stores.iter_mut().find(|slot| *slot.name == *store) {
-            Some(slot) => slot.restore(record),
+            Some(slot) => {
+                let time_max = self.state.times.restoration_limit(slot, self.state.stream_time);
+                slot.restore(record, time_max)
+            }
             None => Err(Error::argument(format!("Unknown store: {store}"))),
         }
     }
