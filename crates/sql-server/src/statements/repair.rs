@@ -58,6 +58,14 @@ fn repair(engine: &Engine, running: &QueryHandle, failed_topic: Option<&str>) ->
         parse_script_verbatim(&running.statement, &mut engine.catalog.types.clone()).ok()?;
     let Some(Parsed::Statement(parsed)) = parsed.into_iter().next() else { return None };
     let topic = &running.query.sink_topic;
+    if let Statement::Create(create) = &parsed.statement {
+        return Some(format!(
+            "A key whose partition has changed keeps its old row until a tombstone is written to its old partition. \
+             To repair it, run: DROP TABLE {}; {}",
+            quoted(&create.name),
+            on_one_line(&running.statement)
+        ));
+    }
     let mut end = format!("TERMINATE {};", quoted(&running.query.id));
     let mut effect =
         format!("The results that are already in the topic {topic} stay and are written again.");
