@@ -12,6 +12,7 @@ mod materialized;
 mod serdes;
 mod shared_topic;
 mod sink;
+mod sink_codecs;
 mod source;
 mod state;
 mod table_store;

@@ -94,6 +94,27 @@ fn double(value: &Datum) -> Option<Datum> {
     value.as_i64().is_none_or(|number| integer(&converted) == Some(number)).then_some(converted)
 }
 
+/// Converts a value for a `double` field, by the same rules as for a `DOUBLE` column.
+pub(super) fn to_f64(value: &Datum) -> Option<f64> {
+    match value {
+        Datum::Double(number) => Some(*number),
+        Datum::String(text) => parse_double(text)?.as_f64(),
+        other => double(other)?.as_f64(),
+    }
+}
+
+/// Converts a value for a `float` field. An integer must be exact, and any other number becomes the
+/// nearest float, which must not be infinity.
+pub(super) fn to_f32(value: &Datum) -> Option<f32> {
+    let number = to_f64(value)?;
+    let float = number as f32;
+    let fits = match value.as_i64() {
+        Some(whole) => integer(&Datum::Double(float.into())) == Some(whole),
+        None => float.is_finite() == number.is_finite(),
+    };
+    fits.then_some(float)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

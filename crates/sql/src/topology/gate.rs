@@ -2,16 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ottla_streams_core::error::{Error, ErrorKind, Result};
 use ottla_streams_core::gate::{Gate, LeavingRecord};
 use ottla_streams_core::record::RecordMetadata;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::TopologyBuilder;
-use crate::datum::{Datum, Row};
-use crate::formats::codec::{Codec, CodecRef};
-use crate::formats::{Format, FormatKind};
 use crate::limits::RecordLimits;
 use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
 
@@ -22,46 +18,7 @@ struct TopicGate {
     reporting: (String, ErrorReporter),
 }
 
-/// A codec that fails to serialize a row if the topic's schema validation would reject it. The
-/// topic's gate then reports and skips the row.
-struct ValidatingCodec {
-    codec: CodecRef,
-    limits: RecordLimits,
-    is_validated: fn(&RecordLimits) -> bool,
-}
-
-impl Codec for ValidatingCodec {
-    fn write(&self, row: &[Datum]) -> std::result::Result<Bytes, String> {
-        let written = self.codec.write(row)?;
-        if (self.is_validated)(&self.limits) {
-            self.codec.validate(&written)?;
-        }
-        Ok(written)
-    }
-
-    fn read(&self, bytes: &Bytes) -> std::result::Result<Row, String> {
-        self.codec.read(bytes)
-    }
-}
-
 impl TopologyBuilder<'_> {
-    /// Makes a sink's codec validate its output whenever `is_validated` holds for the topic.
-    pub(super) fn validating(
-        &self,
-        codec: CodecRef,
-        format: &Format,
-        topic: &str,
-        is_validated: fn(&RecordLimits) -> bool,
-    ) -> CodecRef {
-        // The other formats can only write data that is valid for its schema.
-        match self.limits.as_ref().filter(|_| format.kind == FormatKind::JsonSr) {
-            Some(limits) => {
-                Arc::new(ValidatingCodec { codec, limits: limits.for_topic(topic), is_validated })
-            }
-            None => codec,
-        }
-    }
-
     /// Installs a gate for every topic that the query writes to. A query without a reporter gets no
     /// gates and fails instead.
     pub fn install_gates(&self, topology: &Topology, config: &mut StreamsConfig) -> Result<()> {

@@ -57,7 +57,7 @@ impl TopologyBuilder<'_> {
         let topic = &format.topic;
         let key = self.key_codec(sink.source)?;
         let key = self.validating(key, &format.key, topic, RecordLimits::validates_keys);
-        let value = self.value_codec(sink.source)?;
+        let value = self.omitting(self.value_codec(sink.source)?, sink.source);
         let value = self.validating(value, &format.value, topic, RecordLimits::validates_values);
         let rows = &sink.planned.rows.columns;
         let values: Vec<_> = sink

@@ -1,9 +1,10 @@
 //! Records that do not fit a column or a topic. They are skipped and reported, and never altered.
 
-use ottla_registry::schema::SchemaType;
 use ottla_sql::datum::Datum;
+use ottla_sql::engine::StatementPlan;
 use ottla_sql::formats::codec::{Layout, codec};
 use ottla_sql::formats::{Format, FormatKind};
+use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::Expr;
 use ottla_sql::types::SqlType;
 use ottla_streams_core::record::Header;
@@ -304,4 +305,55 @@ fn fraction_that_json_drops_from_a_used_column_is_reported() {
     let reported = reported.lock().expect("not poisoned");
     assert_eq!(reported.len(), 1, "{reported:?}");
     assert!(reported[0].contains("fraction of the number 2.9"), "{reported:?}");
+}
+
+#[test]
+fn value_is_written_in_the_unit_and_range_of_an_existing_avro_field() {
+    let written = |avro: &str, kind: SqlType, value: Datum| {
+        let schemas: Arc<dyn Schemas> = Arc::new(MemorySchemas::default());
+        let schema =
+            format!(r#"{{"type":"record","name":"R","fields":[{{"name":"v","type":{avro}}}]}}"#);
+        schemas.register("t-value", SchemaType::Avro, &schema).expect("a valid schema");
+        let [writer, reader] = [kind, SqlType::String].map(|kind| {
+            let columns = &[("V".to_owned(), kind)];
+            let layout = Layout { columns, is_unwrapped: false, subject: "t-value" };
+            codec(&FormatKind::Avro.into(), &layout, &schemas).expect("a codec")
+        });
+        let bytes = writer.write(&[value]).ok()?;
+        Some(reader.read(&bytes).expect("a row")[0].to_string())
+    };
+    let micros = r#"{"type":"long","logicalType":"timestamp-micros"}"#;
+    let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#;
+    for (avro, kind, value, expected) in [
+        (micros, SqlType::Timestamp, Datum::Timestamp(5), Some("5000")),
+        (micros, SqlType::Bigint, Datum::Bigint(5), Some("5")),
+        (micros, SqlType::Time, Datum::Time(5), None),
+        (decimal, SqlType::Bigint, Datum::Bigint(99), Some("99.00")),
+        (decimal, SqlType::Bigint, Datum::Bigint(100), None),
+        (r#""float""#, SqlType::Bigint, Datum::Bigint(16_777_217), None),
+        (r#""double""#, SqlType::Bigint, Datum::Bigint((1 << 53) + 1), None),
+    ] {
+        assert_eq!(written(avro, kind, value).as_deref(), expected, "{avro}");
+    }
+}
+
+#[test]
+fn stored_query_whose_schema_lacks_a_column_keeps_writing_rows() {
+    let (mut engine, reported) = reporting_engine();
+    run(&mut engine, &declare("AVRO", "owner", "v INT"));
+    run(&mut engine, &declare("AVRO", "s", "v INT, x INT"));
+    run(
+        &mut engine,
+        "CREATE STREAM input (v INT, x INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
+    );
+    let parsed = engine.parse("INSERT INTO s SELECT * FROM input;").expect("a statement");
+    let stored = r#"{"version":2,"query":{"id":"Q","reads":["INPUT"],"writes":"S","numbers":{}}}"#;
+    let plan = StatementPlan::from_json(&Json::parse_exact(stored).expect("JSON")).expect("a plan");
+    let executed = engine.execute_plan(&parsed[0], &plan).expect("a stored query");
+    let StatementOutcome::Query(query) = executed.outcome else { panic!("expected a query") };
+    let record = |row| ("clicks".to_owned(), (None, Some(Bytes::from(row)), 0));
+    assert_eq!(output(&query, [r#"{"v":1,"x":2}"#, r#"{"v":1}"#].map(record)).len(), 2);
+    let reported = reported.lock().expect("not poisoned");
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    assert!(reported[0].contains("Column `X` was not written"), "{reported:?}");
 }

@@ -7,13 +7,15 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_java::decimal::Decimal;
 use ottla_registry::framing::write_number;
 use ottla_registry::json::Json as SchemaJson;
+use ottla_registry::model::{Meaning, TimeUnit};
 use ottla_registry::schema::avro::binary::{TopLevelBytes, begin_block, write_count, write_sized};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::super::exact;
 use super::super::registered::{check_members, member};
-use super::{decimal_scale, unions};
+use super::{decimal_scale, meaning, unions};
 use crate::datum::Datum;
+use crate::time::DAY;
 
 /// Serializes a key or value, without framing.
 pub(super) fn encode_payload(
@@ -61,25 +63,17 @@ fn encode(
         (_, Datum::Null) => return Err(invalid()),
         (Kind::Primitive(Primitive::Boolean), Datum::Boolean(value)) => out.push(u8::from(*value)),
         (Kind::Primitive(Primitive::Int), _) => {
-            write_number(exact::integer::<i32>(value).ok_or_else(invalid)?.into(), out);
+            let number = integer(schema, id, value).filter(|number| i32::try_from(*number).is_ok());
+            write_number(number.ok_or_else(invalid)?, out);
         }
         (Kind::Primitive(Primitive::Long), _) => {
-            write_number(exact::integer(value).ok_or_else(invalid)?, out);
+            write_number(integer(schema, id, value).ok_or_else(invalid)?, out);
         }
-        (Kind::Primitive(primitive @ (Primitive::Float | Primitive::Double)), _) => {
-            let number = match value {
-                Datum::String(text) => text.parse().ok(),
-                other => other.as_f64(),
-            };
-            let number: f64 = number.ok_or_else(invalid)?;
-            match primitive {
-                Primitive::Float if number.is_finite() && number.abs() > f32::MAX.into() => {
-                    return Err(invalid());
-                }
-                #[expect(clippy::cast_possible_truncation, reason = "the schema requires a float")]
-                Primitive::Float => out.extend((number as f32).to_le_bytes()),
-                _ => out.extend(number.to_le_bytes()),
-            }
+        (Kind::Primitive(Primitive::Float), _) => {
+            out.extend(exact::to_f32(value).ok_or_else(invalid)?.to_le_bytes());
+        }
+        (Kind::Primitive(Primitive::Double), _) => {
+            out.extend(exact::to_f64(value).ok_or_else(invalid)?.to_le_bytes());
         }
         (Kind::Primitive(Primitive::Bytes), _) if decimal_scale(schema, id).is_some() => {
             let number = match value {
@@ -89,6 +83,11 @@ fn encode(
             let scale = decimal_scale(schema, id).unwrap_or(0);
             let fitted =
                 number.and_then(|number| number.with_exact_scale(scale)).ok_or_else(invalid)?;
+            if let Some(Meaning::Decimal { precision: Some(precision), .. }) = meaning(schema, id)
+                && fitted.precision() > precision
+            {
+                return Err(invalid());
+            }
             write_sized(&fitted.unscaled.to_signed_bytes_be(), out);
         }
         (Kind::Primitive(Primitive::Bytes), Datum::Bytes(bytes)) => write_sized(bytes, out),
@@ -147,6 +146,33 @@ fn encode(
         _ => return Err(invalid()),
     }
     Ok(())
+}
+
+/// Converts a value for an `int` or a `long`. A date or time is converted to the unit of the type.
+fn integer(schema: &AvroSchema, id: TypeId, value: &Datum) -> Option<i64> {
+    let number = exact::integer(value)?;
+    if !matches!(value, Datum::Date(_) | Datum::Time(_) | Datum::Timestamp(_)) {
+        return Some(number);
+    }
+    let (millis, unit): (i64, _) = match (meaning(schema, id), value) {
+        (None, _) | (Some(Meaning::Date), Datum::Date(_)) => return Some(number),
+        (Some(Meaning::Date), Datum::Timestamp(_)) => {
+            return (number % DAY == 0).then_some(number / DAY);
+        }
+        (Some(Meaning::Time(unit)), Datum::Time(_))
+        | (Some(Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit)), Datum::Timestamp(_)) => {
+            (number, unit)
+        }
+        (Some(Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit)), Datum::Date(_)) => {
+            (number * DAY, unit)
+        }
+        _ => return None,
+    };
+    millis.checked_mul(match unit {
+        TimeUnit::Milliseconds => 1,
+        TimeUnit::Microseconds => 1000,
+        TimeUnit::Nanoseconds => 1_000_000,
+    })
 }
 
 fn map_entries(value: &Datum) -> Vec<(Datum, Datum)> {

@@ -190,13 +190,8 @@ fn kind_value(kind: &Kind, value: &Datum) -> CodecResult<Value> {
         return Ok(Value::default_value(kind));
     }
     Ok(match (kind, value) {
-        (Kind::Double, Datum::String(text)) => Value::F64(text.parse().map_err(|_| invalid())?),
-        (Kind::Double, _) => Value::F64(value.as_f64().ok_or_else(invalid)?),
-        (Kind::Float, _) => {
-            // A float field asks for the nearest float, which must not be infinity.
-            let fits = |number: &f64| (*number as f32).is_finite() == number.is_finite();
-            Value::F32(value.as_f64().filter(fits).ok_or_else(invalid)? as f32)
-        }
+        (Kind::Double, _) => Value::F64(exact::to_f64(value).ok_or_else(invalid)?),
+        (Kind::Float, _) => Value::F32(exact::to_f32(value).ok_or_else(invalid)?),
         (Kind::Int32 | Kind::Sint32 | Kind::Sfixed32, _) => {
             Value::I32(exact::integer(value).ok_or_else(invalid)?)
         }
