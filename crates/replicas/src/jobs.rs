@@ -72,8 +72,8 @@ pub(crate) const CLEANER: JobKind = JobKind {
 pub(crate) const FETCH: JobKind = JobKind {
     name: "replica-fetch",
     summary: "Followers cannot fetch from their leaders",
-    hint: "These replicas fall out of the ISR. Check the inter-broker listener, its credentials, and the log of the \
-           leader.",
+    hint: "These replicas fall out of the ISR. If the disk is full, free some space. Otherwise check the inter-broker \
+           listener, its credentials, and the log of the leader.",
     grace: JobKind::GRACE,
 };
 

@@ -252,7 +252,8 @@ impl Fetcher {
                     Ok(true) => appended.push(&followed.partition),
                     Ok(false) => {}
                     Err(reason) => {
-                        let retry_at = Instant::now() + self.shared.config.backoff;
+                        let backoff = followed.partition.fetch_backoff(self.shared.config.backoff);
+                        let retry_at = Instant::now() + backoff;
                         self.followed.back_off(id, followed.leader_epoch, retry_at);
                         self.failures.on_failure(&followed.partition, self.leader, &reason);
                         failed.insert(id);

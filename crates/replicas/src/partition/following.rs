@@ -18,6 +18,9 @@ use crate::waiters::{Waiter, WakeCondition};
 /// Maximum time that a throttled replica waits before checking again, since the quota may change.
 const THROTTLED_MAX: Duration = Duration::from_secs(1);
 
+/// Minimum time between the fetches of a replica whose disk is full, which discards the records.
+const DISK_FULL_BACKOFF: Duration = Duration::from_secs(1);
+
 /// Position of a follower's next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FollowPosition {
@@ -99,6 +102,11 @@ impl Partition {
         let wait = self.cluster.throttles.follower.wait(topic, index, now)?;
         let is_in_sync = self.state.lock().leadership.is_in_sync(self.identity.broker_id);
         (!is_in_sync).then_some(wait.min(THROTTLED_MAX))
+    }
+
+    /// Returns how long to wait after a failed fetch, given `replica.fetch.backoff.ms`.
+    pub(crate) fn fetch_backoff(&self, configured: Duration) -> Duration {
+        if self.is_disk_full() { configured.max(DISK_FULL_BACKOFF) } else { configured }
     }
 
     /// Appends fetched records and adopts the leader's high watermark and log start offset, within
@@ -409,6 +417,7 @@ mod tests {
         }
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end), (2, 3));
+        assert_eq!(partition.fetch_backoff(Duration::ZERO), DISK_FULL_BACKOFF);
     }
 
     async fn is_checkpoint_requested(fixture: &Fixture) -> bool {
