@@ -5,8 +5,10 @@ use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 use ottla_wire::messages::ApiVersionsRequest;
+use rustix::process::Signal;
 
 use crate::harness::client::{Client, batch, fetch_request, framed, produce_request};
+use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 
 const MEGABYTE: u64 = 1 << 20;
@@ -105,6 +107,37 @@ fn long_polls_do_not_keep_others_out_of_memory() {
     }
     assert!(started_at.elapsed() < Duration::from_secs(30), "{:?}", started_at.elapsed());
     node.stop();
+}
+
+/// Requests that wait for a follower, and the requests queued after them, hold no request memory.
+#[test]
+fn waiting_for_followers_does_not_keep_others_out_of_memory() {
+    let settings = "queued.max.request.bytes=1000000\nsocket.request.max.bytes=1000000\n\
+                    broker.session.timeout.ms=600000\nreplica.lag.time.max.ms=600000\n";
+    let mut cluster = Cluster::start(1, Voters::InLog, settings);
+    let follower = cluster.join();
+    for (topic, replicas) in [("stalled", "1:2"), ("served", "1")] {
+        cluster.tool("topics", &["--create", "--topic", topic, "--replica-assignment", replicas]);
+        cluster.client(1).end_offset(topic);
+    }
+    cluster.signal(follower, Signal::STOP);
+    let value = vec![b'x'; 900_000];
+    let mut request = produce_request("stalled", batch(&[&value]));
+    request.timeout_ms = 600_000;
+    let mut waiting = cluster.client(1);
+    // With five requests in flight, the connection accepts no more.
+    for _ in 0..5 {
+        waiting.send(&request, 9).expect("the send succeeds");
+    }
+    waiting.stream.write_all(&framed(&request, 9, 1)[..40_000]).expect("the send succeeds");
+    for offset in 0..10 {
+        let produced = cluster.client(1).produce("served", &[&value]);
+        assert_eq!(produced.expect("the server responds"), Ok(offset));
+    }
+    cluster.signal(follower, Signal::CONT);
+    for _ in 0..5 {
+        waiting.receive_frame().expect("the server responds");
+    }
 }
 
 /// A client that requests a lot of data and never reads it.
