@@ -283,6 +283,14 @@ mod tests {
     }
 
     #[test]
+    fn old_message_formats_are_read_from_within_a_wrapper() {
+        let segment = include_bytes!("../../../tests/golden/legacy/00000000000000000000.log");
+        let mut fetched = fetched(&[segment.to_vec()], 10, &[], true);
+        assert_eq!(offsets(&mut fetched, 7), ((10..17).collect(), 17, false));
+        assert_eq!(offsets(&mut fetched, 99).1, 35);
+    }
+
+    #[test]
     fn large_compressed_batch_is_spread_over_several_polls() {
         let mut fetched = fetched(&[compressed(&[POLL_BYTES_MAX / 4; 10])], 1, &[], false);
         assert_eq!(offsets(&mut fetched, 500), (vec![1, 2, 3, 4], 5, false));

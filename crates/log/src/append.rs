@@ -134,7 +134,7 @@ impl AppendPolicy {
         now_ms: i64,
     ) -> Result<ValidatedBatches, AppendRejection> {
         let reject = |error| self.rejection(error);
-        let mut batches = BatchViews::new(&records);
+        let mut batches = BatchViews::new(&records).rejecting_old_formats();
         let batch = batches.next().ok_or(BatchError::NoBatch).flatten().map_err(reject)?;
         self.check_header(&batch, origin)?;
         if batches.next().is_some() {

@@ -1,5 +1,7 @@
 //! Iterates over the batch headers in a file slice.
-use ottla_wire::records::{BatchHeader, HEADER_BYTES};
+use ottla_wire::records::{
+    BatchHeader, BatchView, CompressionType, HEADER_BYTES, NO_PARTITION_LEADER_EPOCH,
+};
 use ottla_world::disk::read_up_to;
 
 use super::FileSlice;
@@ -49,19 +51,27 @@ impl SliceBatches<'_> {
     /// has been truncated.
     fn find(&mut self) -> Result<Option<SliceBatch>> {
         let start = self.next;
-        if start + HEADER_BYTES > self.slice.len() {
+        if start >= self.slice.len() {
             return Ok(None);
         }
-        let buffer_end = self.buffer_start + self.buffer.len();
-        if start < self.buffer_start || start + HEADER_BYTES > buffer_end {
+        // A message in an old format can be shorter than a header.
+        let header_end = self.slice.len().min(start + HEADER_BYTES);
+        if start < self.buffer_start || header_end > self.buffer_start + self.buffer.len() {
             self.read_from(start)?;
         }
-        let Ok(header) = BatchHeader::read(&self.buffer[start - self.buffer_start..]) else {
+        let Ok(mut header) = BatchHeader::read(&self.buffer[start - self.buffer_start..]) else {
             return Ok(None);
         };
         let end = start + header.size();
         if end > self.slice.len() {
             return Ok(None);
+        }
+        // Only the records of a compressed message in an old format show its first offset.
+        if header.partition_leader_epoch == NO_PARTITION_LEADER_EPOCH
+            && header.attributes.compression() != Ok(CompressionType::None)
+        {
+            let bytes = self.slice.clone().truncated(end).after(start).read()?;
+            header = BatchView::first(&bytes).map_or(header, |batch| *batch.header());
         }
         self.next = end;
         Ok(Some(SliceBatch { header, start, end }))

@@ -13,7 +13,7 @@ use ottla_wire::messages::{
     KRaftVersionRecord, LeaderChangeMessage, SnapshotFooterRecord, SnapshotHeaderRecord,
     VotersRecord,
 };
-use ottla_wire::records::{Batch, BatchHeader, ControlType, EndTransactionMarker, Record};
+use ottla_wire::records::{Batch, BatchHeader, ControlType, EndTransactionMarker, MAGIC, Record};
 
 use super::batches::{Batches, records};
 use super::decode::Decoder;
@@ -63,8 +63,26 @@ fn snapshot_id(name: &str) -> Result<(i64, i32)> {
 }
 
 fn print_batch(out: &mut dyn Write, batch: &Batch, position: u64) -> Result<()> {
-    let header: &BatchHeader = batch;
-    let horizon = header.delete_horizon_ms();
+    let magic = batch.view().magic();
+    if magic == MAGIC {
+        print_header(out, batch)?;
+    } else {
+        write!(out, "offset: {}", batch.last_offset())?;
+    }
+    writeln!(
+        out,
+        " position: {position} {}: {} size: {} magic: {magic} compresscodec: {} crc: {} isvalid: {}",
+        timestamp_type(batch),
+        batch.max_timestamp,
+        batch.bytes().len(),
+        batch.attributes.compression()?.name(),
+        batch.crc,
+        batch.check_crc().is_ok(),
+    )?;
+    Ok(())
+}
+
+fn print_header(out: &mut dyn Write, header: &BatchHeader) -> Result<()> {
     write!(
         out,
         "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} \
@@ -79,19 +97,14 @@ fn print_batch(out: &mut dyn Write, batch: &Batch, position: u64) -> Result<()> 
         header.partition_leader_epoch,
         header.is_transactional(),
         header.is_control(),
-        super::optional_long(horizon),
-    )?;
-    writeln!(
-        out,
-        " position: {position} {}: {} size: {} magic: 2 compresscodec: {} crc: {} isvalid: {}",
-        header.timestamp_type().name(),
-        header.max_timestamp,
-        batch.bytes().len(),
-        header.attributes.compression()?.name(),
-        header.crc,
-        batch.check_crc().is_ok(),
+        super::optional_long(header.delete_horizon_ms()),
     )?;
     Ok(())
+}
+
+/// Returns Kafka's name for the timestamp type. Message format 0 has no timestamps.
+fn timestamp_type(batch: &Batch) -> &'static str {
+    if batch.view().magic() == 0 { "NoTimestampType" } else { batch.timestamp_type().name() }
 }
 
 /// Tracks the offsets in a file and records any gaps.
@@ -118,10 +131,11 @@ fn print_records(
     settings: &Settings,
     gaps: &mut Gaps<'_>,
 ) -> Result<()> {
+    let mut checksums = batch.view().record_checksums()?.into_iter();
     for record in records(batch)? {
         gaps.observe(record.offset);
         if !settings.skips_record_metadata {
-            print_metadata(out, batch, &record)?;
+            print_metadata(out, batch, &record, checksums.next())?;
         }
         if settings.prints_contents && !batch.is_control() {
             let prefix = if settings.skips_record_metadata { "| " } else { " " };
@@ -132,24 +146,32 @@ fn print_records(
     Ok(())
 }
 
-fn print_metadata(out: &mut dyn Write, batch: &Batch, record: &Record) -> Result<()> {
+/// Prints a record's metadata. Only records in message formats 0 and 1 have a `checksum`.
+fn print_metadata(
+    out: &mut dyn Write,
+    batch: &Batch,
+    record: &Record,
+    checksum: Option<(u32, bool)>,
+) -> Result<()> {
     let size = |bytes: Option<&Bytes>| {
         bytes.map_or_else(|| "-1".to_owned(), |bytes| bytes.len().to_string())
     };
-    let keys: Vec<_> = record.headers.iter().map(|header| header.key_text()).collect();
-    // The difference fits, because the offset was computed from an `i32` delta.
-    let delta = i32::try_from(record.offset - batch.base_offset).unwrap_or_default();
     write!(
         out,
-        "| offset: {} {}: {} keySize: {} valueSize: {} sequence: {} headerKeys: [{}]",
+        "| offset: {} {}: {} keySize: {} valueSize: {}",
         record.offset,
-        batch.timestamp_type().name(),
+        timestamp_type(batch),
         record.timestamp,
         size(record.key.as_ref()),
         size(record.value.as_ref()),
-        batch.view().sequence_of(delta),
-        keys.join(","),
     )?;
+    if let Some((crc, is_valid)) = checksum {
+        return Ok(write!(out, " isValid: {is_valid} crc: {crc}")?);
+    }
+    let keys: Vec<_> = record.headers.iter().map(|header| header.key_text()).collect();
+    // The difference fits, because the offset was computed from an `i32` delta.
+    let delta = i32::try_from(record.offset.wrapping_sub(batch.base_offset)).unwrap_or_default();
+    write!(out, " sequence: {} headerKeys: [{}]", batch.view().sequence_of(delta), keys.join(","))?;
     if batch.is_control() {
         print_control(out, record)?;
     }

@@ -49,6 +49,15 @@ fn output_matches_kafka_for_golden_files() {
 }
 
 #[test]
+fn output_matches_kafka_for_old_message_formats() {
+    let files = golden().join("../../legacy");
+    let segment = files.join("00000000000000000000.log").display().to_string();
+    let expected = std::fs::read_to_string(files.join("dump.txt")).expect("Kafka's output");
+    let actual = printed(&files, &["--files".to_owned(), segment, "--print-data-log".to_owned()]);
+    assert!(actual.starts_with(&expected), "{actual}");
+}
+
+#[test]
 fn unreadable_files_stop_the_tool() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str, bytes: &[u8]| {

@@ -4,9 +4,9 @@ use std::ops::{ControlFlow, Deref};
 use bytes::Bytes;
 
 use super::contents::{RecordViews, Records};
-use super::header::{ATTRIBUTES_AT, HEADER_BYTES};
+use super::header::{ATTRIBUTES_AT, HEADER_BYTES, MAGIC, MAGIC_AT};
 use super::walk::walk_batch;
-use super::{BatchError, BatchHeader, CompressionType, RecordReader, compression};
+use super::{BatchError, BatchHeader, CompressionType, RecordReader, compression, legacy};
 
 /// A borrowed, complete batch. Derefs to its [`BatchHeader`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,18 +16,51 @@ pub struct BatchView<'a> {
 }
 
 impl<'a> BatchView<'a> {
-    /// Parses the batch at the start of `bytes`, ignoring anything after it.
+    /// Parses the batch at the start of `bytes`, ignoring anything after it. A message in format 0
+    /// or 1 is presented as a batch.
     ///
     /// # Errors
     /// The same as [`BatchHeader::read`], and `Truncated` if the batch is incomplete. The checksum
     /// is not verified; see [`BatchView::check_crc`].
     pub fn first(bytes: &'a [u8]) -> Result<Self, BatchError> {
-        let needed = BatchHeader::batch_bytes(bytes)?.unwrap_or(HEADER_BYTES);
-        let Some(bytes) = bytes.get(..needed) else {
-            return Err(BatchError::Truncated { needed, available: bytes.len() });
-        };
-        let header = BatchHeader::read(bytes)?;
-        Ok(BatchView { header, bytes })
+        let bytes = complete_batch(bytes)?;
+        let mut view = BatchView { header: BatchHeader::read(bytes)?, bytes };
+        if view.is_legacy() {
+            view.header = legacy::deep_header(view.header, bytes);
+        }
+        Ok(view)
+    }
+
+    /// Like [`BatchView::first`], but returns `OldMagic` for a message in format 0 or 1.
+    pub(super) fn first_in_current_format(bytes: &'a [u8]) -> Result<Self, BatchError> {
+        let bytes = complete_batch(bytes)?;
+        match bytes[MAGIC_AT] as i8 {
+            MAGIC => Ok(BatchView { header: BatchHeader::read(bytes)?, bytes }),
+            magic => Err(BatchError::OldMagic { magic }),
+        }
+    }
+
+    /// Returns the message format: 0, 1 or 2.
+    pub fn magic(&self) -> i8 {
+        self.bytes[MAGIC_AT] as i8
+    }
+
+    /// Returns the stored checksum of each record, and whether it is correct. Only records in
+    /// formats 0 and 1 have checksums.
+    ///
+    /// # Errors
+    /// The same as [`BatchView::records`].
+    pub fn record_checksums(&self) -> Result<Vec<(u32, bool)>, BatchError> {
+        if self.is_legacy() { legacy::checksums(self.bytes) } else { Ok(Vec::new()) }
+    }
+
+    pub(super) fn is_legacy(&self) -> bool {
+        self.magic() != MAGIC
+    }
+
+    /// Converts a message in format 0 or 1 to an uncompressed batch.
+    fn upgrade(&self, bytes_max: usize) -> Result<Batch, BatchError> {
+        legacy::upgrade(&self.header, self.bytes, bytes_max.min(legacy::DECOMPRESSED_BYTES_MAX))
     }
 
     /// Returns the decoded header.
@@ -40,13 +73,17 @@ impl<'a> BatchView<'a> {
         self.bytes
     }
 
-    /// Returns the bytes after the header, which hold the possibly compressed records.
+    /// Returns the bytes after the header, which hold the possibly compressed records. A message in
+    /// format 0 or 1 has no separate header, and is returned whole.
     pub fn body(&self) -> &'a [u8] {
-        &self.bytes[HEADER_BYTES..]
+        if self.is_legacy() { self.bytes } else { &self.bytes[HEADER_BYTES..] }
     }
 
-    /// Computes the CRC32C of the bytes that the checksum covers.
+    /// Computes the checksum: CRC32C, or CRC32 in formats 0 and 1.
     pub fn compute_crc(&self) -> u32 {
+        if self.is_legacy() {
+            return legacy::compute_crc(self.bytes);
+        }
         crc32c(&self.bytes[ATTRIBUTES_AT..])
     }
 
@@ -60,12 +97,13 @@ impl<'a> BatchView<'a> {
         if stored == computed { Ok(()) } else { Err(BatchError::Crc { stored, computed }) }
     }
 
-    /// Borrows the records of an uncompressed batch. Returns `None` if the batch is compressed.
+    /// Borrows the records of an uncompressed batch. Returns `None` if the batch is compressed or
+    /// in format 0 or 1.
     ///
     /// # Errors
     /// `UnknownCompression`, `Count`.
     pub fn plain_records(&self) -> Result<Option<RecordViews<'a>>, BatchError> {
-        if self.header.attributes.compression()? != CompressionType::None {
+        if self.header.attributes.compression()? != CompressionType::None || self.is_legacy() {
             return Ok(None);
         }
         RecordViews::new(&self.header, self.body()).map(Some)
@@ -77,6 +115,9 @@ impl<'a> BatchView<'a> {
     /// # Errors
     /// `UnknownCompression`, `Count`, `Compression`.
     pub fn records(&self, bytes_max: usize) -> Result<Records, BatchError> {
+        if self.is_legacy() {
+            return self.upgrade(bytes_max)?.records(bytes_max);
+        }
         Records::new(&self.header, self.decompress(bytes_max)?)
     }
 
@@ -85,6 +126,9 @@ impl<'a> BatchView<'a> {
     /// # Errors
     /// `UnknownCompression`, `Count`, `Compression`, `BytesAfterLastRecord`.
     pub fn reader(&self) -> Result<RecordReader, BatchError> {
+        if self.is_legacy() {
+            return self.upgrade(usize::MAX)?.reader();
+        }
         RecordReader::new(&self.header, Bytes::copy_from_slice(self.body()))
     }
 
@@ -99,6 +143,9 @@ impl<'a> BatchView<'a> {
         record_bytes_max: usize,
         mut predicate: impl FnMut(i64, i64) -> bool,
     ) -> Result<Option<(i64, i64)>, BatchError> {
+        if self.is_legacy() {
+            return self.upgrade(usize::MAX)?.view().find_record(record_bytes_max, predicate);
+        }
         let walked = walk_batch(self, record_bytes_max, |_, layout| {
             let offset = self.base_offset.wrapping_add(i64::from(layout.offset_delta));
             let timestamp = self.timestamp_of(layout.timestamp_delta);
@@ -176,6 +223,9 @@ impl Batch {
     /// # Errors
     /// `UnknownCompression`, `Count`, `Compression`, `BytesAfterLastRecord`.
     pub fn reader(&self) -> Result<RecordReader, BatchError> {
+        if self.view().is_legacy() {
+            return self.view().reader();
+        }
         RecordReader::new(&self.header, self.bytes.slice(HEADER_BYTES..))
     }
 
@@ -186,7 +236,7 @@ impl Batch {
     /// `UnknownCompression`, `Count`, `Compression`.
     pub fn records(&self, bytes_max: usize) -> Result<Records, BatchError> {
         match self.header.attributes.compression()? {
-            CompressionType::None => Records::new(&self.header, self.bytes.slice(HEADER_BYTES..)),
+            CompressionType::None if !self.view().is_legacy() => Records::new(&self.header, self.bytes.slice(HEADER_BYTES..)),
             _ => self.view().records(bytes_max),
         }
     }
@@ -200,13 +250,18 @@ impl Deref for Batch {
     }
 }
 
+/// Returns the bytes of the batch at the start of `bytes`.
+fn complete_batch(bytes: &[u8]) -> Result<&[u8], BatchError> {
+    let needed = BatchHeader::batch_bytes(bytes)?.unwrap_or(HEADER_BYTES);
+    bytes.get(..needed).ok_or(BatchError::Truncated { needed, available: bytes.len() })
+}
+
 /// Returns whether `bytes` starts with a complete message in format 0 or 1. Verifies the message's
 /// checksum, because an old magic byte could also come from a partially written batch that a crash
 /// left padded with zeros.
 pub fn is_old_message(bytes: &[u8]) -> bool {
     const SIZE_AT: usize = 8;
     const CRC_AT: usize = 12;
-    const MAGIC_AT: usize = 16;
     let Some(size) = bytes.get(SIZE_AT..).and_then(<[u8]>::first_chunk) else { return false };
     let end = usize::try_from(i32::from_be_bytes(*size)).map(|size| CRC_AT + size);
     let Some(message) = end.ok().and_then(|end| bytes.get(CRC_AT..end)) else { return false };

@@ -12,12 +12,20 @@ use super::{Batch, BatchError, BatchView};
 pub struct BatchViews<'a> {
     rest: &'a [u8],
     failed: bool,
+    rejects_old_formats: bool,
 }
 
 impl<'a> BatchViews<'a> {
     /// Starts at the first byte of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
-        BatchViews { rest: bytes, failed: false }
+        BatchViews { rest: bytes, failed: false, rejects_old_formats: false }
+    }
+
+    /// Fails with [`BatchError::OldMagic`] at a message in format 0 or 1, which producers may not
+    /// send.
+    #[must_use]
+    pub fn rejecting_old_formats(self) -> Self {
+        BatchViews { rejects_old_formats: true, ..self }
     }
 
     /// Returns the unread bytes. If the iterator ended without an error, these are the incomplete
@@ -34,7 +42,12 @@ impl<'a> Iterator for BatchViews<'a> {
         if self.failed {
             return None;
         }
-        match BatchView::first(self.rest) {
+        let parsed = if self.rejects_old_formats {
+            BatchView::first_in_current_format(self.rest)
+        } else {
+            BatchView::first(self.rest)
+        };
+        match parsed {
             Ok(batch) => {
                 self.rest = &self.rest[batch.bytes().len()..];
                 Some(Ok(batch))

@@ -34,7 +34,7 @@ pub enum BatchError {
         /// The magic byte.
         magic: i8,
     },
-    /// A legacy message set, which Kafka 4 no longer accepts.
+    /// A legacy message set, which Kafka 4 no longer accepts from producers.
     #[error("message format {magic} is no longer supported")]
     OldMagic {
         /// 0 or 1.

@@ -175,15 +175,17 @@ impl BatchHeader {
     /// Parses the header at the start of `bytes`. The records do not have to be present, so a log
     /// can be scanned by reading only headers.
     ///
+    /// A message in format 0 or 1 is described as a batch. If it is compressed, only its last offset
+    /// is known without its records; [`super::BatchView`] has the first offset and the count.
+    ///
     /// # Errors
-    /// `Truncated`, `Length`, `Magic` or `OldMagic`. The checksum and the other fields are not
-    /// validated.
+    /// `Truncated`, `Length` or `Magic`, and `Record` for an invalid message in an old format. The
+    /// checksum and the other fields are not validated.
     pub fn read(bytes: &[u8]) -> Result<Self, BatchError> {
         let size = Self::batch_bytes(bytes)?
             .ok_or(BatchError::Truncated { needed: HEADER_BYTES, available: bytes.len() })?;
-        let magic = bytes[MAGIC_AT] as i8;
-        if magic != MAGIC {
-            return Err(BatchError::OldMagic { magic });
+        if bytes[MAGIC_AT] as i8 != MAGIC {
+            return super::legacy::shallow_header(bytes);
         }
         if size < HEADER_BYTES {
             return Err(BatchError::Length {

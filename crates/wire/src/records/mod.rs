@@ -9,6 +9,7 @@
 //! - `batch`, `batches`: a single batch; consecutive batches, the last of which may be incomplete
 //! - `record`, `contents`, `reader`: a single record; all records of a batch; streaming reads in
 //!   bounded memory
+//! - `legacy`: message formats 0 and 1, which can be read but not written
 //! - `walk`: the record parser that all readers share
 //! - `validate`, `patch`: validation before an append; in-place changes
 //! - `builder`, `rebuild`, `control`: building batches; rewriting batches; control records
@@ -22,6 +23,7 @@ mod contents;
 mod control;
 mod error;
 mod header;
+mod legacy;
 mod patch;
 mod reader;
 mod rebuild;

@@ -18,9 +18,9 @@ impl<'a> BatchMut<'a> {
     /// Parses the batch at the start of `bytes`, ignoring anything after it.
     ///
     /// # Errors
-    /// The same as [`BatchView::first`].
+    /// The same as [`BatchView::first`], and `OldMagic`.
     pub fn first(bytes: &'a mut [u8]) -> Result<Self, BatchError> {
-        let size = BatchView::first(bytes)?.bytes().len();
+        let size = BatchView::first_in_current_format(bytes)?.bytes().len();
         Ok(BatchMut { bytes: &mut bytes[..size] })
     }
 

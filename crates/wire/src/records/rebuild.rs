@@ -171,7 +171,7 @@ fn options_of(batch: &BatchView<'_>) -> BatchOptions {
     }
 }
 
-fn build_error(error: BuildError) -> BatchError {
+pub(super) fn build_error(error: BuildError) -> BatchError {
     match error {
         BuildError::Compression(error) => BatchError::Compression(error),
         BuildError::Timestamp { timestamp } => BatchError::Timestamp { timestamp },

@@ -193,7 +193,7 @@ impl RecordFault {
 /// `NoBatch`, `MoreThanOneBatch`, `OldMagic`, `ZstdNotAllowed`, or any error from parsing a batch
 /// header.
 pub fn check_produce_shape(bytes: &[u8], version: i16) -> Result<BatchView<'_>, BatchError> {
-    let mut batches = BatchViews::new(bytes);
+    let mut batches = BatchViews::new(bytes).rejecting_old_formats();
     let batch = batches.next().ok_or(BatchError::NoBatch)??;
     if version < 7 && batch.attributes.compression()? == CompressionType::Zstd {
         return Err(BatchError::ZstdNotAllowed { version });

@@ -49,6 +49,9 @@ pub(super) fn walk_batch<T>(
     record_bytes_max: usize,
     visit: impl FnMut(i32, &RecordLayout) -> ControlFlow<T>,
 ) -> Result<ControlFlow<T, usize>, BatchError> {
+    if batch.is_legacy() {
+        return Err(BatchError::OldMagic { magic: batch.magic() });
+    }
     let kind = batch.attributes.compression()?;
     if batch.count < 0 {
         return Err(BatchError::Count { count: batch.count });

@@ -1,7 +1,7 @@
 //! Recovers a segment after a crash: keeps the valid batches, truncates a torn tail, and rebuilds
 //! the indexes.
 use ottla_ids::LeaderEpoch;
-use ottla_wire::records::{BatchError, BatchView, is_old_message};
+use ottla_wire::records::{BatchError, BatchView};
 
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
@@ -9,7 +9,7 @@ use crate::epochs::LeaderEpochs;
 use crate::error::Result;
 use crate::log::durability::RecoveryMarker;
 use crate::producers::Producers;
-use crate::segment::{AppendedBatch, LazyFile, LocatedBatch, Scan, ScanResult, Segment};
+use crate::segment::{AppendedBatch, LocatedBatch, Scan, ScanResult, Segment};
 
 /// State rebuilt by scanning a segment.
 pub(super) struct Recovery<'a> {
@@ -54,13 +54,6 @@ impl Recovery<'_> {
                 Err(error) => break Some(error),
             }
         };
-        if let Some(error @ BatchError::OldMagic { .. }) = &broken
-            && has_old_message(&records, segment.bytes(), end)?
-        {
-            // These are valid records in a pre-2017 message format, not a torn tail, so they must
-            // not be truncated.
-            return Err(segment.corrupt(error.to_string()));
-        }
         let cut = end - segment.bytes();
         if let Some(error) = broken
             && !segment.ends_in_padding()?
@@ -123,18 +116,4 @@ impl Recovery<'_> {
         }
         Ok(())
     }
-}
-
-/// Returns true if there is a valid message in a pre-2017 format at `position`.
-fn has_old_message(records: &LazyFile, position: u64, end: u64) -> Result<bool> {
-    let mut head = [0; 12];
-    records.read_up_to(&mut head, position)?;
-    let size = u32::from_be_bytes([head[8], head[9], head[10], head[11]]);
-    let len = head.len() as u64 + u64::from(size);
-    if len > end - position {
-        return Ok(false);
-    }
-    let mut message = vec![0; len as usize];
-    records.read_up_to(&mut message, position)?;
-    Ok(is_old_message(&message))
 }

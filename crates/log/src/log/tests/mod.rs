@@ -4,6 +4,7 @@ mod crash;
 mod descriptors;
 mod full_disk;
 mod golden;
+mod old_formats;
 mod padding;
 mod producers;
 mod read;

@@ -8,8 +8,6 @@ use ottla_world::disk::{read_file, write_all_at};
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
-use crate::Error;
-
 fn file(name: &str) -> std::path::PathBuf {
     Path::new(DIRECTORY).join(name)
 }
@@ -172,24 +170,6 @@ fn lost_epochs_are_read_from_the_records() {
             .into();
         assert_eq!(ends, [2, 3, 4], "{contents:?}");
     }
-}
-
-#[test]
-fn records_of_formats_before_2017_are_not_cut_off() {
-    let disk = MemoryDisk::new(1);
-    closed(&disk);
-    let mut old = vec![0; 34];
-    old[8..12].copy_from_slice(&22i32.to_be_bytes());
-    old[12..16].copy_from_slice(&0xcc2f_79d9_u32.to_be_bytes());
-    old[16] = 1;
-    old[26..].fill(0xff);
-    overwrite(&disk, "00000000000000000000.log", 0, &old);
-    let options = OpenLogOptions::new(DIRECTORY, Arc::new(small()), NOW);
-    let failed = Log::open(Arc::new(disk.clone()), options.clone());
-    assert!(matches!(failed, Err(Error::Corrupt { .. })));
-    // A header partly zeroed by a crash also has an old format's magic byte.
-    overwrite(&disk, "00000000000000000000.log", 12, &[0; 22]);
-    assert_eq!(Log::open(Arc::new(disk), options).unwrap().log_end_offset(), 0);
 }
 
 #[test]

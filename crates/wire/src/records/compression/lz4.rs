@@ -89,6 +89,16 @@ impl BlockCompressor {
     }
 }
 
+/// Recomputes the checksum in a frame's header. Invalid input is left for the decoder to report.
+pub(in crate::records) fn repair_header_checksum(frame: &mut [u8]) {
+    let Some(flags) = frame.get(MAGIC.len()) else { return };
+    let checksum_at = MAGIC.len() + 2 + if flags & CONTENT_SIZE != 0 { 8 } else { 0 };
+    if checksum_at < frame.len() {
+        let hash = twox_hash::XxHash32::oneshot(0, &frame[MAGIC.len()..checksum_at]);
+        frame[checksum_at] = (hash >> 8) as u8;
+    }
+}
+
 /// Reads frames.
 pub(super) struct Decoder<I: Buf> {
     rest: I,

@@ -28,6 +28,7 @@ pub(super) use encoder::Encoder;
 pub use error::CompressionError;
 use error::corrupt;
 pub use kind::{Compression, CompressionType, Levels};
+pub(super) use lz4::repair_header_checksum as repair_lz4_header_checksum;
 pub(super) use snappy::has_block_above as has_snappy_block_above;
 
 #[cfg(test)]
