@@ -108,7 +108,7 @@ fn compact(criterion: &mut Criterion) {
     log.roll(0).expect("rolled");
     log.flush(0).expect("flushed");
     log.update_high_watermark(log.log_end_offset()).expect("committed");
-    let plan = log.plan_compaction(None, 0).expect("readable").expect("the whole log is dirty");
+    let plan = log.plan_compaction(0).expect("readable").expect("the whole log is dirty");
     let memory = CleanerMemory::default();
     let mut group = criterion.benchmark_group("compact");
     group.throughput(Throughput::Elements(10_000));

@@ -40,12 +40,8 @@ impl Simulation {
         if let Some((name, error)) = loaded.failed.first() {
             return Err(fault(&format!("loading {name}"), error));
         }
-        let cleaned = directory
-            .cleaned_offsets()
-            .map_err(|error| fault("reading how far is cleaned", &error))?;
         let mut logs: BTreeMap<TopicPartition, Log> =
             loaded.logs.into_iter().map(|log| (log.partition().clone(), log)).collect();
-        self.cleaned = cleaned;
         for index in 0..self.partitions.len() {
             let name = &self.partitions[index].name;
             let log = match logs.remove(name) {

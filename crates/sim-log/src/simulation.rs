@@ -3,12 +3,11 @@
 //!
 //! The node is a log directory with its logs, driven as the broker would drive them. It can be
 //! killed or lose power during any operation, including recovery.
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use ottla_log::{
-    Durability, Log, LogConfig, LogDirectory, OffsetsByPartition, RECOVERY_MARKER_FILE,
+    Durability, Log, LogConfig, LogDirectory, RECOVERY_MARKER_FILE,
 };
 use ottla_sim::SimRng;
 use ottla_wire::TopicPartition;
@@ -70,7 +69,6 @@ pub struct Simulation {
     pub(crate) now_ms: i64,
     pub(crate) partitions: Vec<Partition>,
     pub(crate) directory: Option<LogDirectory>,
-    pub(crate) cleaned: OffsetsByPartition,
     pub(crate) report: Report,
     pub(crate) scenario: Scenario,
     /// True to print the steps to standard error.
@@ -116,7 +114,6 @@ impl Simulation {
             now_ms: EPOCH_MS,
             partitions,
             directory: None,
-            cleaned: BTreeMap::new(),
             report: Report::default(),
             scenario,
             is_verbose: false,

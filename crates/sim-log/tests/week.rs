@@ -74,9 +74,7 @@ impl TestLog {
         }
         self.log.delete_old_segments(now_ms).expect("no faults are injected");
         self.log.remove_deleted_files(now_ms).expect("no faults are injected");
-        if let Some(plan) =
-            self.log.plan_compaction(self.cleaned_to, now_ms).expect("no faults are injected")
-        {
+        if let Some(plan) = self.log.plan_compaction(now_ms).expect("no faults are injected") {
             let cleaned =
                 plan.run(&CleanerMemory::default(), now_ms).expect("no faults are injected");
             let to = cleaned.cleaned_to();

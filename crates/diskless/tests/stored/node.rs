@@ -369,7 +369,7 @@ impl Node {
             let _ = self.disk.sync_dir(log.directory());
             let memory =
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
-            match log.plan_compaction(None, now_ms)? {
+            match log.plan_compaction(now_ms)? {
                 Some(plan) => log.install_compaction(plan.run(&memory, now_ms)?, now_ms),
                 None => Ok(false),
             }

@@ -19,7 +19,6 @@ use crate::names::parse_directory_name;
 pub(super) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(super) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
-pub(super) const CLEANED: &str = "cleaner-offset-checkpoint";
 
 /// Offsets by partition, as stored in checkpoint files.
 pub type OffsetsByPartition = BTreeMap<TopicPartition, i64>;
@@ -53,21 +52,12 @@ impl LogDirectory {
         self.checkpoint(LOG_STARTS, offsets)
     }
 
-    /// Writes `cleaner-offset-checkpoint`.
-    pub fn checkpoint_cleaned_offsets(&self, offsets: &OffsetsByPartition) -> Result<()> {
-        self.checkpoint(CLEANED, offsets)
-    }
-
-    /// Reads `cleaner-offset-checkpoint`.
-    pub fn cleaned_offsets(&self) -> Result<OffsetsByPartition> {
-        read_offsets_or_empty(self.disk.as_ref(), &self.path.join(CLEANED))
-    }
-
     /// Removes a partition from every checkpoint. All other partitions without a log are removed in the same write, so that
     /// recreating a large topic rewrites each file once.
     pub(super) fn remove_from_checkpoints(&self, partition: &TopicPartition) -> Result<()> {
+        self.cleaner_checkpoint.set(partition, 0)?;
         let mut checkpointed = self.checkpointed.lock();
-        for file in [LOG_STARTS, RECOVERY_POINTS, HIGH_WATERMARKS, CLEANED] {
+        for file in [LOG_STARTS, RECOVERY_POINTS, HIGH_WATERMARKS] {
             if checkpointed.get(file).is_some_and(|names| !names.contains(partition)) {
                 continue;
             }

@@ -79,6 +79,8 @@ impl LogDirectory {
         let log_start = future.log_start_offset();
         let recovered_to = future.close(now_ms)?;
         let path = self.free_log_path(future.partition())?;
+        // The copy may have records that have since been compacted in the original.
+        self.cleaner_checkpoint.set(future.partition(), 0)?;
         self.disk
             .rename(future.directory(), &path)
             .map_err(Error::io("rename", future.directory()))?;

@@ -1,5 +1,5 @@
 //! Lists and opens the logs in a log directory.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -31,8 +31,6 @@ pub struct DirectoryListing {
     pub recovery_points: OffsetsByPartition,
     /// `log-start-offset-checkpoint`.
     pub log_starts: OffsetsByPartition,
-    /// `cleaner-offset-checkpoint`.
-    pub cleaned: OffsetsByPartition,
 }
 
 /// Options for loading a log directory.
@@ -63,7 +61,6 @@ impl LogDirectory {
         let mut listing = DirectoryListing {
             recovery_points: self.read_and_repair_offsets(RECOVERY_POINTS)?,
             log_starts: self.read_and_repair_offsets(LOG_STARTS)?,
-            cleaned: self.cleaned_offsets()?,
             ..DirectoryListing::default()
         };
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
@@ -86,6 +83,8 @@ impl LogDirectory {
                 }
             }
         }
+        let present: BTreeSet<&TopicPartition> = listing.partitions.iter().collect();
+        self.cleaner_checkpoint.retain(|partition| present.contains(partition));
         self.expect_logs(listing.partitions.len())?;
         Ok(listing)
     }
@@ -103,7 +102,7 @@ impl LogDirectory {
         let offset_of = |offsets: &OffsetsByPartition| offsets.get(partition).copied().unwrap_or(0);
         options.recovery_point = offset_of(&listing.recovery_points);
         options.log_start_offset = offset_of(&listing.log_starts);
-        options.cleaned_to = offset_of(&listing.cleaned);
+        options.cleaned_to = self.cleaner_checkpoint.get(partition);
         options.clean = self.clean_shutdown.is_some();
         options.descriptors = Arc::clone(&self.descriptors);
         let found = UnopenedLog::find(Arc::clone(&self.disk), options);
@@ -117,7 +116,15 @@ impl LogDirectory {
     pub fn open_log(&self, found: UnopenedLog, progress: &RecoveryProgress) -> Result<Log> {
         let now_ms = found.now_ms();
         let synced_to = found.recovery_point();
-        let mut log = self.restore(found.open(progress), synced_to, now_ms)?;
+        let opened = found.open(progress).and_then(|mut log| {
+            // Recovery may have truncated the log.
+            if log.cleaned_to() < self.cleaner_checkpoint.get(log.partition()) {
+                self.cleaner_checkpoint.set(log.partition(), log.cleaned_to())?;
+            }
+            log.attach_cleaner_checkpoint(Arc::clone(&self.cleaner_checkpoint));
+            Ok(log)
+        });
+        let mut log = self.restore(opened, synced_to, now_ms)?;
         log.attach_inventory(Arc::clone(&self.inventory));
         if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {
             log.update_high_watermark(*high_watermark)?;

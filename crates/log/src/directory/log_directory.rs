@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use super::checkpoints::{
     CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, read_offsets_or_empty,
 };
+use super::cleaner_checkpoint::CleanerCheckpoint;
 use super::inventory::Inventory;
 use super::wal::DirectoryWal;
 use crate::config::LogConfig;
@@ -35,6 +36,7 @@ pub struct LogDirectory {
     pub(super) high_watermarks: OffsetsByPartition,
     /// Held while a checkpoint is written.
     pub(super) checkpointed: Mutex<CheckpointedNames>,
+    pub(super) cleaner_checkpoint: Arc<CleanerCheckpoint>,
     pub(super) inventory: Arc<Inventory>,
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
     pub(super) clean_shutdown: Option<BrokerEpoch>,
@@ -63,6 +65,7 @@ impl LogDirectory {
         let mut high_watermarks =
             read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
         let mut directory = LogDirectory {
+            cleaner_checkpoint: Arc::new(CleanerCheckpoint::read(Arc::clone(&disk), path)?),
             inventory: Arc::new(Inventory::read(Arc::clone(&disk), path)),
             disk,
             path: path.to_owned(),
@@ -290,6 +293,7 @@ impl LogDirectory {
         self.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
         if directory == self.log_path(partition) {
             self.inventory.remove(partition);
+            self.cleaner_checkpoint.forget(partition);
         }
         Ok(renamed)
     }

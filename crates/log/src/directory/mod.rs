@@ -3,12 +3,14 @@
 //! # Layout
 //! - `log_directory`: the directory itself
 //! - `checkpoints`: the checkpoint files
+//! - `cleaner_checkpoint`: the offsets up to which the logs are compacted
 //! - `inventory`: the logs that have held records
 //! - `load`: lists and opens logs
 //! - `wal`: restores records from the write-ahead log (WAL)
 //! - `future_logs`: future logs, for moves between directories
 //! - `duplicate`: logs that also exist in another directory
 mod checkpoints;
+mod cleaner_checkpoint;
 mod duplicate;
 mod future_logs;
 mod inventory;
@@ -26,3 +28,5 @@ pub use future_logs::{FutureLog, can_move};
 pub use inventory::Inventory;
 pub use load::{DirectoryListing, LoadOptions, LoadedLogs};
 pub use log_directory::LogDirectory;
+
+pub(crate) use cleaner_checkpoint::CleanerCheckpoint;

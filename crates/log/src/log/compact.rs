@@ -4,14 +4,42 @@ use std::sync::Arc;
 use super::Log;
 use super::status::Requirement;
 use crate::cleaner::{CleanedSegments, Compaction, DirtyStats, SourceSegment, discard, rename_all};
+use crate::directory::CleanerCheckpoint;
 use crate::error::Result;
 use crate::names::SWAP_SUFFIX;
 use crate::segment::{AbortedRange, Segment};
 
 impl Log {
-    /// Measures the dirty section, or returns `None` if there is nothing to compact. `cleaned_to`
-    /// is the end offset of the last compaction.
-    pub fn dirty_stats(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<Option<DirtyStats>> {
+    /// Returns the offset below which the cleaner has seen every record.
+    pub fn cleaned_to(&self) -> i64 {
+        self.cleaned_to
+    }
+
+    pub(crate) fn attach_cleaner_checkpoint(&mut self, checkpoint: Arc<CleanerCheckpoint>) {
+        self.cleaner_checkpoint = Some(checkpoint);
+    }
+
+    /// Marks the records from `offset` on as dirty. This must precede their truncation, because
+    /// the records that replace them may reach the disk at any time afterward.
+    pub(super) fn lower_cleaned_to(&mut self, offset: i64) -> Result<()> {
+        if offset < self.cleaned_to {
+            self.checkpoint_cleaned_to(offset)?;
+            self.cleaned_to = offset;
+        }
+        Ok(())
+    }
+
+    fn checkpoint_cleaned_to(&self, offset: i64) -> Result<()> {
+        let checkpoint = self.cleaner_checkpoint.as_ref();
+        checkpoint.map_or(Ok(()), |checkpoint| checkpoint.set(&self.partition, offset))
+    }
+
+    /// Measures the dirty section, or returns `None` if there is nothing to compact.
+    pub fn dirty_stats(&self, now_ms: i64) -> Result<Option<DirtyStats>> {
+        self.dirty_stats_from(self.cleaned_to, now_ms)
+    }
+
+    fn dirty_stats_from(&self, cleaned_to: i64, now_ms: i64) -> Result<Option<DirtyStats>> {
         if !self.config.cleanup_policy.compact || self.is_offline() || self.segments.len() < 2 {
             return Ok(None);
         }
@@ -32,26 +60,21 @@ impl Log {
     }
 
     /// Plans a compaction if the dirty section exceeds `min.cleanable.dirty.ratio` or is older than
-    /// `max.compaction.lag.ms`. `cleaned_to` is the end offset of the last compaction.
-    pub fn plan_compaction(
-        &self,
-        cleaned_to: Option<i64>,
-        now_ms: i64,
-    ) -> Result<Option<Compaction>> {
-        let need = self.dirty_stats(cleaned_to, now_ms)?;
-        if !need.is_some_and(|need| need.is_eligible()) {
+    /// `max.compaction.lag.ms`.
+    pub fn plan_compaction(&mut self, now_ms: i64) -> Result<Option<Compaction>> {
+        if !self.dirty_stats(now_ms)?.is_some_and(|need| need.is_eligible()) {
             return Ok(None);
         }
-        self.plan(cleaned_to, now_ms).map(Some)
+        self.plan(self.cleaned_to, now_ms).map(Some)
     }
 
     /// Plans a compaction of all cleanable segments, even if they are clean. This removes
     /// tombstones that have expired since the last compaction.
-    pub fn plan_full_compaction(&self, now_ms: i64) -> Result<Option<Compaction>> {
-        self.dirty_stats(None, now_ms)?.map(|_| self.plan(None, now_ms)).transpose()
+    pub fn plan_full_compaction(&mut self, now_ms: i64) -> Result<Option<Compaction>> {
+        self.dirty_stats_from(0, now_ms)?.map(|_| self.plan(0, now_ms)).transpose()
     }
 
-    fn plan(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<Compaction> {
+    fn plan(&mut self, cleaned_to: i64, now_ms: i64) -> Result<Compaction> {
         let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
         if let Some((_, end_offset)) = self.closed_segments_below(bound).last() {
             self.warn_if_table_is_overtaken("compaction", end_offset);
@@ -79,17 +102,11 @@ impl Log {
 
     /// Returns the first dirty offset and the first uncleanable offset. The latter can be lower if
     /// a new Iceberg table has yet to read records that are already compacted.
-    fn cleanable_range(&self, cleaned_to: Option<i64>, now_ms: i64) -> Result<(i64, i64)> {
-        let bound = self.first_uncleanable(now_ms)?;
-        Ok((self.first_dirty(cleaned_to, bound), bound.min(self.first_held(0, now_ms)?)))
-    }
-
-    fn first_dirty(&self, cleaned_to: Option<i64>, bound: i64) -> i64 {
-        match cleaned_to {
-            Some(offset) if offset <= bound => offset.max(self.log_start),
-            // The log has been truncated since, or the checkpoint belongs to another log.
-            Some(_) | None => self.log_start,
-        }
+    fn cleanable_range(&self, cleaned_to: i64, now_ms: i64) -> Result<(i64, i64)> {
+        // Records below the log start offset are included, because a crash can make them readable
+        // again.
+        let first_dirty = cleaned_to.max(self.floor_base(i64::MIN));
+        Ok((first_dirty, self.first_uncleanable(now_ms)?.min(self.first_held(0, now_ms)?)))
     }
 
     /// Returns the first offset that must not be compacted. Compaction excludes the active segment
@@ -171,6 +188,13 @@ impl Log {
                 log.replace(group, now_ms)?;
             }
             log.recent.clear();
+            log.cleaned_to = log.cleaned_to.max(cleaned.cleaned_to);
+            if let Err(error) = log.checkpoint_cleaned_to(log.cleaned_to) {
+                if error.is_disk_failure() {
+                    return Err(error);
+                }
+                tracing::warn!(partition = %log.name, %error, "cannot write the cleaner's checkpoint: a restart will repeat this compaction");
+            }
             Ok(true)
         })
     }

@@ -15,7 +15,7 @@ use super::table_hold::TablePosition;
 use super::tiering::RemoteState;
 use crate::append::AppendPolicy;
 use crate::config::LogConfig;
-use crate::directory::Inventory;
+use crate::directory::{CleanerCheckpoint, Inventory};
 use crate::epochs::LeaderEpochs;
 use crate::producers::{ActiveProducer, Producers};
 use crate::segment::{Segment, SegmentLocation};
@@ -51,6 +51,11 @@ pub struct Log {
     /// Number of truncations, so that the result of an older flush is not applied.
     pub(super) truncations: u64,
     pub(super) compactions: u64,
+    /// The cleaner has seen every record below this offset. Never above the active segment's base
+    /// offset.
+    pub(super) cleaned_to: i64,
+    /// The durable copy of `cleaned_to`, which a log outside a log directory lacks.
+    pub(super) cleaner_checkpoint: Option<Arc<CleanerCheckpoint>>,
     pub(super) recent: RecentBatches,
     pub(super) retired: Vec<RetiredFiles>,
     /// True if the log's directory and its entries are durable.

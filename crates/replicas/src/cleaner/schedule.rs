@@ -1,8 +1,4 @@
-//! Selects the next log to clean and tracks how far each log has been cleaned.
-//!
-//! The offsets are stored in each log directory's `cleaner-offset-checkpoint`. An entry applies to
-//! one instance of a log, so a recreated topic, or a replica that is reassigned away and back,
-//! starts at 0.
+//! Selects the next log to clean and tracks the logs whose compaction fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +16,7 @@ use crate::replica_manager::ReplicaManager;
 /// Backoff before retrying a compaction that ran out of disk space.
 const DISK_FULL_BACKOFF_MS: i64 = 30_000;
 
-/// The state of every log that is or was compacted.
+/// The state that the cleaner threads share to select logs.
 #[derive(Debug)]
 pub(super) struct Schedule {
     state: Mutex<State>,
@@ -32,17 +28,10 @@ type LogId = (TopicPartition, u64);
 
 #[derive(Debug, Default)]
 struct State {
-    entries: BTreeMap<LogId, Entry>,
     uncleanable: BTreeSet<LogId>,
     /// Logs whose compaction ran out of disk space, with the time of the next attempt.
     deferred: BTreeMap<LogId, i64>,
     scan_summary: ScanSummary,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Entry {
-    directory: usize,
-    cleaned_to: i64,
 }
 
 /// The result of the most recent scan of all logs.
@@ -74,23 +63,8 @@ fn hosted(partitions: &ReplicaManager, id: &LogId) -> Option<Arc<Partition>> {
 }
 
 impl Schedule {
-    /// Reads the checkpoints left by earlier runs.
-    pub(super) fn load(partitions: &ReplicaManager) -> Self {
-        let mut entries = BTreeMap::new();
-        for (directory, open) in partitions.directories.iter().enumerate() {
-            match open.log_directory.cleaned_offsets() {
-                Ok(offsets) => entries.extend(
-                    offsets
-                        .into_iter()
-                        .map(|(name, cleaned_to)| ((name, 0), Entry { directory, cleaned_to })),
-                ),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot read the cleaner's checkpoint: the logs of this directory are cleaned from their start")
-                }
-            }
-        }
-        let state = Mutex::new(State { entries, ..State::default() });
-        Self { state, job: partitions.jobs().job(&CLEANER) }
+    pub(super) fn new(partitions: &ReplicaManager) -> Self {
+        Self { state: Mutex::default(), job: partitions.jobs().job(&CLEANER) }
     }
 
     /// Returns the dirtiest log that needs cleaning and is not already being cleaned.
@@ -99,14 +73,6 @@ impl Schedule {
         let mut scan_summary = ScanSummary { at_ms: Some(now_ms), ..ScanSummary::default() };
         let mut waiting: Vec<(f64, Arc<Partition>)> = Vec::new();
         for partition in partitions.all() {
-            // Clean a rebuilt log from the start. Otherwise, tombstones could be removed while
-            // older values of their keys remain.
-            if partition.can_begin_cleaning()
-                && partition.take_rebuilt()
-                && self.cleaned_to(&partition).is_some()
-            {
-                self.on_cleaned(partitions, &partition, 0);
-            }
             let Some(need) = self.dirty_stats(&partition, now_ms) else { continue };
             scan_summary.dirty_ratio_max = scan_summary.dirty_ratio_max.max(need.ratio());
             scan_summary.delay_ms_max = scan_summary.delay_ms_max.max(need.delay_ms);
@@ -121,7 +87,7 @@ impl Schedule {
 
     fn dirty_stats(&self, partition: &Partition, now_ms: i64) -> Option<DirtyStats> {
         let id = log_id(partition);
-        let cleaned_to = {
+        {
             let state = self.state.lock();
             // Never wait longer than the backoff, even if the clock was set back.
             let is_deferred = state.deferred.get(&id).is_some_and(|retry_ms| {
@@ -130,9 +96,8 @@ impl Schedule {
             if is_deferred || state.uncleanable.contains(&id) {
                 return None;
             }
-            state.entries.get(&id).map(|entry| entry.cleaned_to)
-        };
-        match partition.with_recovered_log(|log| log.dirty_stats(cleaned_to, now_ms))? {
+        }
+        match partition.with_recovered_log(|log| log.dirty_stats(now_ms))? {
             Ok(need) => {
                 let is_due = need.as_ref().is_some_and(DirtyStats::is_eligible);
                 if !is_due && self.state.lock().deferred.remove(&id).is_some() {
@@ -154,8 +119,7 @@ impl Schedule {
         _cleaning_guard: &CleaningGuard<'_>,
         now_ms: i64,
     ) -> Option<Compaction> {
-        let cleaned_to = self.cleaned_to(partition);
-        match partition.with_recovered_log(|log| log.plan_compaction(cleaned_to, now_ms))? {
+        match partition.with_recovered_log(|log| log.plan_compaction(now_ms))? {
             Ok(plan) => plan,
             Err(error) => {
                 self.on_failure(partition, &error, now_ms);
@@ -164,17 +128,9 @@ impl Schedule {
         }
     }
 
-    /// Returns the offset up to which a log has been cleaned.
-    pub(super) fn cleaned_to(&self, partition: &Partition) -> Option<i64> {
-        self.state.lock().entries.get(&log_id(partition)).map(|entry| entry.cleaned_to)
-    }
-
-    /// Records and checkpoints the offset up to which a log has been cleaned.
-    pub(super) fn on_cleaned(&self, partitions: &ReplicaManager, partition: &Partition, to: i64) {
-        let directory = partition.directory();
-        self.state.lock().entries.insert(log_id(partition), Entry { directory, cleaned_to: to });
+    /// Records a successful compaction.
+    pub(super) fn on_cleaned(&self, partition: &Partition) {
         self.job.succeeded(partition.name());
-        self.write(partitions, directory);
     }
 
     /// Records a failed compaction. It is retried if the disk was full; any other error marks the
@@ -217,21 +173,8 @@ impl Schedule {
         if !partitions.is_loaded() {
             return;
         }
-        let mut changed = BTreeSet::new();
         let mut state = self.state.lock();
-        let State { entries, uncleanable, deferred, .. } = &mut *state;
-        entries.retain(|id, entry| {
-            let Some(partition) = hosted(partitions, id) else {
-                changed.insert(entry.directory);
-                return false;
-            };
-            // The log may have moved to another directory. It is not compacted during a move.
-            let directory = partition.directory();
-            if entry.directory != directory {
-                changed.extend([std::mem::replace(&mut entry.directory, directory), directory]);
-            }
-            true
-        });
+        let State { uncleanable, deferred, .. } = &mut *state;
         let is_kept = |id: &LogId| {
             let is_hosted = hosted(partitions, id).is_some();
             if !is_hosted {
@@ -241,26 +184,6 @@ impl Schedule {
         };
         uncleanable.retain(&is_kept);
         deferred.retain(|id, _| is_kept(id));
-        drop(state);
-        for directory in changed {
-            self.write(partitions, directory);
-        }
-    }
-
-    fn write(&self, partitions: &ReplicaManager, directory: usize) {
-        // Held while the file is written, so that an older state never replaces a newer one.
-        let state = self.state.lock();
-        let is_current = |(name, generation): &LogId| match partitions.online(name) {
-            Some(partition) => partition.generation() == *generation,
-            None => *generation == 0 && !partitions.is_loaded(),
-        };
-        partitions.checkpoint_cleaned_offsets(directory, || {
-            let own = state
-                .entries
-                .iter()
-                .filter(|(id, entry)| entry.directory == directory && is_current(id));
-            own.map(|((name, _), entry)| (name.clone(), entry.cleaned_to)).collect()
-        });
     }
 
     /// Returns the result of the most recent scan of all logs.

@@ -49,11 +49,11 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Cleaner {
-    /// Creates a cleaner and loads its checkpoints, without starting any threads.
+    /// Creates a cleaner without starting any threads.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>, clock: Arc<dyn Clock>) -> Self {
         let shared = Shared {
-            schedule: Schedule::load(&partitions),
+            schedule: Schedule::new(&partitions),
             partitions,
             throttle: Mutex::new(Throttle::new(clock.monotonic_time())),
             clock,

@@ -1,5 +1,4 @@
-//! A cleaner thread, which cleans the next log, writes the checkpoint, and backs off when there is
-//! no work.
+//! A cleaner thread, which cleans the next log and backs off when there is no work.
 
 use std::time::Duration;
 
@@ -113,8 +112,7 @@ async fn clean(
     if to <= plan.first_dirty() {
         return shared.schedule.mark_uncleanable(partition, &MapTooSmall);
     }
-    yield_point().await;
-    shared.schedule.on_cleaned(&shared.partitions, partition, to);
+    shared.schedule.on_cleaned(partition);
     tracing::info!(
         %topic, partition = index, cleaned_to = to, ?took,
         bytes_before = stats.bytes_read, bytes_after = stats.bytes_written, "cleaned"

@@ -21,7 +21,6 @@ pub(super) enum Checkpoint {
     HighWatermarks,
     RecoveryPoints,
     LogStarts,
-    Cleaned,
 }
 
 impl Checkpoint {
@@ -34,7 +33,6 @@ impl Checkpoint {
             Self::HighWatermarks => directory.checkpoint_high_watermarks(offsets),
             Self::RecoveryPoints => directory.checkpoint_recovery_points(offsets),
             Self::LogStarts => directory.checkpoint_log_start_offsets(offsets),
-            Self::Cleaned => directory.checkpoint_cleaned_offsets(offsets),
         }
     }
 
@@ -43,7 +41,6 @@ impl Checkpoint {
             Self::HighWatermarks => "high watermarks",
             Self::RecoveryPoints => "recovery points",
             Self::LogStarts => "log start offsets",
-            Self::Cleaned => "cleaner offsets",
         }
     }
 }
@@ -177,16 +174,6 @@ impl ReplicaManager {
         unwritten
     }
 
-    /// Writes a directory's `cleaner-offset-checkpoint`. `gather` must leave out the offsets of deleted logs.
-    pub(crate) fn checkpoint_cleaned_offsets(
-        &self,
-        directory: usize,
-        gather: impl FnOnce() -> OffsetsByPartition,
-    ) {
-        let _checkpoint_guard = self.checkpointing.lock();
-        self.write_checkpoint(Checkpoint::Cleaned, directory, &gather());
-    }
-
     /// Waits for any checkpoint in progress. It may still contain a deleted log's offsets, which
     /// must not reach the disk after a new log has taken the name. The caller must not hold a
     /// partition lock.
@@ -229,7 +216,6 @@ impl ReplicaManager {
                 Checkpoint::HighWatermarks => open.log_directory.high_watermarks(),
                 Checkpoint::RecoveryPoints => &listing.recovery_points,
                 Checkpoint::LogStarts => &listing.log_starts,
-                Checkpoint::Cleaned => &listing.cleaned,
             })
         };
         self.directories.iter().enumerate().map(read_offsets).collect()

@@ -203,15 +203,13 @@ impl Simulation {
     /// Plans, runs and installs a compaction, sometimes with another operation interleaved.
     pub(super) fn compact(&mut self, index: usize) -> Result<(), Interruption> {
         let now_ms = self.now_ms;
-        let name = self.partitions[index].name.clone();
-        let cleaned_to = self.cleaned.get(&name).copied();
         let memory = CleanerMemory {
             dedupe_bytes: self.rng.pick(&[24 * 4, 24 * 100]),
             load_factor: 1.0,
             io_bytes: self.rng.pick(&[1, 512]),
         };
         let (log, _) = self.open(index)?;
-        let plan = match log.plan_compaction(cleaned_to, now_ms) {
+        let plan = match log.plan_compaction(now_ms) {
             Ok(Some(plan)) => plan,
             Ok(None) => return Ok(()),
             Err(error) => return Err(self.fault("planning a compaction", &error)),
@@ -259,12 +257,6 @@ impl Simulation {
             last_write_per_key(history, &read_all(log, 1 << 20)?, to)
         });
         checked.map_err(|violation| Interruption::Violation(format!("{name}: {violation}")))?;
-        let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
-        let mut cleaned = self.cleaned.clone();
-        cleaned.insert(name, to);
-        let written = directory.checkpoint_cleaned_offsets(&cleaned);
-        written.map_err(|error| self.fault("writing how far is cleaned", &error))?;
-        self.cleaned = cleaned;
         if self.rng.one_in(2) { self.check_open_log(index) } else { Ok(()) }
     }
 
@@ -326,9 +318,9 @@ impl Simulation {
 
     /// Changes settings while the log is open.
     pub(super) fn reconfigure(&mut self, index: usize) -> Result<(), Interruption> {
-        let Partition { config, history, name, .. } = &self.partitions[index];
+        let Partition { config, history, log, .. } = &self.partitions[index];
         // The policy does not change between a compaction and its checkpoint.
-        let cleaned_to = self.cleaned.get(name).copied().unwrap_or(0);
+        let cleaned_to = log.as_ref().map_or(0, Log::cleaned_to);
         let is_checkpointed = history.cleaned_to() <= cleaned_to && !history.has_holes;
         let mut config = LogConfig::clone(config);
         config.segment_bytes = self.rng.pick(&[900, 2_000, 9_000]);

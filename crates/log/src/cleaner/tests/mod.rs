@@ -1,4 +1,5 @@
 //! Tests compaction against a model, with transactions, and across crashes.
+mod interference;
 mod unsynced;
 
 use std::collections::BTreeMap;
@@ -92,9 +93,21 @@ fn records(log: &Log) -> Vec<ReadRecord> {
     found
 }
 
-fn compact(log: &mut Log, cleaned_to: Option<i64>, now_ms: i64) -> Option<i64> {
+/// Compacts the dirty section, and returns the new cleaned offset.
+fn compact_dirty(log: &mut Log, now_ms: i64) -> Option<i64> {
     log.flush(now_ms).unwrap();
-    let plan = log.plan_compaction(cleaned_to, now_ms).unwrap()?;
+    let plan = log.plan_compaction(now_ms).unwrap()?;
+    install(log, &plan, now_ms)
+}
+
+/// Compacts the whole log, and returns the new cleaned offset.
+fn compact(log: &mut Log, now_ms: i64) -> Option<i64> {
+    log.flush(now_ms).unwrap();
+    let plan = log.plan_full_compaction(now_ms).unwrap()?;
+    install(log, &plan, now_ms)
+}
+
+fn install(log: &mut Log, plan: &Compaction, now_ms: i64) -> Option<i64> {
     let cleaned = plan.run(&CleanerMemory::default(), now_ms).unwrap();
     let to = cleaned.cleaned_to();
     assert!(log.install_compaction(cleaned, now_ms).unwrap());
@@ -117,7 +130,7 @@ fn compaction_keeps_last_value_of_every_key_at_its_offset() {
         let mut all: Vec<ReadRecord> = Vec::new();
         for _ in 0..120 {
             match random.below(12) {
-                0 => cleaned_to = compact(&mut log, cleaned_to, NOW).or(cleaned_to),
+                0 => cleaned_to = compact_dirty(&mut log, NOW).or(cleaned_to),
                 1 => {
                     let recovery_point = log.close(NOW).unwrap();
                     log = open(&disk, random.below(2) == 0, recovery_point);
@@ -165,22 +178,20 @@ fn tombstones_are_removed_after_delete_retention() {
     put(&mut log, &[pair("a", None)]);
     log.roll(NOW).unwrap();
     put(&mut log, &[pair("c", Some("1"))]);
-    let cleaned_to = compact(&mut log, None, NOW);
+    let cleaned_to = compact(&mut log, NOW);
     assert_eq!(cleaned_to, Some(3));
     let offsets =
         |log: &Log| records(log).iter().map(|(offset, _, _)| *offset).collect::<Vec<i64>>();
     assert_eq!(offsets(&log), [1, 2, 3]);
     // As in Kafka, each run needs new dirty records.
-    let mut more = |now_ms: i64, cleaned_to: Option<i64>| {
+    let mut second_offset_at = |now_ms: i64| {
         log.roll(now_ms).unwrap();
         put(&mut log, &[pair("d", Some("1"))]);
-        let cleaned_to = compact(&mut log, cleaned_to, now_ms);
-        (cleaned_to, offsets(&log)[1])
+        compact_dirty(&mut log, now_ms);
+        offsets(&log)[1]
     };
-    let (cleaned_to, second) = more(NOW + 999, cleaned_to);
-    assert_eq!(second, 2, "the tombstone stays");
-    let (_, second) = more(NOW + 1000, cleaned_to);
-    assert_eq!(second, 3, "the tombstone is gone");
+    assert_eq!(second_offset_at(NOW + 999), 2, "the tombstone stays");
+    assert_eq!(second_offset_at(NOW + 1000), 3, "the tombstone is gone");
 }
 
 #[test]
@@ -198,7 +209,7 @@ fn aborted_records_are_removed_before_their_markers() {
     end(&mut log, false);
     log.roll(NOW).unwrap();
     put(&mut log, &[pair("c", None)]);
-    let cleaned_to = compact(&mut log, None, NOW);
+    let cleaned_to = compact(&mut log, NOW);
     let values: Vec<Option<String>> =
         records(&log).into_iter().map(|(_, _, value)| value).collect();
     assert_eq!(values, [Some("kept".to_owned()), Some("kept".to_owned()), None]);
@@ -228,7 +239,7 @@ fn aborts_apply_regardless_of_marker_segment() {
     log.roll(NOW).unwrap();
     // In the active segment, which is not compacted.
     append(&mut log, AppendOrigin::Coordinator, marker(5, false));
-    compact(&mut log, None, NOW).expect("something to compact");
+    compact(&mut log, NOW).expect("something to compact");
     assert_eq!(records(&log), [(0, "a".to_owned(), Some("kept".to_owned()))]);
 }
 
@@ -242,8 +253,8 @@ fn empty_last_batch_is_retained_only_at_the_high_watermark() {
         if has_later {
             put(&mut log, &[pair("b", Some("1"))]);
         }
-        compact(&mut log, None, NOW).expect("a tombstone needs its delete horizon set");
-        compact(&mut log, None, NOW + 25 * 60 * 60 * 1000).expect("an old tombstone");
+        compact(&mut log, NOW).expect("a tombstone needs its delete horizon set");
+        compact(&mut log, NOW + 25 * 60 * 60 * 1000).expect("an old tombstone");
         let bytes = log.read(everything(0)).unwrap().slice.read().unwrap();
         let first = BatchViews::new(&bytes).next().expect("a batch").unwrap();
         assert_eq!((first.base_offset, first.count), expected);
@@ -262,7 +273,7 @@ fn full_offset_map_leaves_the_rest_for_the_next_run() {
     let mut runs = 0;
     let memory =
         CleanerMemory { dedupe_bytes: 24 * 7, load_factor: 1.0, ..CleanerMemory::default() };
-    while let Some(plan) = log.plan_compaction(cleaned_to, NOW).unwrap() {
+    while let Some(plan) = log.plan_compaction(NOW).unwrap() {
         let cleaned = plan.run(&memory, NOW).unwrap();
         assert!(Some(cleaned.cleaned_to()) > cleaned_to, "every run should make progress");
         cleaned_to = Some(cleaned.cleaned_to());
@@ -280,29 +291,31 @@ fn compaction_starts_by_dirty_ratio_or_lag() {
     for _ in 0..10 {
         put(&mut log, &[pair("a", Some("1"))]);
     }
-    assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "no segment is closed");
+    assert!(log.plan_compaction(NOW).unwrap().is_none(), "no segment is closed");
     log.roll(NOW).unwrap();
-    assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "nothing is on disk");
+    assert!(log.plan_compaction(NOW).unwrap().is_none(), "nothing is on disk");
     log.flush(NOW).unwrap();
-    assert_eq!(log.dirty_stats(None, NOW).unwrap().unwrap().ratio(), 1.0);
-    assert!(log.plan_compaction(Some(10), NOW).unwrap().is_none(), "nothing is dirty");
+    assert_eq!(log.dirty_stats(NOW).unwrap().unwrap().ratio(), 1.0);
     let with = |change: fn(&mut LogConfig)| {
         let mut changed = config();
         change(&mut changed);
         Arc::new(changed)
     };
     log.update_config(with(|config| config.min_compaction_lag_ms = 10));
-    assert!(log.plan_compaction(None, NOW + 9).unwrap().is_none(), "the records are too recent");
-    assert!(log.plan_compaction(None, NOW + 10).unwrap().is_some());
+    assert!(log.plan_compaction(NOW + 9).unwrap().is_none(), "the records are too recent");
+    assert!(log.plan_compaction(NOW + 10).unwrap().is_some());
     log.update_config(with(|config| config.min_cleanable_dirty_ratio = 1.0));
-    assert!(log.plan_compaction(None, NOW).unwrap().is_none(), "not dirty enough");
+    assert!(log.plan_compaction(NOW).unwrap().is_none(), "not dirty enough");
     log.update_config(with(|config| {
         config.min_cleanable_dirty_ratio = 1.0;
         config.max_compaction_lag_ms = 10;
     }));
-    assert!(log.plan_compaction(None, NOW + 11).unwrap().is_some(), "overdue");
+    assert!(log.plan_compaction(NOW + 11).unwrap().is_some(), "overdue");
     log.update_config(with(|config| config.cleanup_policy.compact = false));
-    assert!(log.plan_compaction(None, NOW).unwrap().is_none());
+    assert!(log.plan_compaction(NOW).unwrap().is_none());
+    log.update_config(Arc::new(config()));
+    assert_eq!(compact_dirty(&mut log, NOW), Some(10));
+    assert!(log.plan_compaction(NOW).unwrap().is_none(), "nothing is dirty");
 }
 
 #[test]
@@ -313,7 +326,7 @@ fn compaction_of_truncated_log_is_discarded() {
         put(&mut log, &[pair("a", Some("1"))]);
     }
     log.flush(NOW).unwrap();
-    let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
+    let plan = log.plan_compaction(NOW).unwrap().unwrap();
     log.truncate_to(3, NOW).unwrap();
     let before = records(&log);
     let cleaned = plan.run(&CleanerMemory::default(), NOW);
@@ -336,15 +349,16 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
     log.flush(NOW).unwrap();
     let lowered = LogConfig { max_decompressed_message_bytes: 50, ..config() };
     log.update_config(Arc::new(lowered));
-    let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
+    let plan = log.plan_compaction(NOW).unwrap().unwrap();
     let failed = plan.run(&CleanerMemory::default(), NOW).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     // The batch is in the clean section, so it is not read until it is rewritten.
-    let plan = log.plan_compaction(Some(1), NOW).unwrap().unwrap();
+    let mut plan = log.plan_compaction(NOW).unwrap().unwrap();
+    plan.first_dirty = 1;
     let failed = plan.run(&CleanerMemory::default(), NOW).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     log.update_config(Arc::new(config()));
-    assert!(compact(&mut log, None, NOW).is_some());
+    assert!(compact(&mut log, NOW).is_some());
 }
 
 /// Aborts a run after a given number of bytes.
@@ -375,7 +389,7 @@ fn stopped_compaction_leaves_no_files() {
     let kept = records(&log);
     let mut stopped = 0;
     for bytes in (0..).step_by(97) {
-        let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
+        let plan = log.plan_compaction(NOW).unwrap().unwrap();
         let throttle = StopAfter(std::cell::Cell::new(bytes));
         match ottla_world::worker::block_on(plan.run_throttled(
             &CleanerMemory::default(),
@@ -407,7 +421,7 @@ fn compaction_survives_crashes() {
         }
         log.flush(NOW).unwrap();
         let recovery_point = log.recovery_point();
-        let plan = log.plan_compaction(None, NOW).unwrap().unwrap();
+        let plan = log.plan_compaction(NOW).unwrap().unwrap();
         let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
         if random.below(3) > 0 {
             log.install_compaction(cleaned, NOW).unwrap();

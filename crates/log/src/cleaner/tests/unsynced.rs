@@ -21,7 +21,7 @@ fn end(log: &mut Log, epoch: i16, is_commit: bool) {
 
 /// Compacts the part of the log that is on disk.
 fn compact_flushed(log: &mut Log, now_ms: i64) -> Option<i64> {
-    let plan = log.plan_compaction(None, now_ms).unwrap()?;
+    let plan = log.plan_full_compaction(now_ms).unwrap()?;
     let cleaned = plan.run(&CleanerMemory::default(), now_ms).unwrap();
     let to = cleaned.cleaned_to();
     assert!(log.install_compaction(cleaned, now_ms).unwrap());
@@ -118,7 +118,7 @@ fn emptied_marker_keeps_the_epoch() {
     for run in 0..3 {
         log.roll(NOW).unwrap();
         put(&mut log, &[pair("b", Some("x"))]);
-        compact(&mut log, None, NOW + run * 10_000).expect("something to compact");
+        compact(&mut log, NOW + run * 10_000).expect("something to compact");
     }
     assert!(counts(&log).contains(&(1, 0)), "{:?}", counts(&log));
     let before = log.active_producers();
@@ -152,7 +152,7 @@ fn last_synced_batch_stays_while_a_later_one_is_unsynced() {
     assert_eq!((left[0].producer_epoch.0, left[0].last_sequence), (0, 0));
     // Once the later batches are on disk, the earlier batch is no longer needed.
     append(&mut log, AppendOrigin::Client, produced(0, 1, false, &[pair("b", Some("z"))]));
-    compact(&mut log, None, NOW).expect("something to compact");
+    compact(&mut log, NOW).expect("something to compact");
     assert_eq!(counts(&log)[0], (1, 1));
 }
 
@@ -184,7 +184,7 @@ fn compacted_files_do_not_outlive_their_segments() {
         log.roll(NOW).unwrap();
         put(&mut log, &[pair("b", Some("x"))]);
         log.flush(NOW).unwrap();
-        let plan = log.plan_compaction(None, NOW).unwrap().expect("something to compact");
+        let plan = log.plan_compaction(NOW).unwrap().expect("something to compact");
         plan.run(&CleanerMemory::default(), NOW).unwrap();
         change(&mut log);
         drop(log);

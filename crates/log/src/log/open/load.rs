@@ -82,6 +82,8 @@ impl UnopenedLog {
             },
             truncations: 0,
             compactions: 0,
+            cleaned_to: options.cleaned_to.max(0),
+            cleaner_checkpoint: None,
             recent: RecentBatches::default(),
             retired: Vec::new(),
             is_directory_durable: options.clean,
@@ -365,6 +367,10 @@ impl Log {
         } else {
             self.recovery_point.clamp(0, self.log_end)
         };
+        if self.cleaned_to > self.active().base_offset() {
+            // The offset describes records that this log no longer has.
+            self.cleaned_to = 0;
+        }
         self.high_watermark = self.log_start;
         self.epochs.truncate_from_end(self.log_end)?;
         self.find_remote_start(options.log_start_offset);

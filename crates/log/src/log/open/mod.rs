@@ -33,7 +33,7 @@ pub struct OpenLogOptions {
     pub recovery_point: i64,
     /// The checkpointed log start offset (set by DeleteRecords), or 0.
     pub log_start_offset: i64,
-    /// The checkpointed cleaner offset, or 0. Offset gaps below it are expected.
+    /// The checkpointed cleaner offset, or 0. Records below it are compacted.
     pub cleaned_to: i64,
     /// True if the log was closed cleanly and needs no recovery.
     pub clean: bool,

@@ -163,7 +163,7 @@ fn compaction_and_truncation_work_on_a_full_disk() {
     fill(&disk, 0);
     fail(&mut log, batch(&[NOW]));
     log.flush(NOW).unwrap();
-    assert!(log.plan_compaction(None, NOW).unwrap().is_some());
+    assert!(log.plan_compaction(NOW).unwrap().is_some());
     assert!(log.truncate_to(30, NOW).unwrap());
     assert_eq!((log.log_end_offset(), log.is_disk_full()), (30, true));
     disk.set_faults(Faults::default());

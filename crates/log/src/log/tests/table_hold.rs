@@ -70,15 +70,17 @@ fn compaction_waits_for_the_table_until_the_limit() {
         config.cleanup_policy = CleanupPolicy { delete: false, compact: true };
         config.min_cleanable_dirty_ratio = 0.0;
     });
-    let compacted_to = |log: &Log, cleaned_to, now_ms| {
-        let plan = log.plan_compaction(cleaned_to, now_ms).unwrap()?;
-        Some(plan.run(&CleanerMemory::default(), now_ms).unwrap().cleaned_to())
+    let compacted_to = |log: &mut Log| {
+        let plan = log.plan_compaction(NOW).unwrap()?;
+        Some(plan.run(&CleanerMemory::default(), NOW).unwrap().cleaned_to())
     };
-    assert_eq!(compacted_to(&log, None, NOW), None);
+    assert_eq!(compacted_to(&mut log), None);
     log.set_table_position(at(7));
-    assert_eq!(compacted_to(&log, Some(8), NOW), None, "a new table is behind the cleaner");
-    assert_eq!(compacted_to(&log, None, NOW), Some(4));
-    let plan = log.plan_compaction(None, NOW + HOLD_MS).unwrap().unwrap();
+    log.cleaned_to = 8;
+    assert_eq!(compacted_to(&mut log), None, "a new table is behind the cleaner");
+    log.cleaned_to = 0;
+    assert_eq!(compacted_to(&mut log), Some(4));
+    let plan = log.plan_compaction(NOW + HOLD_MS).unwrap().unwrap();
     assert_eq!(plan.sources.len(), 2);
 }
 

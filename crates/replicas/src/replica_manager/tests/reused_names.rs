@@ -12,7 +12,7 @@ use ottla_world::Disk;
 use ottla_world::disk::replace_file;
 use ottla_world::memory::{ManualClock, MemoryDisk};
 
-use crate::fixture::{BROKER, Fixture, START_MS, append, batch};
+use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 use crate::partition::CopyOutcome;
 
 const CHECKPOINTS: [&str; 4] = [
@@ -29,13 +29,17 @@ fn with_old_topic(directories: &[&str]) -> (Fixture, Uuid) {
     let id = fixture.create("t", 1, &[]);
     let partition = fixture.partition("t", 0);
     partition.append(batch(&["old"; 3]), append(1)).expect("appended");
+    partition.with_log(|log| log.roll(START_MS).expect("rolled"));
     partition.flush(START_MS);
+    fixture.apply([config("t", "cleanup.policy", Some("compact"))]);
+    assert!(fixture.broker.cleaner.clean_once());
+    fixture.apply([config("t", "cleanup.policy", None)]);
+
     partition.delete_records(3).expect("deleted");
     let partitions = fixture.partitions();
     partitions.checkpoint_log_starts();
     partitions.checkpoint_recovery_points();
     partitions.checkpoint_high_watermarks();
-    partitions.checkpoint_cleaned_offsets(0, || [(partition.name(), 3)].into());
     assert_eq!(stale_checkpoints(&fixture), CHECKPOINTS);
     (fixture, id)
 }
