@@ -10,13 +10,13 @@ use ottla_world::{DescriptorCache, Disk, worker};
 use super::filter::{Filter, FilterOutcome};
 use super::limits::Unthrottled;
 use super::offset_map::OffsetMap;
-use super::swap::{discard, rename_all};
+use super::swap::discard;
 use super::transactions::CleanedTransactions;
 use super::{CleanerMemory, IoThrottle};
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
+use crate::names::CLEANED_SUFFIX;
 use crate::producers::LastBatch;
 use crate::segment::{
     AbortedRange, AppendedBatch, LazyFile, LocatedBatch, Scan, Segment, SegmentLocation,
@@ -47,7 +47,9 @@ pub struct Compaction {
     pub(crate) high_watermark: i64,
     pub(crate) aborted: Vec<AbortedRange>,
     pub(crate) last_batches: HashMap<i64, LastBatch>,
-    pub(crate) truncations: u64,
+    /// Keeps retention away from the sources. The log holds the only weak reference, and drops it
+    /// to revoke the plan.
+    pub(crate) lease: Arc<()>,
 }
 
 /// A producer's last batch that is certain to survive a crash or truncation.
@@ -64,7 +66,7 @@ pub struct CleanedSegments {
     /// new segment's base offset.
     pub(crate) groups: Vec<Vec<i64>>,
     pub(crate) cleaned_to: i64,
-    pub(crate) truncations: u64,
+    pub(crate) lease: Arc<()>,
     stats: CleanerStats,
 }
 
@@ -103,6 +105,11 @@ impl Compaction {
         self.first_dirty
     }
 
+    /// Returns true if the log no longer accepts the result of this plan.
+    pub fn is_revoked(&self) -> bool {
+        Arc::weak_count(&self.lease) == 0
+    }
+
     /// Like [`Compaction::run_throttled`], but runs to completion at full speed.
     pub fn run(&self, memory: &CleanerMemory, now_ms: i64) -> Result<CleanedSegments> {
         worker::block_on(self.run_throttled(memory, now_ms, &Unthrottled))
@@ -111,9 +118,22 @@ impl Compaction {
     /// Writes and syncs the new segments, leaving the old segments in place.
     ///
     /// # Errors
-    /// Returns [`Error::Stopped`] if `throttle` aborts the run. The new files are removed after any
-    /// error.
+    /// Returns [`Error::Stopped`] if `throttle` aborts the run or the log revokes the plan. The new
+    /// files are removed after any error.
     pub async fn run_throttled(
+        &self,
+        memory: &CleanerMemory,
+        now_ms: i64,
+        throttle: &impl IoThrottle,
+    ) -> Result<CleanedSegments> {
+        match self.compact(memory, now_ms, throttle).await {
+            // The sources may have been truncated or deleted while they were read.
+            Err(error) if self.is_revoked() && !error.is_disk_failure() => Err(self.stopped()),
+            outcome => outcome,
+        }
+    }
+
+    async fn compact(
         &self,
         memory: &CleanerMemory,
         now_ms: i64,
@@ -148,21 +168,23 @@ impl Compaction {
             }
             groups.push(group.iter().map(|source| source.base_offset).collect());
         }
-        Ok(CleanedSegments { groups, cleaned_to, truncations: self.truncations, stats })
+        Ok(CleanedSegments { groups, cleaned_to, lease: Arc::clone(&self.lease), stats })
     }
 
     /// Removes the files left by a failed run. Any that cannot be removed are deleted at the next
     /// startup.
     fn discard(&self, bases: impl Iterator<Item = i64>) {
         for base_offset in bases {
-            for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
-                let removed = discard(self.disk.as_ref(), &self.directory, base_offset, suffix);
-                if let Err(error) = removed {
-                    tracing::warn!(%error, "cannot remove the files of a failed compaction; they will be removed at \
-                         the next startup");
-                }
+            let removed = discard(self.disk.as_ref(), &self.directory, base_offset, CLEANED_SUFFIX);
+            if let Err(error) = removed {
+                tracing::warn!(%error, "cannot remove the files of a failed compaction; they will be removed at \
+                     the next startup");
             }
         }
+    }
+
+    fn stopped(&self) -> Error {
+        Error::Stopped { path: self.directory.clone() }
     }
 
     /// Charges `bytes` to the throttle, and fails if the throttle aborts the run.
@@ -171,10 +193,10 @@ impl Compaction {
         budget: &IoBudget<'_, impl IoThrottle>,
         bytes: usize,
     ) -> Result<()> {
-        if budget.throttle.acquire(bytes as u64).await {
+        if budget.throttle.acquire(bytes as u64).await && !self.is_revoked() {
             return Ok(());
         }
-        Err(Error::Stopped { path: self.directory.clone() })
+        Err(self.stopped())
     }
 
     /// Finds the last batch in the source segments for each producer whose latest batch could still
@@ -322,8 +344,6 @@ impl Compaction {
         let records = cleaned.records().path();
         self.disk.set_modified(&records, modified_ms).map_err(Error::io("date", &records))?;
         cleaned.release();
-        let suffixes = [CLEANED_SUFFIX, SWAP_SUFFIX];
-        rename_all(self.disk.as_ref(), &self.directory, first.base_offset, suffixes)?;
         Ok(cleaned.bytes())
     }
 

@@ -1,9 +1,9 @@
 //! Crash-safe replacement of segments with a compacted segment.
 //!
-//! The new segment is written with the suffix `.cleaned`, synced, and renamed to `.swap`. The
-//! `.log` file is renamed last, and that rename is the commit point: after it, crash recovery
-//! completes the replacement. Finally, the old segments are deleted and the `.swap` suffix is
-//! removed.
+//! The new segment is written with the suffix `.cleaned` and synced. The log then renames it to
+//! `.swap` under its lock. The `.log` file is renamed last, and that rename is the commit point:
+//! after it, crash recovery completes the replacement. Finally, the old segments are deleted and the
+//! `.swap` suffix is removed.
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;

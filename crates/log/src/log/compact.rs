@@ -1,12 +1,15 @@
 //! Selects segments for compaction and installs the result.
-use std::sync::Arc;
+//!
+//! A plan holds a lease on its segments. Retention waits for the lease to end, because each deleted
+//! segment would make the cleaner start again. A truncation cannot wait, and revokes the lease.
+use std::sync::{Arc, Weak};
 
 use super::Log;
 use super::status::Requirement;
 use crate::cleaner::{CleanedSegments, Compaction, DirtyStats, SourceSegment, discard, rename_all};
 use crate::directory::CleanerCheckpoint;
 use crate::error::Result;
-use crate::names::SWAP_SUFFIX;
+use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::segment::{AbortedRange, Segment};
 
 impl Log {
@@ -86,6 +89,8 @@ impl Log {
             aborted.extend(segment.aborted()?);
         }
         aborted.retain(|range: &AbortedRange| range.first_offset < bound);
+        let lease = Arc::new(());
+        self.compaction_lease = Arc::downgrade(&lease);
         Ok(Compaction {
             disk: Arc::clone(&self.disk),
             directory: self.directory.clone(),
@@ -96,7 +101,7 @@ impl Log {
             high_watermark: self.high_watermark,
             aborted,
             last_batches: self.producers.last_batches(self.recovery_point.min(self.high_watermark)),
-            truncations: self.truncations,
+            lease,
         })
     }
 
@@ -171,21 +176,41 @@ impl Log {
         Ok(now_ms.saturating_sub(lag_ms).saturating_sub(oldest).max(0))
     }
 
+    /// Stops the compaction in progress, if any, and makes its result unusable.
+    pub(super) fn revoke_compaction(&mut self) {
+        self.compaction_lease = Weak::new();
+    }
+
+    /// Returns true if retention must leave the segments to a compaction in progress. A full disk
+    /// cannot wait, and neither can a log that is no longer compacted.
+    pub(super) fn defer_retention(&mut self) -> bool {
+        let is_deferred = self.compaction_lease.strong_count() > 0
+            && self.config.cleanup_policy.compact
+            && !self.is_disk_full();
+        self.is_retention_deferred |= is_deferred;
+        is_deferred
+    }
+
+    /// Returns true if retention has waited for a compaction, and should run once that has ended.
+    pub fn is_retention_deferred(&self) -> bool {
+        self.is_retention_deferred
+    }
+
     /// Swaps in compacted segments. If the log was truncated in the meantime, discards them and
     /// returns false.
     pub fn install_compaction(&mut self, cleaned: CleanedSegments, now_ms: i64) -> Result<bool> {
         self.mutate(Requirement::IntactRecords, |log| {
-            let present =
-                |group: &Vec<i64>| group.iter().all(|base| log.segments.contains_key(base));
-            if cleaned.truncations != log.truncations || !cleaned.groups.iter().all(present) {
-                for group in &cleaned.groups {
-                    discard(log.disk.as_ref(), &log.directory, group[0], SWAP_SUFFIX)?;
-                }
-                return Ok(false);
+            if !log.compaction_lease.ptr_eq(&Arc::downgrade(&cleaned.lease)) {
+                return log.discard_cleaned(&cleaned.groups).map(|()| false);
             }
+            log.revoke_compaction();
             log.compactions += 1;
-            for group in &cleaned.groups {
-                log.replace(group, now_ms)?;
+            for (index, group) in cleaned.groups.iter().enumerate() {
+                if let Err(error) = log.replace(group, now_ms) {
+                    // The next startup removes any files that remain.
+                    let _ = log.discard_cleaned(&cleaned.groups[index + 1..]);
+                    return Err(error);
+                }
             }
             log.recent.clear();
             log.cleaned_to = log.cleaned_to.max(cleaned.cleaned_to);
@@ -199,8 +224,21 @@ impl Log {
         })
     }
 
+    fn discard_cleaned(&self, groups: &[Vec<i64>]) -> Result<()> {
+        let disk = self.disk.as_ref();
+        groups.iter().try_for_each(|group| discard(disk, &self.directory, group[0], CLEANED_SUFFIX))
+    }
+
     fn replace(&mut self, group: &[i64], now_ms: i64) -> Result<()> {
         let first = group[0];
+        // This commits the swap, so it must not happen before the lease has been checked.
+        let suffixes = [CLEANED_SUFFIX, SWAP_SUFFIX];
+        if let Err(error) = rename_all(self.disk.as_ref(), &self.directory, first, suffixes) {
+            for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
+                discard(self.disk.as_ref(), &self.directory, first, suffix)?;
+            }
+            return Err(error);
+        }
         for base_offset in group {
             self.retire_compacted(*base_offset, *base_offset != first, now_ms)?;
         }

@@ -37,8 +37,11 @@ impl Log {
     /// A log that is copied to remote storage uses `local.retention.*`, deletes only segments that
     /// have been copied, and keeps its log start offset. An expired active segment is rolled so
     /// that it can be copied.
+    ///
+    /// Nothing is deleted during a compaction; see [`Log::is_retention_deferred`].
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize> {
         self.mutate(Requirement::DirectoryEntries, |log| {
+            log.is_retention_deferred = false;
             let mut deleted = log.delete_for(DeletionReason::LogStart, now_ms)?;
             if let Some(tiering) = log.remote.tiering.filter(|tiering| !tiering.is_copy_disabled) {
                 deleted += log.delete_copied(&tiering, now_ms)?;
@@ -69,7 +72,7 @@ impl Log {
             let first_held = self.first_held_from_retention(reason, now_ms)?;
             deletable.retain(|base_offset| *base_offset < first_held);
         }
-        if deletable.is_empty() {
+        if deletable.is_empty() || self.defer_retention() {
             return Ok(0);
         }
         if deletable.len() == self.segments.len() {
@@ -168,6 +171,7 @@ impl Log {
 
     /// Removes a segment from the log and renames its files for later deletion.
     pub(super) fn retire_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
+        self.revoke_compaction();
         // Otherwise, the next startup would restore the segment from the cleaner's swap files.
         discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
         self.retire_compacted(base_offset, true, now_ms)

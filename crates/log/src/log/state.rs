@@ -1,7 +1,7 @@
 //! The `Log` struct and its simple accessors.
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use ottla_ids::ProducerEpoch;
 use ottla_wire::{TopicPartition, Uuid};
@@ -56,6 +56,10 @@ pub struct Log {
     pub(super) cleaned_to: i64,
     /// The durable copy of `cleaned_to`, which a log outside a log directory lacks.
     pub(super) cleaner_checkpoint: Option<Arc<CleanerCheckpoint>>,
+    /// Alive while a compaction that was planned on the current segments is in progress.
+    pub(super) compaction_lease: Weak<()>,
+    /// True if the last retention check left segments to that compaction.
+    pub(super) is_retention_deferred: bool,
     pub(super) recent: RecentBatches,
     pub(super) retired: Vec<RetiredFiles>,
     /// True if the log's directory and its entries are durable.

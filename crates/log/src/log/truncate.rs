@@ -43,6 +43,7 @@ impl Log {
 
     fn truncate_segments(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         let keeps = self.floor_base(offset);
+        self.revoke_compaction();
         self.lower_cleaned_to(keeps)?;
         let later: Vec<i64> =
             self.segments.range(keeps + 1..).map(|(base_offset, _)| *base_offset).collect();
@@ -108,6 +109,7 @@ impl Log {
         remote: Option<&RemotePart>,
         now_ms: i64,
     ) -> Result<()> {
+        self.revoke_compaction();
         self.lower_cleaned_to(0)?;
         // This offset may be checkpointed from now on.
         self.recovery_marker.on_checkpointable(offset);

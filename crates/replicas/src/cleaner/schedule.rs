@@ -1,4 +1,7 @@
 //! Selects the next log to clean and tracks the logs whose compaction fails.
+//!
+//! The logs that are due are cleaned in rounds, dirtiest first. No log is cleaned twice in a round,
+//! so a log that stays the dirtiest cannot starve the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +34,10 @@ struct State {
     uncleanable: BTreeSet<LogId>,
     /// Logs whose compaction ran out of disk space, with the time of the next attempt.
     deferred: BTreeMap<LogId, i64>,
+    /// Logs whose last compaction was discarded.
+    discarded: BTreeSet<LogId>,
+    /// Logs that have been selected in the current round.
+    selected: BTreeSet<LogId>,
     scan_summary: ScanSummary,
 }
 
@@ -62,12 +69,20 @@ fn hosted(partitions: &ReplicaManager, id: &LogId) -> Option<Arc<Partition>> {
     partitions.online(name).filter(|partition| partition.generation() == *generation)
 }
 
+impl State {
+    /// Forgets a log's unsuccessful attempts, and returns true if there were any.
+    fn forget_attempts(&mut self, id: &LogId) -> bool {
+        let was_deferred = self.deferred.remove(id).is_some();
+        self.discarded.remove(id) || was_deferred
+    }
+}
+
 impl Schedule {
     pub(super) fn new(partitions: &ReplicaManager) -> Self {
         Self { state: Mutex::default(), job: partitions.jobs().job(&CLEANER) }
     }
 
-    /// Returns the dirtiest log that needs cleaning and is not already being cleaned.
+    /// Returns the next log that needs cleaning and is not already being cleaned.
     pub(super) fn next(&self, partitions: &ReplicaManager, now_ms: i64) -> Option<Arc<Partition>> {
         self.forget_unknown_partitions(partitions);
         let mut scan_summary = ScanSummary { at_ms: Some(now_ms), ..ScanSummary::default() };
@@ -80,9 +95,15 @@ impl Schedule {
                 waiting.push((need.ratio(), partition));
             }
         }
-        self.state.lock().scan_summary = scan_summary;
-        let dirtiest = waiting.into_iter().max_by(|left, right| left.0.total_cmp(&right.0));
-        dirtiest.map(|(_, partition)| partition)
+        let mut state = self.state.lock();
+        state.scan_summary = scan_summary;
+        if waiting.iter().all(|(_, partition)| state.selected.contains(&log_id(partition))) {
+            state.selected.clear();
+        }
+        waiting.retain(|(_, partition)| !state.selected.contains(&log_id(partition)));
+        let (_, dirtiest) = waiting.into_iter().max_by(|left, right| left.0.total_cmp(&right.0))?;
+        state.selected.insert(log_id(&dirtiest));
+        Some(dirtiest)
     }
 
     fn dirty_stats(&self, partition: &Partition, now_ms: i64) -> Option<DirtyStats> {
@@ -100,7 +121,7 @@ impl Schedule {
         match partition.with_recovered_log(|log| log.dirty_stats(now_ms))? {
             Ok(need) => {
                 let is_due = need.as_ref().is_some_and(DirtyStats::is_eligible);
-                if !is_due && self.state.lock().deferred.remove(&id).is_some() {
+                if !is_due && self.state.lock().forget_attempts(&id) {
                     self.job.succeeded(&id.0);
                 }
                 need
@@ -130,7 +151,21 @@ impl Schedule {
 
     /// Records a successful compaction.
     pub(super) fn on_cleaned(&self, partition: &Partition) {
+        self.state.lock().forget_attempts(&log_id(partition));
         self.job.succeeded(partition.name());
+    }
+
+    /// Records that the log changed during a compaction. That is normal after a leader change, so
+    /// only a repetition counts as a failure.
+    pub(super) fn on_discarded(&self, partition: &Partition) {
+        const REASON: &str = "the log lost segments or was truncated while it was being compacted";
+        let name = partition.name();
+        if self.state.lock().discarded.insert(log_id(partition)) {
+            tracing::info!(partition = %name, "{REASON}, will retry");
+        } else {
+            tracing::warn!(partition = %name, "compaction makes no progress: {REASON}");
+            self.job.failed(name, REASON);
+        }
     }
 
     /// Records a failed compaction. It is retried if the disk was full; any other error marks the
@@ -174,7 +209,7 @@ impl Schedule {
             return;
         }
         let mut state = self.state.lock();
-        let State { uncleanable, deferred, .. } = &mut *state;
+        let State { uncleanable, deferred, discarded, .. } = &mut *state;
         let is_kept = |id: &LogId| {
             let is_hosted = hosted(partitions, id).is_some();
             if !is_hosted {
@@ -183,6 +218,7 @@ impl Schedule {
             is_hosted
         };
         uncleanable.retain(&is_kept);
+        discarded.retain(&is_kept);
         deferred.retain(|id, _| is_kept(id));
     }
 

@@ -258,3 +258,35 @@ async fn checkpointed_progress_does_not_apply_to_a_log_that_was_created_later() 
     assert!(fixture.broker.cleaner.clean_once());
     assert!(offsets(&fixture.partition("t", 0)).len() < 12);
 }
+
+#[tokio::test]
+async fn dirtiest_log_does_not_starve_the_others() {
+    let mut fixture = Fixture::new();
+    for topic in ["busy", "quiet"] {
+        fixture.create(topic, 1, &COMPACT);
+        write(&fixture, topic, 2, 40);
+    }
+    while fixture.broker.cleaner.clean_once() {}
+    write(&fixture, "quiet", 2, 20);
+    for _ in 0..2 {
+        write(&fixture, "busy", 2, 200);
+        assert!(fixture.broker.cleaner.clean_once());
+    }
+    assert!(offsets(&fixture.partition("quiet", 0)).len() < 12);
+}
+
+#[tokio::test]
+async fn compaction_that_is_discarded_repeatedly_is_reported() {
+    let mut fixture = Fixture::new();
+    fixture.create("t", 1, &COMPACT);
+    let partition = fixture.partition("t", 0);
+    let schedule = super::schedule::Schedule::new(fixture.partitions());
+    let failing_after = |attempt: &dyn Fn()| {
+        attempt();
+        fixture.clock.advance(ottla_supervision::JobKind::GRACE);
+        fixture.partitions().jobs().failing().len()
+    };
+    assert_eq!(failing_after(&|| schedule.on_discarded(&partition)), 0);
+    assert_eq!(failing_after(&|| schedule.on_discarded(&partition)), 1);
+    assert_eq!(failing_after(&|| schedule.on_cleaned(&partition)), 0);
+}

@@ -44,7 +44,7 @@ pub(super) async fn clean_next(
     let Some(cleaning_guard) = partition.begin_cleaning() else { return true };
     if let Some(plan) = shared.schedule.plan(&partition, &cleaning_guard, now_ms) {
         let run_control = RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped };
-        clean(&run_control, &partition, &plan, number, now_ms).await;
+        clean(&run_control, &partition, plan, number, now_ms).await;
     }
     true
 }
@@ -58,7 +58,7 @@ pub(super) async fn clean_all(shared: &Shared) {
             Some(Ok(Some(plan))) => {
                 let run_control =
                     RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped: &|| false };
-                clean(&run_control, &partition, &plan, 0, now_ms).await;
+                clean(&run_control, &partition, plan, 0, now_ms).await;
             }
             Some(Err(error)) => shared.schedule.on_failure(&partition, &error, now_ms),
             Some(Ok(None)) | None => {}
@@ -66,7 +66,21 @@ pub(super) async fn clean_all(shared: &Shared) {
     }
 }
 
+/// Runs a compaction, and then any retention that had to wait for it.
 async fn clean(
+    run_control: &RunControl<'_>,
+    partition: &Partition,
+    plan: Compaction,
+    number: usize,
+    now_ms: i64,
+) {
+    compact(run_control, partition, &plan, number, now_ms).await;
+    drop(plan);
+    let shared = run_control.shared;
+    shared.partitions.run_deferred_retention(partition, shared.clock.now_ms());
+}
+
+async fn compact(
     run_control: &RunControl<'_>,
     partition: &Partition,
     plan: &Compaction,
@@ -80,6 +94,9 @@ async fn clean(
     yield_point().await;
     let cleaned = match plan.run_throttled(&shared.settings().memory(), now_ms, run_control).await {
         Ok(cleaned) => cleaned,
+        Err(Error::Stopped { .. }) if plan.is_revoked() => {
+            return shared.schedule.on_discarded(partition);
+        }
         Err(Error::Stopped { .. }) => return,
         // The partition was deleted along with its files.
         Err(_) if cleaning_guard.is_cancelled() => return,
@@ -98,10 +115,8 @@ async fn clean(
     yield_point().await;
     match partition.with_log(|log| log.install_compaction(cleaned, now_ms)) {
         Some(Ok(true)) => {}
-        Some(Ok(false)) | None => {
-            tracing::debug!(%topic, partition = index, "the log was truncated during compaction, will retry");
-            return;
-        }
+        Some(Ok(false)) => return shared.schedule.on_discarded(partition),
+        None => return,
         Some(Err(error)) => {
             partition.report(&error);
             return shared.schedule.on_failure(partition, &error, now_ms);

@@ -1,10 +1,13 @@
 //! Periodic maintenance: retention, flushes and checkpoints.
 
+use std::sync::Arc;
+
 use ottla_log::{Error, Log, LogDirectory, OffsetsByPartition};
 use parking_lot::MutexGuard;
 
 use super::deletion::DeletedLog;
 use super::{OpenDirectory, ReplicaManager};
+use crate::partition::Partition;
 
 /// Backoff before retrying the removal of a deleted log.
 const REMOVAL_RETRY_MS: i64 = 60_000;
@@ -48,26 +51,19 @@ impl Checkpoint {
 impl ReplicaManager {
     /// Deletes segments that exceed their retention limits. The files are removed after a delay.
     pub fn run_retention(&self, now_ms: i64) {
-        let mut failures = Vec::new();
-        for partition in self.all() {
-            let outcome = partition.with_recovered_log(|log| log.delete_old_segments(now_ms));
-            let topic = partition.topic();
-            let index = partition.index();
-            match outcome {
-                Some(Ok(segments)) if segments > 0 => {
-                    tracing::info!(%topic, partition = index, segments, "segments deleted by retention");
-                }
-                // Reported when the log went offline.
-                Some(Err(Error::Offline { .. })) => {}
-                Some(Err(error)) => {
-                    tracing::error!(%topic, partition = index, %error, "retention failed");
-                    partition.report(&error);
-                    failures.push((partition.name(), error.to_string()));
-                }
-                Some(Ok(_)) | None => {}
-            }
-        }
+        let failure = |partition: Arc<Partition>| {
+            apply_retention(&partition, now_ms).err().map(|error| (partition.name(), error))
+        };
+        let failures: Vec<_> = self.all().into_iter().filter_map(failure).collect();
         self.jobs.retention.finish_round(failures);
+    }
+
+    /// Applies retention to a log whose last check had to wait for a compaction. Otherwise, a log
+    /// that is compacted continuously would never lose a segment.
+    pub(crate) fn run_deferred_retention(&self, partition: &Partition, now_ms: i64) {
+        if partition.with_log(|log| log.is_retention_deferred()) == Some(true) {
+            self.jobs.retention.report(partition.name(), &apply_retention(partition, now_ms));
+        }
     }
 
     /// Rolls the active segments that are older than `segment.ms` without waiting for an append, and
@@ -256,6 +252,24 @@ impl ReplicaManager {
         self.states.report(directory, &error);
         false
     }
+}
+
+fn apply_retention(partition: &Partition, now_ms: i64) -> ottla_log::Result<()> {
+    let topic = partition.topic();
+    let index = partition.index();
+    match partition.with_recovered_log(|log| log.delete_old_segments(now_ms)) {
+        Some(Ok(segments)) if segments > 0 => {
+            tracing::info!(%topic, partition = index, segments, "segments deleted by retention");
+        }
+        // An offline log was reported when it went offline.
+        Some(Ok(_) | Err(Error::Offline { .. })) | None => {}
+        Some(Err(error)) => {
+            tracing::error!(%topic, partition = index, %error, "retention failed");
+            partition.report(&error);
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the log start offset if it cannot be derived from the first segment's name.

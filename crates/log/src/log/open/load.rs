@@ -1,7 +1,7 @@
 //! Opens and recovers a log whose files have been listed.
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use ottla_world::Disk;
 
@@ -84,6 +84,8 @@ impl UnopenedLog {
             compactions: 0,
             cleaned_to: options.cleaned_to.max(0),
             cleaner_checkpoint: None,
+            compaction_lease: Weak::new(),
+            is_retention_deferred: false,
             recent: RecentBatches::default(),
             retired: Vec::new(),
             is_directory_durable: options.clean,

@@ -46,12 +46,8 @@ fn log_works_with_two_open_files() {
     let mut log = start(true);
     log.update_high_watermark(120).unwrap();
     log.flush(NOW).unwrap();
-    let plan = log.plan_compaction(NOW).unwrap().expect("the whole log is dirty");
-    // Retention may rename the source segments before the compaction runs. They are still found.
     assert!(log.increment_log_start_offset(30).unwrap());
     assert!(log.delete_old_segments(NOW).unwrap() > 2);
-    let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
-    assert!(!log.install_compaction(cleaned, NOW).unwrap(), "the source segments are gone");
     let plan = log.plan_compaction(NOW).unwrap().expect("the whole log is dirty");
     let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
     assert!(log.install_compaction(cleaned, NOW).unwrap());
