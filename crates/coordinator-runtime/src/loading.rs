@@ -1,11 +1,12 @@
 //! Loads a shard by replaying its partition's log in bounded chunks. Commands are deferred in the
 //! meantime.
 
+use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_log::{Isolation, Offsets, ReadOptions};
+use ottla_log::{Isolation, Offsets, ReadError, ReadOptions};
 use ottla_replicas::Partition;
 use ottla_state_machine::Runner;
 use ottla_wire::ErrorCode;
@@ -169,8 +170,8 @@ pub(super) enum LoadError {
     Closed,
     #[error("cannot read at offset {offset}: {detail}")]
     Read { offset: i64, detail: String },
-    #[error("the batch at offset {offset} is damaged: {detail}")]
-    Batch { offset: i64, detail: String },
+    #[error(transparent)]
+    Storage(ottla_log::Error),
     #[error("loading panicked: {0}")]
     Panicked(#[from] tokio::task::JoinError),
 }
@@ -181,6 +182,8 @@ pub(super) struct Loader<S: CoordinatorShard> {
     runner: Runner<S::Machine>,
     /// Offset at which the next chunk starts.
     next: i64,
+    /// Offset after the last replayed record.
+    replayed_to: i64,
     chunk_bytes: usize,
 }
 
@@ -199,7 +202,7 @@ impl<S: CoordinatorShard> Loader<S> {
     ) -> Result<Self, LoadError> {
         let next = partition.log_offsets().map_err(|_| LoadError::Closed)?.log_start;
         let runner = Runner::new(shard.new_machine(), PARKED_MAX);
-        Ok(Self { partition, runner, next, chunk_bytes })
+        Ok(Self { partition, runner, next, replayed_to: 0, chunk_bytes })
     }
 
     /// Replays one chunk. This reads from disk, so it must not run on a request thread.
@@ -216,22 +219,26 @@ impl<S: CoordinatorShard> Loader<S> {
             .partition
             .with_log(|log| log.read(options))
             .ok_or(LoadError::Closed)?
-            .map_err(|error| failed(error.to_string()))?;
+            .map_err(|error| match error {
+                ReadError::Storage(error) => self.storage_error(error),
+                error @ ReadError::OutOfRange { .. } => failed(error.to_string()),
+            })?;
         if read.slice.is_empty() {
             let Offsets { log_end, high_watermark, .. } = read.offsets;
             self.runner.loaded_uncommitted(log_end, high_watermark);
             return Ok(LoadProgress::Complete(self.runner));
         }
-        let bytes = read.slice.read().map_err(|error| failed(error.to_string()))?;
+        let bytes = read.slice.read().map_err(|error| self.storage_error(error))?;
         for batch in Batches::new(bytes) {
-            let offset = self.next;
-            let corrupt = |detail: String| LoadError::Batch { offset, detail };
-            let batch = batch.map_err(|error| corrupt(error.to_string()))?;
-            let last_offset = batch.view().header().last_offset();
-            if last_offset >= offset {
-                self.replay(&batch).map_err(corrupt)?;
+            // Only the first batch can begin below the log start offset.
+            let lowest = if self.next == begin { self.replayed_to } else { self.next };
+            let replayed = batch
+                .map_err(|error| error.to_string())
+                .and_then(|batch| self.replay(&batch, lowest..read.offsets.log_end));
+            if let Err(detail) = replayed {
+                let detail = format!("batch at offset {}: {detail}", self.next);
+                return Err(self.storage_error(read.slice.corrupt(detail)));
             }
-            self.next = offset.max(last_offset + 1);
         }
         if self.next == begin {
             return Err(failed("no complete batch was found".to_owned()));
@@ -239,7 +246,19 @@ impl<S: CoordinatorShard> Loader<S> {
         Ok(LoadProgress::Partial(self))
     }
 
-    fn replay(&mut self, batch: &Batch) -> Result<(), String> {
+    fn storage_error(&self, error: ottla_log::Error) -> LoadError {
+        self.partition.report(&error);
+        LoadError::Storage(error)
+    }
+
+    /// Replays a batch, which must lie within `offsets`. The checksum does not cover its base
+    /// offset.
+    fn replay(&mut self, batch: &Batch, offsets: Range<i64>) -> Result<(), String> {
+        batch.check_crc().map_err(|error| error.to_string())?;
+        let last_offset = batch.last_offset();
+        if batch.base_offset < offsets.start || !offsets.contains(&last_offset) {
+            return Err(format!("its base offset {} is out of order", batch.base_offset));
+        }
         let header = *batch.view().header();
         let mut records = batch.reader().map_err(|error| error.to_string())?.peekable();
         while records.peek().is_some() {
@@ -247,6 +266,10 @@ impl<S: CoordinatorShard> Loader<S> {
             for record in records.by_ref().take(DECODED_MAX) {
                 let record = record.map_err(|error| error.to_string())?;
                 let offset = record.offset;
+                if !(self.replayed_to..=last_offset).contains(&offset) {
+                    return Err(format!("the record offset {offset} is out of order"));
+                }
+                self.replayed_to = offset + 1;
                 match S::decode(&header, record) {
                     Ok(known) => decoded.extend(known.map(|known| (offset, known))),
                     Err(error) => {
@@ -258,6 +281,7 @@ impl<S: CoordinatorShard> Loader<S> {
             }
             self.runner.replay_all(decoded.iter().map(|(offset, record)| (*offset, record)));
         }
+        self.next = self.next.max(last_offset + 1);
         Ok(())
     }
 }

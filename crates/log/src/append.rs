@@ -261,9 +261,12 @@ impl AppendPolicy {
             let batch = batch.map_err(|error| self.rejection(error))?;
             batch.check_crc().map_err(|error| self.rejection(error))?;
             let out_of_order =
-                batches.last().is_some_and(|last| last.header.last_offset() >= batch.last_offset());
+                batches.last().is_some_and(|last| last.header.last_offset() >= batch.base_offset);
             // The offset after the batch must be representable too.
-            if out_of_order || !(batch.base_offset..i64::MAX).contains(&batch.last_offset()) {
+            if out_of_order
+                || batch.base_offset < 0
+                || !(batch.base_offset..i64::MAX).contains(&batch.last_offset())
+            {
                 return Err(AppendRejection::new(
                     ErrorCode::UnknownServerError,
                     format!("Out of order offsets found in append to {}", self.partition),

@@ -11,7 +11,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_world::{Disk, lines};
 
 use crate::checkpoint::{Durability, read_lines, write_lines};
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// The file's name in the log's directory.
 pub(crate) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
@@ -93,6 +93,9 @@ impl LeaderEpochs {
     pub(crate) fn open(disk: Arc<dyn Disk>, directory: &Path) -> Result<LeaderEpochs> {
         let path = directory.join(EPOCHS_FILE);
         let entries = read_lines(disk.as_ref(), &path, EpochStart::parse_line)?;
+        if !entries.is_sorted_by(EpochStart::precedes) {
+            return Err(Error::corrupt(&path, "its entries are out of order"));
+        }
         Ok(LeaderEpochs {
             disk,
             path,
@@ -138,16 +141,6 @@ impl LeaderEpochs {
     pub(crate) fn assign(&mut self, leader_epoch: LeaderEpoch, start_offset: i64) -> Result<()> {
         self.assign_in_memory(leader_epoch, start_offset);
         self.write_pending()
-    }
-
-    /// Like `assign`, but tolerates a full disk. Used for records that are already in the log.
-    pub(crate) fn assign_unless_full(
-        &mut self,
-        leader_epoch: LeaderEpoch,
-        start_offset: i64,
-    ) -> Result<()> {
-        self.assign_in_memory(leader_epoch, start_offset);
-        self.write_pending_unless_full()
     }
 
     /// Adds an epoch that has no records yet, in memory only. The file is written with the epoch's

@@ -7,6 +7,7 @@ use ottla_wire::records::{BatchError, RecordError};
 use ottla_world::disk::{describe_error, is_disk_full, is_out_of_descriptors};
 
 use crate::append::AppendRejection;
+use crate::names::FileKind;
 
 /// The result of an operation that can fail only with a storage error.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -129,6 +130,13 @@ impl Error {
             cause.kind(),
             ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::IsADirectory
         )
+    }
+
+    /// Returns true if a segment has invalid or missing records.
+    pub fn is_damaged_segment(&self) -> bool {
+        let Error::Corrupt { path, .. } = self else { return false };
+        let name = path.file_name().and_then(|name| name.to_str());
+        name.and_then(FileKind::parse).is_some_and(|(_, kind)| kind == FileKind::Records)
     }
 
     /// Returns the affected file or directory.

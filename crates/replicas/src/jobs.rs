@@ -23,6 +23,17 @@ const OPENING: JobKind = JobKind {
     grace: Duration::ZERO,
 };
 
+const DAMAGE: JobKind = JobKind {
+    name: "log-damage",
+    summary: "Log files are damaged",
+    hint: "Check the disk. A -stray directory has already been replaced from the leader, and can be removed. For a \
+           segment, stop the broker and move the log's directory away if other replicas have the records. Otherwise, \
+           create an empty file named ottla-salvage in that directory and restart the broker to drop only the damaged \
+           batches.",
+    // Damage is never transient.
+    grace: Duration::ZERO,
+};
+
 const DELETION: JobKind = JobKind {
     name: "log-deletion",
     summary: "Deleted logs or segments cannot be removed",
@@ -82,6 +93,8 @@ pub(crate) const FETCH: JobKind = JobKind {
 pub(crate) struct LogJobs {
     pub creation: Job,
     pub opening: Job,
+    /// Tracked per path, for as long as the path exists.
+    pub damage: Job,
     /// Tracked per partition, or per path for deleted logs.
     pub deletion: Job,
     pub retention: Job,
@@ -96,6 +109,7 @@ impl LogJobs {
         Self {
             creation: monitor.job(&CREATION),
             opening: monitor.job(&OPENING),
+            damage: monitor.job(&DAMAGE),
             deletion: monitor.job(&DELETION),
             retention: monitor.job(&RETENTION),
             checkpoint: monitor.job(&CHECKPOINT),

@@ -238,7 +238,7 @@ impl Compaction {
         let mut transactions = CleanedTransactions::new(aborted.copied().collect());
         let mut end = self.first_dirty;
         for source in dirty() {
-            let scan = Scan::batches(&source.records, 0, source.bytes);
+            let scan = Scan::batches(&source.records, 0, source.bytes).below(source.next_base);
             let mut scan = scan.with_chunk_size(budget.chunk_bytes);
             while let Some(located) = scan.next()? {
                 self.throttle_io(budget, located.header.size()).await?;
@@ -355,13 +355,16 @@ impl Compaction {
         budget: &IoBudget<'_, impl IoThrottle>,
     ) -> Result<()> {
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
-        let scan = Scan::batches(&source.records, 0, source.bytes);
+        let scan = Scan::batches(&source.records, 0, source.bytes).below(source.next_base);
         let mut scan = scan.with_chunk_size(budget.chunk_bytes);
         while let Some(located) = scan.next()? {
             self.throttle_io(budget, located.header.size()).await?;
             let bytes = scan.borrow(&located)?;
             let batch =
                 BatchView::first(bytes).map_err(|error| corrupt_batch(source, &located, error))?;
+            // A rewritten batch gets a new checksum, and a damaged key would remove another key's
+            // records. Every batch in the offset map passes here before the result is installed.
+            batch.check_crc().map_err(|error| corrupt_batch(source, &located, error))?;
             let marker = transaction_marker(&batch)
                 .map_err(|error| corrupt_batch(source, &located, error))?;
             let outcome = filter

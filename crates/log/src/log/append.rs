@@ -159,6 +159,26 @@ impl Log {
         self.append_with_offsets(batches, leader_epoch)
     }
 
+    /// Like [`Log::append_as_follower`], for records that the caller fetches again from the new log
+    /// end offset. A last batch that follows a gap is left for that fetch. Its base offset may be
+    /// damaged, and only the source can compare it with the next batch.
+    pub fn append_fetched(
+        &mut self,
+        records: Bytes,
+        leader_epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> std::result::Result<AppendInfo, AppendError> {
+        self.require(Requirement::FreeSpace)?;
+        let policy = self.append_policy();
+        let mut batches = policy.validate(records, AppendOrigin::Replication, now_ms)?;
+        if let [.., previous, last] = &batches.batches[..]
+            && previous.header.next_offset() < last.header.base_offset
+        {
+            batches.batches.pop();
+        }
+        self.append_with_offsets(batches, leader_epoch)
+    }
+
     fn append_assigning_offsets(
         &mut self,
         batches: ValidatedBatches,
@@ -272,6 +292,7 @@ impl Log {
         leader_epoch: LeaderEpoch,
     ) -> std::result::Result<AppendInfo, AppendError> {
         self.require_epoch(&batches, leader_epoch)?;
+        self.check_epoch_order(&batches.batches)?;
         let newer = |batch: &ValidatedBatch| {
             LeaderEpoch(batch.header.partition_leader_epoch) > leader_epoch
         };
@@ -348,6 +369,36 @@ impl Log {
         }
     }
 
+    /// Rejects a batch whose leader epoch, which the checksum does not cover, is invalid or
+    /// contradicts both of its neighbors.
+    fn check_epoch_order(
+        &self,
+        batches: &[ValidatedBatch],
+    ) -> std::result::Result<(), AppendRejection> {
+        let epoch_of = |batch: &ValidatedBatch| LeaderEpoch(batch.header.partition_leader_epoch);
+        let mut previous = self.epochs.epoch_of(self.records_end - 1).unwrap_or(LeaderEpoch::NONE);
+        for (index, batch) in batches.iter().enumerate() {
+            let epoch = epoch_of(batch);
+            // A message in an old format has no epoch.
+            if epoch == LeaderEpoch::NONE {
+                continue;
+            }
+            let next = batches.get(index + 1).map(epoch_of);
+            let next = next.filter(|next| *next >= previous && *next != LeaderEpoch::NONE);
+            if epoch < LeaderEpoch::NONE
+                || next.is_some_and(|next| !(previous..=next).contains(&epoch))
+            {
+                let message = format!(
+                    "The leader epoch {epoch} of the batch at offset {} in {} is out of order",
+                    batch.header.base_offset, self.name
+                );
+                return Err(AppendRejection::new(ErrorCode::CorruptMessage, message));
+            }
+            previous = epoch;
+        }
+        Ok(())
+    }
+
     fn unexpected_offset(
         &self,
         first: &ottla_wire::records::BatchHeader,
@@ -397,6 +448,7 @@ impl Log {
             let mut len = 0;
             while let Some(batch) = rest.get(count)
                 && (count == 0 || (len + batch.header.size()) as u64 <= room)
+                && batch.header.last_offset() - rest[0].header.base_offset <= i64::from(i32::MAX)
             {
                 len += batch.header.size();
                 count += 1;

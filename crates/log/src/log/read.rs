@@ -6,7 +6,7 @@ use ottla_world::File;
 use ottla_world::disk::read_up_to;
 
 use super::{Log, Offsets};
-use crate::error::{ReadError, Result};
+use crate::error::{Error, ReadError, Result};
 use crate::segment::{AbortedRange, FileName, LogPosition, Segment};
 
 /// Upper bound of a read.
@@ -132,6 +132,12 @@ impl FileSlice {
         self
     }
 
+    /// Builds the error for invalid bytes in this slice, which names the segment file.
+    pub fn corrupt(&self, detail: String) -> Error {
+        let path = self.0.as_ref().map(|range| range.name.path()).unwrap_or_default();
+        Error::Corrupt { path, detail }
+    }
+
     /// Reads the bytes. The result is shorter than [`FileSlice::len`] only if the log has been
     /// truncated in the meantime.
     pub fn read(&self) -> Result<Bytes> {
@@ -238,7 +244,8 @@ impl Log {
         {
             return Ok(Some(location));
         }
-        segment.find_offset(offset)
+        let next = self.segments.range(segment.base_offset() + 1..).next();
+        segment.find_offset_below(offset, next.map_or(self.log_end, |(next_base, _)| *next_base))
     }
 
     /// Returns the position in the segment at which the records below `bound` end.

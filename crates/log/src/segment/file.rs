@@ -75,6 +75,11 @@ impl LazyFile {
         LazyFile { name: self.name.clone(), open, is_written }
     }
 
+    /// Returns the base offset of the file's segment.
+    pub(crate) fn base_offset(&self) -> i64 {
+        self.name.base_offset
+    }
+
     pub(crate) fn name(&self) -> &FileName {
         &self.name
     }

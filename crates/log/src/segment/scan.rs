@@ -1,4 +1,7 @@
 //! Iterates over the batches in a file, reading either headers only or whole batches.
+//!
+//! The checksum does not cover a batch's base offset, so every scan checks that the offsets are in
+//! order and within the segment.
 use ottla_wire::records::{BatchError, BatchHeader, HEADER_BYTES};
 
 use super::file::LazyFile;
@@ -39,6 +42,10 @@ pub(crate) struct Scan<'a> {
     /// Position of the next header.
     position: u64,
     end: u64,
+    /// Offset after the previous batch, unless the scan has just started in the middle of the file.
+    next_offset: Option<i64>,
+    /// Exclusive upper bound of the offsets in the file.
+    end_offset: i64,
     buffer: Vec<u8>,
     buffer_position: u64,
     chunk_bytes: usize,
@@ -60,14 +67,28 @@ impl<'a> Scan<'a> {
         Scan { chunk_bytes, ..self }
     }
 
-    fn new(file: &'a LazyFile, start: u64, end: u64, chunk_bytes: usize) -> Scan<'a> {
-        let buffer = Vec::new();
-        Scan { file, position: start, end, buffer, buffer_position: start, chunk_bytes }
+    /// Rejects batches that reach `end_offset`, such as the base offset of the next segment.
+    pub(crate) fn below(self, end_offset: i64) -> Scan<'a> {
+        Scan { end_offset, ..self }
     }
 
-    /// Rewinds to a previously found batch.
-    pub(crate) fn rewind_to(&mut self, located: &LocatedBatch) {
-        self.position = located.position;
+    fn new(file: &'a LazyFile, start: u64, end: u64, chunk_bytes: usize) -> Scan<'a> {
+        Scan {
+            file,
+            position: start,
+            end,
+            next_offset: (start == 0).then(|| file.base_offset()),
+            end_offset: i64::MAX,
+            buffer: Vec::new(),
+            buffer_position: start,
+            chunk_bytes,
+        }
+    }
+
+    /// Continues at `position`, where the preceding batch is unknown.
+    pub(crate) fn seek(&mut self, position: u64) {
+        self.position = position;
+        self.next_offset = None;
     }
 
     /// Reads the next header. The scan does not advance after [`ScanResult::Invalid`].
@@ -86,7 +107,14 @@ impl<'a> Scan<'a> {
             }
             Ok(header) => {
                 let located = LocatedBatch { position: self.position, header };
+                if !self.is_in_order(&located)? {
+                    let base_offset = header.base_offset;
+                    let last_offset = header.last_offset();
+                    let error = BatchError::OffsetRange { base_offset, last_offset };
+                    return Ok(ScanResult::Invalid(error));
+                }
                 self.position = located.end();
+                self.next_offset = Some(header.next_offset());
                 Ok(ScanResult::Batch(located))
             }
             Err(error) => Ok(ScanResult::Invalid(error)),
@@ -108,6 +136,41 @@ impl<'a> Scan<'a> {
     /// Returns the bytes of a found batch, borrowed until the next call.
     pub(crate) fn borrow(&mut self, located: &LocatedBatch) -> Result<&[u8]> {
         self.bytes_at(located.position, located.header.size())
+    }
+
+    /// Returns false if a batch's offsets contradict its segment or its neighbors.
+    fn is_in_order(&self, located: &LocatedBatch) -> Result<bool> {
+        let header = &located.header;
+        let lowest = self.next_offset.unwrap_or_else(|| self.file.base_offset());
+        let last_offset = header.last_offset();
+        if header.base_offset < lowest
+            || !(header.base_offset..self.end_offset).contains(&last_offset)
+        {
+            return Ok(false);
+        }
+        if self.next_offset.is_none_or(|next_offset| next_offset == header.base_offset) {
+            return Ok(true);
+        }
+        // Compaction leaves gaps, but then the next batch continues after this one. If it continues
+        // where this batch should have ended, this base offset is too high.
+        let contradicting = lowest + i64::from(header.last_offset_delta) + 1..=last_offset;
+        let following = self.base_offset_at(located.end())?;
+        Ok(following.is_none_or(|following| !contradicting.contains(&following)))
+    }
+
+    /// Reads the first field of the batch at `position`, leaving the buffer unchanged.
+    fn base_offset_at(&self, position: u64) -> Result<Option<i64>> {
+        let mut field = [0; size_of::<i64>()];
+        if position + field.len() as u64 > self.end {
+            return Ok(None);
+        }
+        let buffered = self.buffer.get((position - self.buffer_position) as usize..);
+        match buffered.and_then(<[u8]>::first_chunk) {
+            Some(buffered) => field = *buffered,
+            None if self.file.read_up_to(&mut field, position)? < field.len() => return Ok(None),
+            None => {}
+        }
+        Ok(Some(i64::from_be_bytes(field)))
     }
 
     fn bytes_at(&mut self, position: u64, len: usize) -> Result<&[u8]> {

@@ -25,7 +25,16 @@ impl Segment {
     /// Finds the first batch whose last offset is at least `offset`. Returns `None` if the segment
     /// ends earlier.
     pub(crate) fn find_offset(&self, offset: i64) -> Result<Option<LogPosition>> {
-        let mut scan = self.scan_from(offset)?;
+        self.find_offset_below(offset, i64::MAX)
+    }
+
+    /// Like [`Segment::find_offset`], but treats a batch that reaches `end_offset` as corrupt.
+    pub(crate) fn find_offset_below(
+        &self,
+        offset: i64,
+        end_offset: i64,
+    ) -> Result<Option<LogPosition>> {
+        let mut scan = self.scan_from(offset)?.below(end_offset);
         while let Some(located) = scan.next()? {
             if located.header.last_offset() >= offset {
                 let bytes = located.header.size() as u64;
@@ -74,7 +83,7 @@ impl Segment {
             && located.header.last_offset() == entry.offset
         {
             if entry.offset >= offset {
-                scan.rewind_to(&located);
+                scan.seek(located.position);
             }
             return Ok(scan);
         }

@@ -319,8 +319,12 @@ impl Partition {
         self.waiters.changed();
     }
 
-    /// Reports a storage error to the log directory, which goes offline if it is the cause.
-    pub(crate) fn report(&self, error: &ottla_log::Error) {
+    /// Reports a storage error to the log directory, which goes offline if it is the cause. A
+    /// damaged segment is listed in the node's status.
+    pub fn report(&self, error: &ottla_log::Error) {
+        if let Some(path) = error.path().filter(|_| error.is_damaged_segment()) {
+            self.jobs.damage.failed(path.display(), error);
+        }
         self.slot.load().report(error);
     }
 }

@@ -1,5 +1,6 @@
 //! Periodic maintenance: retention, flushes and checkpoints.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use ottla_log::{Error, Log, LogDirectory, OffsetsByPartition};
@@ -102,6 +103,7 @@ impl ReplicaManager {
                 self.jobs.deletion.succeeded(partition.name());
             }
         }
+        self.jobs.damage.retain(|path| self.environment.disk.exists(Path::new(path)).unwrap_or(true));
         let due: Vec<DeletedLog> =
             self.deleted.lock().extract_if(.., |deleted| deleted.due_ms <= now_ms).collect();
         for DeletedLog { directory, path, .. } in due {

@@ -278,6 +278,7 @@ impl Log {
             config: &self.config,
             recovery_marker: &mut self.recovery_marker,
             recovery_point: self.recovery_point,
+            epochs_known_to: 0,
         };
         let cut = recovery.run(segment)?;
         let sealed = segment.seal();

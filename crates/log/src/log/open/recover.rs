@@ -1,11 +1,11 @@
 //! Recovers a segment after a crash: keeps the valid batches, truncates a torn tail, and rebuilds
 //! the indexes.
 use ottla_ids::LeaderEpoch;
-use ottla_wire::records::{BatchError, BatchView};
+use ottla_wire::records::{BatchError, BatchHeader, BatchView};
 
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
-use crate::epochs::LeaderEpochs;
+use crate::epochs::{EpochStart, LeaderEpochs};
 use crate::error::Result;
 use crate::log::durability::RecoveryMarker;
 use crate::producers::Producers;
@@ -20,6 +20,8 @@ pub(super) struct Recovery<'a> {
     pub(super) recovery_marker: &'a mut RecoveryMarker,
     /// Recovery point before the scan.
     pub(super) recovery_point: i64,
+    /// The leader epoch checkpoint is complete below this offset.
+    pub(super) epochs_known_to: i64,
 }
 
 impl Recovery<'_> {
@@ -30,6 +32,7 @@ impl Recovery<'_> {
         segment.reset()?;
         let mut scan = Scan::batches(&records, 0, end);
         let mut expected = segment.base_offset();
+        let mut epoch_scan = EpochScan::default();
         let broken = loop {
             let located = match scan.find()? {
                 ScanResult::End => break None,
@@ -50,10 +53,13 @@ impl Recovery<'_> {
                 Ok(batch) => {
                     expected = batch.next_offset();
                     self.apply_batch(segment, &located, &batch)?;
+                    epoch_scan.observe(self.epochs, &located.header);
                 }
                 Err(error) => break Some(error),
             }
         };
+        epoch_scan.finish(self.epochs, self.epochs_known_to);
+        self.epochs.write_pending_unless_full()?;
         let cut = end - segment.bytes();
         if let Some(error) = broken
             && !segment.ends_in_padding()?
@@ -89,11 +95,6 @@ impl Recovery<'_> {
         };
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         segment.index_batch(&appended, interval)?;
-        let epoch = LeaderEpoch(header.partition_leader_epoch);
-        let known = self.epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch);
-        if epoch > known {
-            self.epochs.assign_unless_full(epoch, header.base_offset)?;
-        }
         let marker = transaction_marker(batch).map_err(|detail| {
             segment.corrupt(format!("batch at {}: {detail}", located.position))
         })?;
@@ -107,13 +108,39 @@ impl Recovery<'_> {
     /// segments have been read, so that a crash cannot leave it incomplete.
     pub(super) fn read_epochs(epochs: &mut LeaderEpochs, segment: &Segment) -> Result<()> {
         let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
+        let mut epoch_scan = EpochScan::default();
         while let Some(located) = scan.next()? {
-            let epoch = LeaderEpoch(located.header.partition_leader_epoch);
-            let known = epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch);
-            if epoch > known {
-                epochs.assign_in_memory(epoch, located.header.base_offset);
-            }
+            epoch_scan.observe(epochs, &located.header);
         }
+        epoch_scan.finish(epochs, 0);
         Ok(())
+    }
+}
+
+/// Finds new leader epochs in a segment. The checksum does not cover a batch's epoch, so an epoch
+/// counts only once the next batch does not contradict it.
+#[derive(Default)]
+struct EpochScan {
+    unconfirmed: Option<EpochStart>,
+}
+
+impl EpochScan {
+    fn observe(&mut self, epochs: &mut LeaderEpochs, header: &BatchHeader) {
+        let leader_epoch = LeaderEpoch(header.partition_leader_epoch);
+        if let Some(start) = self.unconfirmed.take()
+            && (leader_epoch >= start.leader_epoch || leader_epoch == LeaderEpoch::NONE)
+        {
+            epochs.assign_in_memory(start.leader_epoch, start.start_offset);
+        }
+        if leader_epoch > epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.leader_epoch) {
+            self.unconfirmed = Some(EpochStart { leader_epoch, start_offset: header.base_offset });
+        }
+    }
+
+    /// Accepts a new epoch in the last batch, unless the checkpoint should already have listed it.
+    fn finish(self, epochs: &mut LeaderEpochs, known_to: i64) {
+        if let Some(start) = self.unconfirmed.filter(|start| start.start_offset >= known_to) {
+            epochs.assign_in_memory(start.leader_epoch, start.start_offset);
+        }
     }
 }
