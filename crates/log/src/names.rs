@@ -68,6 +68,11 @@ pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 /// Appended to the name of a compacted segment that is ready to be swapped in.
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
 
+/// Appended to the name of an offset index to mark a segment whose indexes are being rebuilt.
+pub(crate) const REBUILDING_SUFFIX: &str = ".rebuilding";
+/// Appended to the name of a segment for the file that keeps its damaged bytes.
+pub(crate) const DAMAGED_SUFFIX: &str = ".damaged";
+
 /// Appends `suffix` to the last component of `path`.
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_os_string();

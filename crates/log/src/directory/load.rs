@@ -102,6 +102,7 @@ impl LogDirectory {
         let offset_of = |offsets: &OffsetsByPartition| offsets.get(partition).copied().unwrap_or(0);
         options.recovery_point = offset_of(&listing.recovery_points);
         options.log_start_offset = offset_of(&listing.log_starts);
+        options.high_watermark = offset_of(&self.high_watermarks);
         options.cleaned_to = self.cleaner_checkpoint.get(partition);
         options.clean = self.clean_shutdown.is_some();
         options.descriptors = Arc::clone(&self.descriptors);

@@ -116,13 +116,11 @@ fn unloadable_log_does_not_affect_others() {
     for number in 0..2 {
         append(&mut directory.create_log(&partition(number), None, config(), NOW).unwrap());
     }
-    // A complete message in format v1.
-    let mut old = vec![0; 34];
-    old[8..12].copy_from_slice(&22i32.to_be_bytes());
-    old[12..16].copy_from_slice(&0xcc2f_79d9_u32.to_be_bytes());
-    old[16] = 1;
-    old[26..].fill(0xff);
-    replace_file(&disk, Path::new("/data/a-b-0/00000000000000000000.log"), &old).unwrap();
+    let path = Path::new("/data/a-b-0/00000000000000000000.log");
+    let mut segment = ottla_world::disk::read_file(&disk, path, 1000).unwrap();
+    // The base offset is now too far from the segment's.
+    segment[2] ^= 1;
+    replace_file(&disk, path, &segment).unwrap();
     let loaded = load(&directory);
     assert_eq!(loaded.failed[0].0, partition(0));
     assert_eq!(loaded.logs.len(), 1);
@@ -164,7 +162,7 @@ fn new_directory_and_parents_survive_a_power_loss() {
 fn clean_shutdown_marker_is_used_once() {
     let mut killed = 0;
     let mut used_up = 0;
-    for (seed, operations) in (0..40).flat_map(|seed| (0..4).map(move |after| (seed, after))) {
+    for (seed, operations) in (0..40).flat_map(|seed| (0..6).map(move |after| (seed, after))) {
         let disk = MemoryDisk::new(seed);
         open(&disk).mark_clean_shutdown(BrokerEpoch(7)).unwrap();
         disk.stop_after(operations);

@@ -93,7 +93,7 @@ impl Log {
         self.warn_if_table_is_overtaken("retention", new_start);
         let relied_on_checkpoint = self.log_start_is_within_segment();
         self.move_log_start(new_start)?;
-        if self.remote.tiering.is_some() {
+        if self.remote.tiering.is_some() || new_start == self.active().base_offset() {
             // A crash must not leave the log without a segment.
             self.sync_directory_entries()?;
         }

@@ -63,6 +63,11 @@ impl Log {
         active.truncate_to(offset, now_ms)?;
         active.unseal(&config)?;
         self.records_end = self.active().next_offset()?;
+        if self.records_end < offset {
+            // The records that fill this gap are not synced yet.
+            let lowered = self.recovery_marker.set_for_truncation(self.recovery_point());
+            self.tolerate_full_disk(lowered)?;
+        }
         self.epochs.truncate_from_end(offset)?;
         self.set_log_end(offset);
         self.log_start = self.log_start.min(offset);

@@ -44,6 +44,17 @@ impl Segment {
         Ok(None)
     }
 
+    /// Returns true if `offset` lies in a gap before one of the batches.
+    pub(crate) fn skips(&self, offset: i64) -> Result<bool> {
+        let mut scan = self.scan_from(offset)?;
+        while let Some(LocatedBatch { header, .. }) = scan.next()? {
+            if header.last_offset() >= offset {
+                return Ok(header.base_offset > offset);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns true if consecutive batches span exactly `base_offset..=last_offset` and the last
     /// batch has `leader_epoch`.
     pub(crate) fn holds_batches(

@@ -45,18 +45,6 @@ impl Segment {
         self.padding.extends_past(self.bytes)
     }
 
-    /// Returns true if only zero padding follows the last valid batch, which means that the process
-    /// was killed but no data was lost.
-    pub(crate) fn ends_in_padding(&self) -> Result<bool> {
-        let trailing_bytes = self.records.len()?.saturating_sub(self.bytes);
-        if trailing_bytes > ZEROS.len() as u64 {
-            return Ok(false);
-        }
-        let mut bytes = vec![0; ZEROS.len()];
-        let count = self.records.read_up_to(&mut bytes, self.bytes)?;
-        Ok(bytes[..count].iter().all(|byte| *byte == 0))
-    }
-
     /// Trims the zero padding unless the segment is being written. Returns true if padding remains.
     pub(crate) fn trim_padding(&mut self, now_ms: i64) -> Result<bool> {
         match self.padding.should_trim(self.bytes, now_ms) {

@@ -186,6 +186,7 @@ fn compacted_files_do_not_outlive_their_segments() {
         log.flush(NOW).unwrap();
         let plan = log.plan_compaction(NOW).unwrap().expect("something to compact");
         plan.run(&CleanerMemory::default(), NOW).unwrap();
+        drop(plan);
         change(&mut log);
         drop(log);
         disk.kill();

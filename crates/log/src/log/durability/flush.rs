@@ -280,7 +280,7 @@ impl Log {
             log.last_flush_ms = now_ms;
             log.remove_all_retired()?;
             log.segments.values().for_each(|segment| segment.release());
-            Ok(flushed.offset)
+            Ok(log.recovery_point().max(log.log_start))
         })
     }
 }

@@ -97,7 +97,12 @@ impl RecoveryMarker {
     pub(in crate::log) fn set_for_truncation(&mut self, recovery_point: i64) -> Result<()> {
         let lowest = self.synced_end.unwrap_or(self.checkpoint_max);
         if recovery_point < lowest {
-            self.write(recovery_point)?;
+            if let Err(error) = self.write(recovery_point) {
+                // An empty marker needs no space, and explains a log that ends below its checkpoint.
+                self.is_set = self.is_set || create_empty(self.disk.as_ref(), &self.path).is_ok();
+                let _ = self.disk.sync_dir(self.path.parent().unwrap_or(Path::new("/")));
+                return Err(error);
+            }
         } else if !self.is_set {
             create_empty(self.disk.as_ref(), &self.path)
                 .map_err(Error::io("create", &self.path))?;
@@ -154,10 +159,11 @@ impl RecoveryMarker {
         if !self.is_set {
             return Ok(());
         }
-        if let Some(synced_end) = self.synced_end.filter(|_| recovery_point < self.checkpoint_max) {
+        if recovery_point < self.checkpoint_max {
             // The cleaner may now leave gaps below this offset, and recovery must not mistake them
             // for crash damage.
-            return if synced_end < recovery_point { self.write(recovery_point) } else { Ok(()) };
+            let is_outdated = self.synced_end.is_some_and(|synced_end| synced_end < recovery_point);
+            return if is_outdated { self.write(recovery_point) } else { Ok(()) };
         }
         if Arc::strong_count(&self.syncs) > 1 {
             return Ok(());

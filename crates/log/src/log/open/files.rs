@@ -1,18 +1,22 @@
 //! Lists and cleans up the files in a log's directory before the log is opened.
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ottla_wire::TopicPartition;
-use ottla_world::Disk;
+use ottla_world::{Disk, OpenMode};
 
 use super::OpenLogOptions;
+use super::salvage::SALVAGE_FILE;
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::durability::{RECOVERY_MARKER_FILE, RecoveryMarker};
 use crate::log::truncate::finish_full_truncation;
-use crate::names::{CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, SWAP_SUFFIX, parse_directory_name};
+use crate::names::{
+    CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, REBUILDING_SUFFIX, SWAP_SUFFIX, parse_directory_name,
+    with_suffix,
+};
 use crate::segment::{Segment, SegmentLocation};
 
 /// A log whose files have been listed but not read. It reports the cost of recovery, so that short
@@ -28,6 +32,7 @@ pub struct UnopenedLog {
     pub(super) unindexed: BTreeSet<i64>,
     pub(super) snapshots: BTreeSet<i64>,
     pub(super) recovery_marker: RecoveryMarker,
+    pub(super) is_salvage_requested: bool,
 }
 
 impl UnopenedLog {
@@ -75,6 +80,7 @@ impl UnopenedLog {
             unindexed: BTreeSet::new(),
             snapshots: BTreeSet::new(),
             recovery_marker,
+            is_salvage_requested: names.iter().any(|name| name == SALVAGE_FILE),
         };
         found.classify_files(&names)?;
         Ok(found)
@@ -109,6 +115,12 @@ impl UnopenedLog {
                 FileKind::OffsetIndex | FileKind::TimeIndex | FileKind::TransactionIndex => {}
             }
         }
+        let markers = names.iter().filter_map(|name| name.strip_suffix(REBUILDING_SUFFIX));
+        for (base_offset, _) in markers.filter_map(FileKind::parse) {
+            if files.contains(&(base_offset, FileKind::Records)) {
+                self.unindexed.insert(base_offset);
+            }
+        }
         // Bulk loading fills the B-tree's nodes, whereas sequential inserts would leave them half
         // empty.
         self.segments = segments.into_iter().collect();
@@ -133,10 +145,23 @@ impl UnopenedLog {
     fn to_recover(&self) -> impl Iterator<Item = &Segment> {
         let torn_from = self.torn_from();
         let is_due = move |base_offset: &i64| {
-            *base_offset >= torn_from || self.unindexed.contains(base_offset)
+            self.is_salvage_requested
+                || *base_offset >= torn_from
+                || self.unindexed.contains(base_offset)
         };
         let due = self.segments.iter().filter(move |(base, _)| is_due(base));
         due.map(|(_, segment)| &**segment)
+    }
+
+    /// Returns the offset that the log must reach unless it has lost synced records. The recovery
+    /// point's checkpoint has no checksum, so another file must confirm it. With a marker, a
+    /// truncation may have been interrupted.
+    pub(super) fn required_end(&self) -> i64 {
+        let OpenLogOptions { recovery_point, log_start_offset, high_watermark, .. } = self.options;
+        let confirmed =
+            self.snapshots.last().map_or(high_watermark, |last| high_watermark.max(*last));
+        let end = recovery_point.min(confirmed);
+        if self.recovery_marker.is_set() || end <= log_start_offset { 0 } else { end }
     }
 
     /// Returns the base offset of the first segment that may be torn. This segment contains the
@@ -152,6 +177,19 @@ impl UnopenedLog {
             .or_else(|| self.segments.first_key_value());
         floor.map_or(i64::MAX, |(base_offset, _)| *base_offset)
     }
+}
+
+pub(super) fn rebuild_marker_path(directory: &Path, base_offset: i64) -> PathBuf {
+    with_suffix(&FileKind::OffsetIndex.path(directory, base_offset), REBUILDING_SUFFIX)
+}
+
+/// Makes the next startup rebuild a synced segment's indexes, which a crash could otherwise leave
+/// incomplete without any sign.
+pub(super) fn create_rebuild_marker(location: &SegmentLocation, base_offset: i64) -> Result<()> {
+    let SegmentLocation { disk, directory, .. } = location;
+    let path = rebuild_marker_path(directory, base_offset);
+    disk.open(&path, OpenMode::Create).map_err(Error::io("create", &path))?;
+    disk.sync_dir(directory).map_err(Error::io("sync", directory))
 }
 
 fn parse_partition(directory: &Path) -> Result<TopicPartition> {

@@ -5,7 +5,8 @@ use std::sync::{Arc, Weak};
 
 use ottla_world::Disk;
 
-use super::recover::Recovery;
+use super::files::{create_rebuild_marker, rebuild_marker_path};
+use super::recover::{Recovery, SegmentBounds};
 use super::{OpenLogOptions, RecoveryProgress, UnopenedLog};
 use crate::epochs::LeaderEpochs;
 use crate::error::{Error, Result};
@@ -15,6 +16,7 @@ use crate::log::recent::RecentBatches;
 use crate::log::status::LogStatus;
 use crate::log::tiering::RemoteState;
 use crate::log::{Log, replay};
+use crate::names::FileKind;
 use crate::producers::Producers;
 use crate::segment::Segment;
 
@@ -22,6 +24,14 @@ use crate::segment::Segment;
 struct RecoveryScope<'a> {
     /// Base offset of the first segment that may be torn.
     torn_from: i64,
+    /// End offset of the records known to be on disk, according to the checkpoint.
+    recovery_point: i64,
+    /// True if the log was closed cleanly, so that all of its records are on disk.
+    is_clean: bool,
+    /// The leader epoch checkpoint is complete below this offset.
+    epochs_known_to: i64,
+    /// A log that ends below this offset has lost synced records.
+    required_end: i64,
     /// Segments that begin below this offset have been compacted.
     cleaned_to: i64,
     /// Segments that lack an index.
@@ -36,8 +46,15 @@ impl UnopenedLog {
     ///
     /// # Errors
     /// Returns [`Error::Stopped`] if recovery was canceled through `progress`. The next startup
-    /// resumes it.
-    pub fn open(self, progress: &RecoveryProgress) -> Result<Log> {
+    /// resumes it. Returns [`Error::Corrupt`], without changing a segment, if records below the
+    /// recovery point are damaged or missing.
+    pub fn open(mut self, progress: &RecoveryProgress) -> Result<Log> {
+        let required_end = if self.is_salvage_requested {
+            self.salvage(progress)?;
+            0
+        } else {
+            self.required_end()
+        };
         let remaining = self.segments_to_recover();
         let torn_from = self.torn_from();
         let UnopenedLog {
@@ -49,6 +66,7 @@ impl UnopenedLog {
             unindexed,
             snapshots,
             recovery_marker,
+            is_salvage_requested: _,
         } = self;
         let disk = Arc::clone(&location.disk);
         let directory = options.directory.clone();
@@ -97,10 +115,18 @@ impl UnopenedLog {
             status: LogStatus::Online,
         };
         progress.set_remaining(remaining);
-        let cleaned_to = options.cleaned_to;
-        let sync_may_have_failed = log.recovery_marker.is_set() && !options.clean;
-        let scope =
-            RecoveryScope { torn_from, cleaned_to, unindexed, sync_may_have_failed, progress };
+        let synced_to = if options.clean { i64::MAX } else { log.recovery_point };
+        let scope = RecoveryScope {
+            torn_from,
+            recovery_point: log.recovery_point,
+            is_clean: options.clean,
+            epochs_known_to: if epochs_are_lost { 0 } else { synced_to },
+            required_end,
+            cleaned_to: options.cleaned_to,
+            unindexed,
+            sync_may_have_failed: log.recovery_marker.is_set() && !options.clean,
+            progress,
+        };
         let loaded = log.load(&options, epochs_are_lost, &scope);
         progress.set_remaining(0);
         loaded.map(|()| log)
@@ -136,13 +162,21 @@ impl Log {
             for segment in self.segments.range(..scope.torn_from).map(|(_, segment)| segment) {
                 Recovery::read_epochs(&mut self.epochs, segment)?;
             }
-            self.epochs.write_pending_unless_full()?;
         }
         let synced_to = if options.clean { i64::MAX } else { self.recovery_point };
         self.producers.set_synced_to(synced_to);
         let had_snapshots = self.producers.has_snapshots();
+        self.rebuild_indexes(scope)?;
         let was_truncated = self.recover_segments(scope, options.now_ms)?;
+        self.check_synced_end(scope)?;
+        // The file is written only now, so that a crash cannot leave it incomplete.
+        self.epochs.write_pending_unless_full()?;
         self.init_offsets(options)?;
+        if self.log_end < scope.recovery_point {
+            // Otherwise, the next crash would leave torn records below the checkpointed offset.
+            let lowered = self.recovery_marker.set_for_truncation(self.log_end);
+            self.tolerate_full_disk(lowered)?;
+        }
         if options.clean && !had_snapshots && self.log_end > self.log_start {
             // A clean shutdown without a snapshot means that the log was written by a version
             // without producer state.
@@ -203,6 +237,10 @@ impl Log {
         let progress = RecoveryProgress::default();
         let scope = RecoveryScope {
             torn_from,
+            recovery_point: self.recovery_point(),
+            is_clean: false,
+            epochs_known_to: self.recovery_point(),
+            required_end: 0,
             cleaned_to: i64::MAX,
             unindexed: BTreeSet::new(),
             sync_may_have_failed: true,
@@ -219,37 +257,62 @@ impl Log {
         self.active_mut().unseal(&config)
     }
 
-    /// Scans the segments that may be torn or lack usable indexes. Returns true if the log was
-    /// truncated.
-    fn recover_segments(&mut self, scope: &RecoveryScope<'_>, now_ms: i64) -> Result<bool> {
-        let base_offsets: Vec<i64> = self.segments.keys().copied().collect();
-        let newest = base_offsets.last().copied();
-        for base_offset in base_offsets {
-            let is_torn = base_offset >= scope.torn_from;
-            // The indexes of older segments are checked lazily.
-            let is_usable = !scope.unindexed.contains(&base_offset)
-                && (newest != Some(base_offset)
-                    || self.segments[&base_offset].indexes_are_plausible()?);
-            if !is_torn && is_usable {
-                continue;
+    /// Rebuilds the unusable indexes of the segments that cannot be torn.
+    fn rebuild_indexes(&mut self, scope: &RecoveryScope<'_>) -> Result<()> {
+        let mut unusable: BTreeSet<i64> =
+            scope.unindexed.range(..scope.torn_from).copied().collect();
+        // The indexes of older segments are checked lazily.
+        if let Some((base_offset, newest)) = self.segments.last_key_value()
+            && *base_offset < scope.torn_from
+            && !unusable.contains(base_offset)
+            && !newest.indexes_are_plausible()?
+        {
+            unusable.insert(*base_offset);
+        }
+        // The log's own producer state is not used, because rewinding it deletes later snapshots.
+        let mut producers = self.producers.empty_at(-1);
+        for base_offset in unusable {
+            self.check_not_stopped(scope)?;
+            self.bounds(base_offset, scope).verify(&self.segments[&base_offset])?;
+            if producers.end_offset() != base_offset {
+                producers = self.producers.newest_snapshot_up_to(base_offset)?;
+                replay_up_to(&self.segments, &mut producers, base_offset)?;
             }
-            if scope.progress.is_stopped() {
-                return Err(Error::Stopped { path: self.directory.clone() });
-            }
-            let cut = self.recover_segment(base_offset, now_ms)?;
+            create_rebuild_marker(&self.location, base_offset)?;
+            self.scan_segment(base_offset, Some(&mut producers), scope)?;
             if scope.sync_may_have_failed {
                 self.rewrite(base_offset)?;
             }
-            if !is_torn {
-                self.sync_segment(base_offset)?;
-            }
-            scope.progress.on_segment_recovered();
-            if newest != Some(base_offset) {
+            self.sync_segment(base_offset)?;
+            self.sync_directory_entries()?;
+            self.remove_file(&rebuild_marker_path(&self.directory, base_offset))?;
+            if let Some(next_base) = self.bounds(base_offset, scope).next_base {
+                producers.set_end_offset(next_base);
                 self.segments[&base_offset].release();
             }
-            // In a segment that is known to be intact, gaps can only come from compaction.
-            let cleaned_to = if is_torn { scope.cleaned_to } else { i64::MAX };
-            if self.is_broken_after(base_offset, cut, cleaned_to)? {
+            scope.progress.on_segment_recovered();
+        }
+        Ok(())
+    }
+
+    /// Scans the segments that may be torn. Returns true if the log was truncated.
+    fn recover_segments(&mut self, scope: &RecoveryScope<'_>, now_ms: i64) -> Result<bool> {
+        let base_offsets: Vec<i64> =
+            self.segments.range(scope.torn_from..).map(|(base_offset, _)| *base_offset).collect();
+        for base_offset in base_offsets {
+            self.check_not_stopped(scope)?;
+            let cut = self.recover_segment(base_offset, scope, now_ms)?;
+            if scope.sync_may_have_failed {
+                self.rewrite(base_offset)?;
+            }
+            if scope.unindexed.contains(&base_offset) {
+                self.remove_file(&rebuild_marker_path(&self.directory, base_offset))?;
+            }
+            scope.progress.on_segment_recovered();
+            if base_offset != self.active().base_offset() {
+                self.segments[&base_offset].release();
+            }
+            if self.is_broken_after(base_offset, cut, scope)? {
                 self.drop_segments_after(base_offset)?;
                 return Ok(true);
             }
@@ -257,36 +320,62 @@ impl Log {
         Ok(false)
     }
 
-    fn recover_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<u64> {
-        tracing::debug!(partition = %self.name, base_offset, "recovering segment");
+    fn check_not_stopped(&self, scope: &RecoveryScope<'_>) -> Result<()> {
+        if scope.progress.is_stopped() {
+            return Err(Error::Stopped { path: self.directory.clone() });
+        }
+        Ok(())
+    }
+
+    fn bounds(&self, base_offset: i64, scope: &RecoveryScope<'_>) -> SegmentBounds {
+        let next_base = self.segments.range(base_offset + 1..).next().map(|(next, _)| *next);
+        SegmentBounds { recovery_point: scope.recovery_point, is_clean: scope.is_clean, next_base }
+    }
+
+    fn recover_segment(
+        &mut self,
+        base_offset: i64,
+        scope: &RecoveryScope<'_>,
+        now_ms: i64,
+    ) -> Result<u64> {
         if self.producers.end_offset() != base_offset {
             let log_start = self.retained_start_offset().min(base_offset);
             self.producers.reload(log_start, base_offset, now_ms)?;
-            let from = self.floor_base(self.producers.end_offset());
-            for segment in self.segments.range(from..base_offset).map(|(_, segment)| segment) {
-                replay::replay(&mut self.producers, segment, base_offset)?;
-            }
-            self.producers.set_end_offset(base_offset);
+            replay_up_to(&self.segments, &mut self.producers, base_offset)?;
         }
+        let cut = self.scan_segment(base_offset, None, scope)?;
+        // The snapshot preserves producers whose batches are all below the log start offset.
+        self.producers.set_end_offset(self.segments[&base_offset].next_offset()?);
+        let taken = self.producers.take_snapshot();
+        self.tolerate_full_disk(taken)?;
+        Ok(cut)
+    }
+
+    /// Scans and seals a segment, and returns the number of bytes truncated. Its batches are applied
+    /// to `producers`, or else to the log's producer state.
+    fn scan_segment(
+        &mut self,
+        base_offset: i64,
+        producers: Option<&mut Producers>,
+        scope: &RecoveryScope<'_>,
+    ) -> Result<u64> {
+        tracing::debug!(partition = %self.name, base_offset, "recovering segment");
+        let bounds = self.bounds(base_offset, scope);
         let segment = self
             .segments
             .get_mut(&base_offset)
             .expect("the base offset came from this segment map");
         let mut recovery = Recovery {
             epochs: &mut self.epochs,
-            producers: &mut self.producers,
+            producers: producers.unwrap_or(&mut self.producers),
             config: &self.config,
             recovery_marker: &mut self.recovery_marker,
-            recovery_point: self.recovery_point,
-            epochs_known_to: 0,
+            bounds,
+            epochs_known_to: scope.epochs_known_to,
         };
         let cut = recovery.run(segment)?;
         let sealed = segment.seal();
-        // The snapshot preserves producers whose batches are all below the log start offset.
-        self.producers.set_end_offset(segment.next_offset()?);
-        let taken = self.producers.take_snapshot();
         self.tolerate_full_disk(sealed)?;
-        self.tolerate_full_disk(taken)?;
         self.unsynced.names = true;
         Ok(cut)
     }
@@ -323,13 +412,58 @@ impl Log {
     /// Returns true if a crash lost the tail of this segment while the next segment survived.
     /// Compaction also leaves such gaps, even in topics that are no longer compacted. If there is
     /// no gap, only an incomplete batch was truncated.
-    fn is_broken_after(&self, base_offset: i64, cut: u64, cleaned_to: i64) -> Result<bool> {
-        let Some((next, _)) = self.segments.range(base_offset + 1..).next() else {
-            return Ok(cut > 0);
-        };
-        let is_compacted = self.config.cleanup_policy.compact || base_offset < cleaned_to;
-        let is_hole = *next != self.segments[&base_offset].next_offset()?;
-        Ok(is_hole && (cut > 0 || !is_compacted))
+    fn is_broken_after(
+        &self,
+        base_offset: i64,
+        cut: u64,
+        scope: &RecoveryScope<'_>,
+    ) -> Result<bool> {
+        let bounds = self.bounds(base_offset, scope);
+        let Some(next_base) = bounds.next_base else { return Ok(cut > 0) };
+        if bounds.synced_next_base().is_some() {
+            return Ok(false);
+        }
+        let is_compacted = self.config.cleanup_policy.compact || base_offset < scope.cleaned_to;
+        let end = self.segments[&base_offset].next_offset()?;
+        let is_broken = next_base != end && (cut > 0 || !is_compacted);
+        if is_broken && end < scope.required_end {
+            return Err(self.missing_records(end, scope));
+        }
+        Ok(is_broken)
+    }
+
+    /// Fails if the last synced records are missing, so that their offsets are not assigned again.
+    fn check_synced_end(&self, scope: &RecoveryScope<'_>) -> Result<()> {
+        let required_end = scope.required_end;
+        let newest = self.segments.values().next_back();
+        if newest.map_or(0, |newest| newest.base_offset()) >= required_end {
+            return Ok(());
+        }
+        let Some(newest) = newest else { return Err(self.missing_records(self.log_start, scope)) };
+        let end = newest.next_offset()?;
+        if end < required_end {
+            return Err(self.missing_records(end, scope));
+        }
+        // No batch follows the last one to contradict a base offset that is too high.
+        let is_compacted = self.config.cleanup_policy.compact || scope.cleaned_to > 0;
+        if end > required_end
+            && required_end == scope.recovery_point
+            && !is_compacted
+            && newest.skips(required_end - 1)?
+        {
+            return Err(self.missing_records(required_end - 1, scope));
+        }
+        Ok(())
+    }
+
+    fn missing_records(&self, offset: i64, scope: &RecoveryScope<'_>) -> Error {
+        let base_offset =
+            self.segments.range(..=offset).next_back().map_or(offset, |(base, _)| *base);
+        let detail = format!(
+            "the records from offset {offset} to the recovery point {} are missing",
+            scope.recovery_point
+        );
+        Error::corrupt(&FileKind::Records.path(&self.directory, base_offset), detail)
     }
 
     /// Removes the segments that follow a torn segment, because their records come after the lost
@@ -350,6 +484,17 @@ impl Log {
         if let Some(segment) = self.segments.values().next_back() {
             self.log_end = segment.next_offset()?;
             self.records_end = self.log_end;
+        }
+        let mut checkpointed_start = options.log_start_offset;
+        // A clean shutdown writes both checkpoints, and the records confirm only one of them.
+        if options.clean
+            && self.log_end > 0
+            && self.log_end == options.recovery_point
+            && checkpointed_start > self.log_end
+        {
+            tracing::warn!(partition = %self.name, log_start = checkpointed_start, "checkpointed log start offset ignored: it is beyond the end of the log");
+            checkpointed_start = 0;
+            self.log_start = 0;
         }
         if let Some(first) = self.segments.keys().next() {
             self.log_start = self.log_start.max(*first);
@@ -376,9 +521,24 @@ impl Log {
         }
         self.high_watermark = self.log_start;
         self.epochs.truncate_from_end(self.log_end)?;
-        self.find_remote_start(options.log_start_offset);
+        self.find_remote_start(checkpointed_start);
         self.epochs.truncate_from_start(self.retained_start_offset())
     }
+}
+
+/// Advances `producers` to the segment at `base_offset`.
+fn replay_up_to(
+    segments: &BTreeMap<i64, Box<Segment>>,
+    producers: &mut Producers,
+    base_offset: i64,
+) -> Result<()> {
+    let floor = segments.range(..=producers.end_offset()).next_back();
+    let from = floor.map_or(i64::MIN, |(floor, _)| *floor);
+    for (_, segment) in segments.range(from..base_offset) {
+        replay::replay(producers, segment, base_offset)?;
+    }
+    producers.set_end_offset(base_offset);
+    Ok(())
 }
 
 /// Reads the leader epochs. The flag is true when the file was lost, as in a crash right after it was written.

@@ -4,12 +4,14 @@
 //! - `files`: lists the directory
 //! - `load`: opens the log
 //! - `recover`: scans a segment
+//! - `salvage`: removes damaged batches at an operator's request
 //! - `wal_replay`: restores records from the write-ahead log (WAL)
 //! - `progress`: recovery progress and cancellation
 mod files;
 mod load;
 mod progress;
 mod recover;
+mod salvage;
 mod wal_replay;
 
 use std::path::PathBuf;
@@ -33,6 +35,8 @@ pub struct OpenLogOptions {
     pub recovery_point: i64,
     /// The checkpointed log start offset (set by DeleteRecords), or 0.
     pub log_start_offset: i64,
+    /// The checkpointed high watermark, or 0. It only serves as evidence of lost records.
+    pub high_watermark: i64,
     /// The checkpointed cleaner offset, or 0. Records below it are compacted.
     pub cleaned_to: i64,
     /// True if the log was closed cleanly and needs no recovery.
@@ -55,6 +59,7 @@ impl OpenLogOptions {
             config,
             recovery_point: 0,
             log_start_offset: 0,
+            high_watermark: 0,
             cleaned_to: 0,
             clean: false,
             now_ms,

@@ -1,15 +1,36 @@
-//! Recovers a segment after a crash: keeps the valid batches, truncates a torn tail, and rebuilds
-//! the indexes.
+//! Scans a segment to rebuild its indexes. After a crash, this also truncates a torn tail.
+//!
+//! A crash cannot tear records that were synced. Invalid bytes in their place are damage, and intact
+//! records may follow them, so the scan fails instead and leaves the segment unchanged.
 use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchError, BatchHeader, BatchView};
+use ottla_world::padding::ZEROS;
 
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
 use crate::epochs::{EpochStart, LeaderEpochs};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::log::durability::RecoveryMarker;
 use crate::producers::Producers;
-use crate::segment::{AppendedBatch, LocatedBatch, Scan, ScanResult, Segment};
+use crate::segment::{AppendedBatch, LazyFile, LocatedBatch, Scan, ScanResult, Segment};
+
+/// The facts about a segment that distinguish damage from a torn tail.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SegmentBounds {
+    /// The log's recovery point before the scan.
+    pub(super) recovery_point: i64,
+    /// True if the log was closed cleanly.
+    pub(super) is_clean: bool,
+    /// Base offset of the next segment.
+    pub(super) next_base: Option<i64>,
+}
+
+/// The end of a segment's valid batches.
+struct Tail {
+    next_offset: i64,
+    /// The reason why the following bytes are invalid, unless there are none or they are padding.
+    error: Option<BatchError>,
+}
 
 /// State rebuilt by scanning a segment.
 pub(super) struct Recovery<'a> {
@@ -18,57 +39,97 @@ pub(super) struct Recovery<'a> {
     pub(super) producers: &'a mut Producers,
     pub(super) config: &'a LogConfig,
     pub(super) recovery_marker: &'a mut RecoveryMarker,
-    /// Recovery point before the scan.
-    pub(super) recovery_point: i64,
+    pub(super) bounds: SegmentBounds,
     /// The leader epoch checkpoint is complete below this offset.
     pub(super) epochs_known_to: i64,
+}
+
+impl SegmentBounds {
+    /// Returns the base offset of the next segment if this whole segment was synced.
+    pub(super) fn synced_next_base(&self) -> Option<i64> {
+        self.next_base.filter(|next_base| self.is_clean || *next_base <= self.recovery_point)
+    }
+
+    /// Checks a segment without changing any file.
+    pub(super) fn verify(&self, segment: &Segment) -> Result<()> {
+        self.scan(segment.records(), |_, _| Ok(())).map(drop)
+    }
+
+    /// Visits the valid batches at the start of a file, and fails if synced records follow them.
+    fn scan(
+        &self,
+        records: &LazyFile,
+        mut visit: impl FnMut(&LocatedBatch, &BatchView<'_>) -> Result<()>,
+    ) -> Result<Tail> {
+        let end_offset = self.synced_next_base().unwrap_or(i64::MAX);
+        let mut scan = Scan::batches(records, 0, records.len()?).below(end_offset);
+        let mut next_offset = records.base_offset();
+        let mut position = 0;
+        let error = loop {
+            let located = match scan.find()? {
+                ScanResult::End => return Ok(Tail { next_offset, error: None }),
+                ScanResult::Invalid(error) => break error,
+                ScanResult::Batch(located) => located,
+            };
+            let batch = BatchView::first(scan.borrow(&located)?);
+            match batch.and_then(|batch| batch.check_crc().map(|()| batch)) {
+                Ok(batch) => visit(&located, &batch)?,
+                Err(error) => break error,
+            }
+            next_offset = located.header.next_offset();
+            position = located.end();
+        };
+        let is_padding = is_padding(records, position)?;
+        let synced_to = match self.synced_next_base() {
+            Some(next_base) => next_base,
+            None if self.is_clean && !is_padding => i64::MAX,
+            None => self.recovery_point,
+        };
+        if next_offset < synced_to {
+            let detail = format!(
+                "the synced batch at position {position}, offset {next_offset}, is damaged: {error}"
+            );
+            return Err(Error::corrupt(&records.path(), detail));
+        }
+        Ok(Tail { next_offset, error: (!is_padding).then_some(error) })
+    }
+}
+
+/// Returns true if only zero padding follows `position`, which means that the process was killed but
+/// no data was lost.
+fn is_padding(records: &LazyFile, position: u64) -> Result<bool> {
+    if records.len()?.saturating_sub(position) > ZEROS.len() as u64 {
+        return Ok(false);
+    }
+    let mut bytes = vec![0; ZEROS.len()];
+    let count = records.read_up_to(&mut bytes, position)?;
+    Ok(bytes[..count].iter().all(|byte| *byte == 0))
 }
 
 impl Recovery<'_> {
     /// Scans the segment and returns the number of bytes truncated. The caller seals the segment.
     pub(super) fn run(&mut self, segment: &mut Segment) -> Result<u64> {
         let records = segment.records().duplicate();
-        let end = records.len()?;
         segment.reset()?;
-        let mut scan = Scan::batches(&records, 0, end);
-        let mut expected = segment.base_offset();
         let mut epoch_scan = EpochScan::default();
-        let broken = loop {
-            let located = match scan.find()? {
-                ScanResult::End => break None,
-                ScanResult::Invalid(error) => break Some(error),
-                ScanResult::Batch(located) => located,
-            };
-            let bytes = scan.borrow(&located)?;
-            let whole = BatchView::first(bytes).and_then(|batch| batch.check_crc().map(|()| batch));
-            match whole {
-                // The CRC does not cover the base offset: a torn write may leave zeros there.
-                Ok(batch)
-                    if batch.base_offset < expected || batch.last_offset() < batch.base_offset =>
-                {
-                    let base_offset = batch.base_offset;
-                    let last_offset = batch.last_offset();
-                    break Some(BatchError::OffsetRange { base_offset, last_offset });
-                }
-                Ok(batch) => {
-                    expected = batch.next_offset();
-                    self.apply_batch(segment, &located, &batch)?;
-                    epoch_scan.observe(self.epochs, &located.header);
-                }
-                Err(error) => break Some(error),
-            }
-        };
+        let bounds = self.bounds;
+        let tail = bounds.scan(&records, |located, batch| {
+            self.apply_batch(segment, located, batch)?;
+            epoch_scan.observe(self.epochs, &located.header);
+            Ok(())
+        })?;
         epoch_scan.finish(self.epochs, self.epochs_known_to);
-        self.epochs.write_pending_unless_full()?;
-        let cut = end - segment.bytes();
-        if let Some(error) = broken
-            && !segment.ends_in_padding()?
-        {
+        let cut = records.len()? - segment.bytes();
+        if let Some(error) = tail.error {
             tracing::warn!(
                 file = %records.path().display(), position = segment.bytes(), cut, %error,
                 "truncating incomplete or corrupt data at the end of a segment"
             );
-            self.recovery_marker.set_for_truncation(self.recovery_point.min(expected))?;
+            // Bytes after the last record of a synced segment do not affect the recovery point.
+            if bounds.synced_next_base().is_none() {
+                let recovery_point = bounds.recovery_point.min(tail.next_offset);
+                self.recovery_marker.set_for_truncation(recovery_point)?;
+            }
         }
         segment.truncate_to_tracked_size()?;
         Ok(cut)
@@ -104,8 +165,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Reads the leader epochs of an intact segment. The checkpoint is written only after all
-    /// segments have been read, so that a crash cannot leave it incomplete.
+    /// Reads the leader epochs of an intact segment.
     pub(super) fn read_epochs(epochs: &mut LeaderEpochs, segment: &Segment) -> Result<()> {
         let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
         let mut epoch_scan = EpochScan::default();

@@ -1,6 +1,7 @@
 //! Partition log tests on an in-memory disk.
 mod append;
 mod crash;
+mod damage;
 mod descriptors;
 mod full_disk;
 mod golden;
