@@ -28,16 +28,21 @@ impl LogDirectory {
         let topic_id = topic_id_in(self.disk.as_ref(), &path)?;
         let key =
             topic_id.map(|topic_id| TopicIdPartition { topic_id, partition: partition.partition });
-        let mut has_records = key.is_some_and(|key| self.has_wal_records(key));
-        for entry in self.disk.read_dir(&path).map_err(Error::io("list", &path))? {
-            let Some((base_offset, FileKind::Records)) = FileKind::parse(&entry.name) else {
-                continue;
-            };
-            has_records = has_records
-                || base_offset > 0
-                || self.begins_with_a_batch(&path.join(&entry.name))?;
-        }
+        let has_records =
+            key.is_some_and(|key| self.has_wal_records(key)) || self.has_segment_records(&path)?;
         Ok(LogContents { topic_id, has_records })
+    }
+
+    /// Returns true if the segments in a log's directory show that it has ever contained records.
+    pub(super) fn has_segment_records(&self, path: &Path) -> Result<bool> {
+        for entry in self.disk.read_dir(path).map_err(Error::io("list", path))? {
+            if let Some((base_offset, FileKind::Records)) = FileKind::parse(&entry.name)
+                && (base_offset > 0 || self.begins_with_a_batch(&path.join(&entry.name))?)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns false if the file is empty or contains only preallocated space.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_wire::{TopicPartition, Uuid};
 
-use super::log_directory::{LogDirectory, NAME_BYTES_MAX};
+use super::log_directory::{LogDirectory, NAME_BYTES_MAX, STRAY_SUFFIX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLogOptions, topic_id_in};
@@ -70,6 +70,18 @@ impl LogDirectory {
     ) -> Result<Log> {
         let closed = self.clean_shutdown.map(|_| ClosedOffsets::default());
         self.open_moved(future.path.clone(), config, now_ms, closed)
+    }
+
+    /// Sets aside an unopened future log that has records, and returns its new path.
+    pub fn mark_future_stray_unless_empty(
+        &self,
+        future: &FutureLog,
+        unique: &str,
+    ) -> Result<Option<PathBuf>> {
+        if !self.has_segment_records(&future.path)? {
+            return Ok(None);
+        }
+        self.rename_directory(&future.path, &future.partition, unique, STRAY_SUFFIX).map(Some)
     }
 
     /// Promotes a future log to the current log. It is synced and closed, renamed, and then

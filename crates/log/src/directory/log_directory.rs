@@ -282,7 +282,7 @@ impl LogDirectory {
         self.rename_directory(log.directory(), log.partition(), unique, kind)
     }
 
-    fn rename_directory(
+    pub(super) fn rename_directory(
         &self,
         directory: &Path,
         partition: &TopicPartition,

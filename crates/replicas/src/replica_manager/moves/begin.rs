@@ -207,6 +207,26 @@ impl ReplicaManager {
         let name = partition.name();
         let Some((directory, future)) = self.moves.take_leftover(&name) else { return };
         let log_directory = &self.directories[directory].log_directory;
+        // Aligning the copy with a new, empty log would delete its records.
+        let is_empty = partition.log_offsets().is_ok_and(|offsets| offsets.log_end == 0);
+        let belongs_to_topic = || {
+            let found = log_directory.read_future_topic_id(&future);
+            !found.is_ok_and(|found| found.is_some_and(|id| id != partition.topic_id()))
+        };
+        if is_empty && belongs_to_topic() {
+            match log_directory.mark_future_stray_unless_empty(&future, &self.unique_suffix()) {
+                Ok(Some(path)) => {
+                    tracing::warn!(partition = %name, path = %path.display(), "the copy from an interrupted move is set aside: the original log is lost");
+                    return;
+                }
+                Ok(None) => {}
+                Err(error) => {
+                    tracing::error!(partition = %name, %error, "cannot set aside the copy from an interrupted move");
+                    self.states.report(directory, &error);
+                    return self.moves.add_leftovers(directory, vec![future]);
+                }
+            }
+        }
         let config = Arc::clone(&partition.settings().log);
         match self.open_future_log(directory, &future, partition.topic_id(), config, now_ms) {
             Ok(Some(log)) => {
@@ -261,6 +281,7 @@ impl ReplicaManager {
             |error| {
                 tracing::error!(partition = %name, %error, "cannot use the copy of a log that was being moved");
                 self.states.report(directory, &error);
+                self.moves.add_leftovers(directory, vec![future.clone()]);
                 None
             },
             |log| {

@@ -194,6 +194,10 @@ impl ReplicaManager {
             self.delete_future_log(old, directory, now_ms);
         };
         let promoted = partition.promote_future(&open.log_directory, retire, bytes_max, now_ms)?;
+        if promoted == PromoteOutcome::Done {
+            // Without a recovery point, a crash would let recovery truncate any part of the copy.
+            self.checkpoint_recovery_points();
+        }
         Ok(promoted != PromoteOutcome::Lagging)
     }
 }

@@ -312,6 +312,20 @@ async fn corrupt_future_logs_are_recreated() {
     );
 }
 
+#[tokio::test]
+async fn copy_is_kept_when_the_original_is_lost_during_a_move() {
+    let before = fixture();
+    assert_eq!(request_move(&before, "/b"), Ok(()));
+    before.partition("t", 0).copy_chunk(1 << 20, START_MS).expect("copied");
+    before.disk.remove_dir_all(Path::new("/a/t-0")).expect("removed");
+    let known = before.partitions().directory_ids()[0];
+    let after = restarted(before, known);
+    copy(&after);
+    let kept = after.subdirectories("/b").pop().expect("a directory");
+    let segment = Path::new("/b").join(&kept).join("00000000000000000000.log");
+    assert!(after.disk.metadata(&segment).expect("a segment").len > 0, "{kept}");
+}
+
 /// Copies the only segment of `t-0` into another directory.
 fn copy_to(fixture: &Fixture, directory: &str) {
     fixture.disk.create_dir_all(Path::new(directory)).expect("an unused name");
