@@ -9,9 +9,11 @@
 //!   steps in between
 //! - [`history`]: the batches that were sent, and which of them must survive
 //! - `batches`: encoding and decoding; `check`: comparison of a log with its history
+//! - `damage`: missing indexes and flipped bits in synced files
 //! - [`seeds`]: running many seeds in parallel
 mod batches;
 mod check;
+mod damage;
 pub mod history;
 mod node;
 pub mod scenario;

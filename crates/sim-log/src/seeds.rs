@@ -106,5 +106,6 @@ impl Report {
         self.commits += other.commits;
         self.rejections += other.rejections;
         self.resumptions += other.resumptions;
+        self.damaged_logs += other.damaged_logs;
     }
 }

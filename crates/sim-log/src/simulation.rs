@@ -6,9 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_log::{
-    Durability, Log, LogConfig, LogDirectory, RECOVERY_MARKER_FILE,
-};
+use ottla_log::{Durability, Log, LogConfig, LogDirectory, RECOVERY_MARKER_FILE};
 use ottla_sim::SimRng;
 use ottla_wire::TopicPartition;
 use ottla_world::Disk;
@@ -50,6 +48,8 @@ pub struct Report {
     pub rejections: u64,
     /// Number of times that a log resumed writes after space was freed.
     pub resumptions: u64,
+    /// Number of logs that lost an index and were tried with a flipped bit.
+    pub damaged_logs: u64,
 }
 
 /// A partition: its settings, its log while the node is up, and its history.
@@ -187,7 +187,11 @@ impl Simulation {
         };
         let closed =
             is_up && self.rng.one_in(4) && self.close().map_err(|stop| format!("{stop:?}"))?;
-        self.end(closed)
+        let shutdown = self.end(closed)?;
+        if shutdown == ShutdownKind::Closed {
+            self.damage()?;
+        }
+        Ok(shutdown)
     }
 
     fn stop_soon(&mut self, operations: u64) {

@@ -16,7 +16,10 @@ fn run(durability: Durability, name: &str) -> SeedResults {
     let total = results.total;
     let happened = [total.batches, total.crashes, total.kills, total.closes, total.cleaner_runs];
     assert!(happened.iter().all(|count| *count > 50), "{total:?}");
-    assert!(total.rejections > 50 && total.resumptions > 20, "{total:?}");
+    assert!(
+        total.rejections > 50 && total.resumptions > 20 && total.damaged_logs > 20,
+        "{total:?}"
+    );
     results
 }
 
