@@ -17,9 +17,10 @@ const CREATION: JobKind = JobKind {
 const OPENING: JobKind = JobKind {
     name: "log-open",
     summary: "Logs cannot be opened",
-    hint: "These replicas are offline. Repair the file in the error and restart the broker. If other replicas have the \
-           records, move the log's directory away before the restart.",
-    // The broker does not retry.
+    hint: "These replicas are offline. A log with a damaged segment is replicated again as soon as another broker \
+           leads it. If no other replica has the records, restore the file in the error, or create an empty file named \
+           ottla-salvage in the log's directory to drop only the damaged batches. Then restart the broker.",
+    // The broker does not try to open the log again.
     grace: Duration::ZERO,
 };
 

@@ -4,7 +4,7 @@
 //! That must stop once the replica is gone, and the log must never be adopted by a later topic with
 //! the same name.
 
-use ottla_log::LogConfig;
+use ottla_log::{Error, LogConfig};
 use ottla_wire::{TopicPartition, Uuid};
 
 use super::ReplicaManager;
@@ -15,14 +15,17 @@ pub(super) struct FailedLog {
     pub(super) directory: usize,
     /// `None` until the topic is identified from the files or the metadata.
     pub(super) topic_id: Option<Uuid>,
+    /// True if a segment has invalid or missing records.
+    pub(super) is_damaged: bool,
 }
 
 impl ReplicaManager {
     /// Remembers a log that could not be opened.
-    pub(super) fn add_failed(&self, directory: usize, name: &TopicPartition) {
+    pub(super) fn add_failed(&self, directory: usize, name: &TopicPartition, error: &Error) {
         let own = self.directories[directory].log_directory.read_topic_id(name).ok().flatten();
         let topic_id = own.or_else(|| self.former_topic_id(directory, name));
-        self.failed.lock().insert(name.clone(), FailedLog { directory, topic_id });
+        let is_damaged = error.is_damaged_segment();
+        self.failed.lock().insert(name.clone(), FailedLog { directory, topic_id, is_damaged });
     }
 
     /// Returns true if a failed log keeps this replica offline. A failed log from another topic is
@@ -56,7 +59,7 @@ impl ReplicaManager {
     /// deleted since startup, and set aside otherwise. Returns false if the name is still in use.
     pub(super) fn discard_failed(&self, name: &TopicPartition) -> bool {
         let failed = self.failed.lock().get(name).copied();
-        let Some(FailedLog { directory, topic_id }) = failed else { return true };
+        let Some(FailedLog { directory, topic_id, .. }) = failed else { return true };
         let is_deleted = self.take_pending_deletion(name, topic_id);
         // Leave an offline directory untouched. When it returns after a restart, the topic IDs are
         // compared.

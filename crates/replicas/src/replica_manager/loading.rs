@@ -284,7 +284,7 @@ impl ReplicaManager {
                 tracing::error!(partition = %name, %error, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
                 self.jobs.opening.failed(name, &error);
-                self.add_failed(directory, name);
+                self.add_failed(directory, name, &error);
                 directory_state.unopened.lock().failed.insert(name.clone());
             }
         }

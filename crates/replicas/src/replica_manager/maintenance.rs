@@ -103,7 +103,9 @@ impl ReplicaManager {
                 self.jobs.deletion.succeeded(partition.name());
             }
         }
-        self.jobs.damage.retain(|path| self.environment.disk.exists(Path::new(path)).unwrap_or(true));
+        self.jobs
+            .damage
+            .retain(|path| self.environment.disk.exists(Path::new(path)).unwrap_or(true));
         let due: Vec<DeletedLog> =
             self.deleted.lock().extract_if(.., |deleted| deleted.due_ms <= now_ms).collect();
         for DeletedLog { directory, path, .. } in due {

@@ -13,6 +13,7 @@
 //! - `creation`: creates large numbers of logs in the background
 //! - `deletion`: deletes logs and sets aside stray logs
 //! - `failed_logs`: logs on disk that cannot be used
+//! - `damaged_logs`: replaces damaged logs from the leader
 //! - `isr`: ISR changes for the controller
 //! - `maintenance`: periodic retention, flushes and checkpoints
 //! - `storage_sizes`: the sizes of tiered and diskless logs
@@ -20,6 +21,7 @@
 //! - [`directories`]: directory state, placement of new logs, and failures
 //! - `moves`: moves logs between directories, using the [`Copiers`] threads
 mod creation;
+mod damaged_logs;
 mod deletion;
 mod directories;
 mod failed_logs;

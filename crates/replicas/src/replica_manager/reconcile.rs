@@ -77,14 +77,13 @@ impl ReplicaManager {
         self.reconcile_remote_tasks();
     }
 
-    /// Retries creating logs that failed for lack of disk space or file descriptors, and returns
-    /// the logs that were created.
+    /// Retries creating logs that failed for lack of disk space or file descriptors, replaces damaged
+    /// logs, and returns the logs that were created.
     pub fn create_missing(&self, now_ms: i64) -> Vec<TopicPartition> {
         let _state_change_guard = self.state_change_lock.lock();
+        let Some(image) = self.image.lock().clone() else { return Vec::new() };
+        self.replace_damaged(&image);
         let missing = self.missing.lock().clone();
-        let Some(image) = self.image.lock().clone().filter(|_| !missing.is_empty()) else {
-            return Vec::new();
-        };
         let mut created = Vec::new();
         for name in missing {
             let topic = image.topics.by_name(&name.topic);

@@ -56,7 +56,7 @@ impl ReplicaManager {
         let unclaimed =
             unclaimed.into_iter().map(|(name, unclaimed)| (name, unclaimed.log.topic_id()));
         for (name, topic_id) in unopened.into_iter().map(|name| (name, None)).chain(unclaimed) {
-            self.failed.lock().insert(name, FailedLog { directory, topic_id });
+            self.failed.lock().insert(name, FailedLog { directory, topic_id, is_damaged: false });
         }
         self.deleted.lock().retain(|deleted| deleted.directory != directory);
         count

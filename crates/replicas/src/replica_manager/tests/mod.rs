@@ -4,9 +4,11 @@
 //! - `reconcile`: applying metadata updates
 //! - `loading`: opening logs at startup
 //! - `directories`: multiple log directories
+//! - `damaged`: logs with damaged segments
 //! - `jobs`: the job monitor
 //! - `lost`: lost replicas
 //! - `reused_names`: new logs with the name of an earlier log
+mod damaged;
 mod directories;
 mod full;
 mod jobs;
