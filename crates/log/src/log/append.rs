@@ -466,7 +466,8 @@ impl Log {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         for batch in batches {
             let epoch = LeaderEpoch(batch.header.partition_leader_epoch);
-            if epoch != LeaderEpoch::NONE {
+            let epoch = if epoch == LeaderEpoch::NONE { self.assumed_epoch() } else { Some(epoch) };
+            if let Some(epoch) = epoch {
                 self.assign_epoch(epoch, batch.header.base_offset)?;
             }
         }

@@ -236,7 +236,9 @@ impl Batch {
     /// `UnknownCompression`, `Count`, `Compression`.
     pub fn records(&self, bytes_max: usize) -> Result<Records, BatchError> {
         match self.header.attributes.compression()? {
-            CompressionType::None if !self.view().is_legacy() => Records::new(&self.header, self.bytes.slice(HEADER_BYTES..)),
+            CompressionType::None if !self.view().is_legacy() => {
+                Records::new(&self.header, self.bytes.slice(HEADER_BYTES..))
+            }
             _ => self.view().records(bytes_max),
         }
     }

@@ -250,7 +250,8 @@ mod tests {
     use super::super::{BatchMut, BatchViews, Batches, check_produce_shape, retain};
     use super::*;
 
-    const SEGMENT: &[u8] = include_bytes!("../../../../tests/golden/legacy/00000000000000000000.log");
+    const SEGMENT: &[u8] =
+        include_bytes!("../../../../tests/golden/legacy/00000000000000000000.log");
 
     #[test]
     fn messages_written_by_kafka_are_read_as_batches() {
@@ -262,7 +263,10 @@ mod tests {
             assert_eq!(records.len() as i32, batch.count);
             assert_eq!(records[0].offset, batch.base_offset);
             assert_eq!(records.last().unwrap().offset, batch.last_offset());
-            assert_eq!(BatchHeader::read(batch.bytes()).unwrap().last_offset(), batch.last_offset());
+            assert_eq!(
+                BatchHeader::read(batch.bytes()).unwrap().last_offset(),
+                batch.last_offset()
+            );
             for record in records {
                 let offset = record.offset;
                 let timestamp = match offset {
@@ -276,7 +280,10 @@ mod tests {
                 offsets.push(offset);
             }
         }
-        assert_eq!(offsets, (0..35).filter(|offset| ![28, 30].contains(offset)).collect::<Vec<_>>());
+        assert_eq!(
+            offsets,
+            (0..35).filter(|offset| ![28, 30].contains(offset)).collect::<Vec<_>>()
+        );
     }
 
     #[test]

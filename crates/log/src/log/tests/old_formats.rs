@@ -5,7 +5,7 @@ use ottla_world::disk::replace_file;
 
 use super::*;
 use crate::fixture::disk;
-use crate::{CleanerMemory, CleanupPolicy};
+use crate::{CleanerMemory, CleanupPolicy, EpochStart, TieringConfig};
 
 const SEGMENT: &[u8] =
     include_bytes!("../../../../../tests/golden/legacy/00000000000000000000.log");
@@ -61,4 +61,17 @@ fn old_formats_are_compacted_and_expire() {
     let offsets: Vec<i64> = records.map(|record| record.unwrap().offset).collect();
     assert_eq!(offsets, [21, 23, 29, 31, 32, 33, 34]);
     assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+}
+
+#[test]
+fn tiered_replicas_agree_on_the_epoch_of_old_formats() {
+    let mut leader = recovered(true);
+    leader.set_tiering(Some(TieringConfig::default())).unwrap();
+    let mut follower = log_with(|_| {});
+    follower.set_tiering(Some(TieringConfig::default())).unwrap();
+    follower.append_as_follower(Bytes::from_static(SEGMENT), LeaderEpoch(7), NOW).unwrap();
+    for log in [leader, follower] {
+        let expected = EpochStart { leader_epoch: LeaderEpoch(0), start_offset: 0 };
+        assert_eq!(log.leader_epochs(), [expected]);
+    }
 }

@@ -17,6 +17,10 @@ pub(in crate::log) struct RemoteState {
     pub(in crate::log) highest_offset: Option<i64>,
 }
 
+/// The epoch that a tiered log assumes for leading messages in formats 0 and 1, which have none.
+/// Remote segments are looked up by epoch, so every replica must choose the same.
+const OLD_FORMAT_EPOCH: LeaderEpoch = LeaderEpoch(0);
+
 impl Log {
     /// Returns the tiered storage settings, or `None` if the log is not tiered.
     pub fn tiering(&self) -> Option<&TieringConfig> {
@@ -122,6 +126,12 @@ impl Log {
         self.remote.start.filter(|_| may_be_tiered).unwrap_or(self.log_start)
     }
 
+    /// Returns the epoch to record for an appended batch that has none.
+    pub(in crate::log) fn assumed_epoch(&self) -> Option<LeaderEpoch> {
+        (self.remote.tiering.is_some() && self.epochs.latest().is_none())
+            .then_some(OLD_FORMAT_EPOCH)
+    }
+
     /// Returns true if the log has remote records that are currently hidden.
     pub(in crate::log) fn hides_remote_start(&self) -> bool {
         self.remote.tiering.is_none() && self.retained_start_offset() < self.log_start
@@ -154,7 +164,8 @@ impl Log {
             for (_, segment) in log.segments.range(..known_from) {
                 let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
                 while let Some(located) = scan.next()? {
-                    let leader_epoch = LeaderEpoch(located.header.partition_leader_epoch);
+                    let leader_epoch =
+                        LeaderEpoch(located.header.partition_leader_epoch).max(OLD_FORMAT_EPOCH);
                     if leader_epoch
                         > found.last().map_or(LeaderEpoch::NONE, |last| last.leader_epoch)
                     {
