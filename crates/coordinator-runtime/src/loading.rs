@@ -215,14 +215,13 @@ impl<S: CoordinatorShard> Loader<S> {
             min_one_batch: true,
             isolation: Isolation::LogEnd,
         };
-        let read = self
-            .partition
-            .with_log(|log| log.read(options))
-            .ok_or(LoadError::Closed)?
-            .map_err(|error| match error {
-                ReadError::Storage(error) => self.storage_error(error),
-                error @ ReadError::OutOfRange { .. } => failed(error.to_string()),
-            })?;
+        let read =
+            self.partition.with_log(|log| log.read(options)).ok_or(LoadError::Closed)?.map_err(
+                |error| match error {
+                    ReadError::Storage(error) => self.storage_error(error),
+                    error @ ReadError::OutOfRange { .. } => failed(error.to_string()),
+                },
+            )?;
         if read.slice.is_empty() {
             let Offsets { log_end, high_watermark, .. } = read.offsets;
             self.runner.loaded_uncommitted(log_end, high_watermark);

@@ -1,9 +1,11 @@
 //! Tests for share coordinator shards.
 
+use std::io::IoSlice;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_replicas::fixture::Fixture;
+use ottla_replicas::fixture::{Fixture, append, batch};
 use ottla_share_coordinator::Config;
 use ottla_wire::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 use ottla_wire::messages::{
@@ -14,9 +16,12 @@ use ottla_wire::messages::{
     write_share_group_state_request::WriteStateData,
 };
 use ottla_wire::{ErrorCode, Uuid};
+use ottla_world::{Disk as _, OpenMode};
 
 use super::ShareCoordinators;
-use crate::metrics::render_page;
+use super::shard::ShareShard;
+use crate::loading::Loader;
+use crate::metrics::{ShareMetrics, render_page};
 use crate::{CoordinatorLogConfig, Linger, SHARE_STATE_TOPIC};
 
 fn coordinators(fixture: &Fixture) -> ShareCoordinators {
@@ -107,4 +112,31 @@ async fn state_is_read_from_a_log_without_its_redundant_records() {
     second.reconcile(1, &[partition], fixture.partitions().jobs());
     let state = read(&second, topic_id).await;
     assert_eq!((state.error_code, state.start_offset), (ErrorCode::None.code(), 8));
+}
+
+#[tokio::test]
+async fn damaged_batch_fails_the_load_and_names_its_file() {
+    let path = Path::new("/data/t-0/00000000000000000000.log");
+    let records = batch(&["a", "b", "c"]);
+    // The base offset decreases, the base offset increases, or a record changes.
+    for (byte, value) in [(7, 1), (2, 1), (67, b'?')] {
+        let mut fixture = Fixture::new();
+        fixture.create("t", 1, &[]);
+        let partition = fixture.partition("t", 0);
+        for _ in 0..3 {
+            partition.append(records.clone(), append(1)).expect("appended");
+        }
+        let file = fixture.disk.open(path, OpenMode::Write).expect("a segment");
+        file.write_at(&[IoSlice::new(&[value])], records.len() as u64 + byte).expect("written");
+
+        let shard = ShareShard {
+            config: Config::default(),
+            metadata: Arc::clone(&fixture.image).into(),
+            metrics: ShareMetrics::default(),
+        };
+        let loader = Loader::new(&shard, partition, 1 << 20).expect("an open log");
+        assert!(loader.replay_chunk().is_err(), "byte {byte}");
+        let failing = fixture.partitions().jobs().failing();
+        assert_eq!(failing[0].subjects, [path.display().to_string()]);
+    }
 }
