@@ -1,6 +1,7 @@
 //! Job monitor entries for background work on local logs. Failures are tracked per partition unless
 //! noted otherwise.
 
+use std::path::Path;
 use std::time::Duration;
 
 use ottla_supervision::{Job, JobKind, JobMonitor};
@@ -124,5 +125,8 @@ impl LogJobs {
         for job in [&self.creation, &self.deletion, &self.retention, &self.moves, &self.flush] {
             job.succeeded(partition);
         }
+        let directory = partition.to_string();
+        self.damage
+            .retain(|path| !Path::new(path).parent().is_some_and(|log| log.ends_with(&directory)));
     }
 }

@@ -162,6 +162,13 @@ fn batches(
             break;
         }
     }
+    // The base offset after a gap may be damaged. The log checks it when a read starts there.
+    if let [.., previous, last] = &offset_ranges[..]
+        && previous.last_offset + 1 < last.first_offset
+    {
+        offset_ranges.pop();
+        locations.pop();
+    }
     Ok((offset_ranges, locations))
 }
 

@@ -21,11 +21,13 @@ pub struct SliceBatch {
     pub end: usize,
 }
 
-/// An iterator over the complete batches in a slice. It fails only on I/O errors.
+/// An iterator over the complete batches in a slice. It fails on I/O errors, and if offsets are
+/// out of order.
 #[derive(Debug)]
 pub struct SliceBatches<'a> {
     slice: &'a FileSlice,
     next: usize,
+    next_offset: i64,
     buffer: Vec<u8>,
     buffer_start: usize,
 }
@@ -34,7 +36,7 @@ impl FileSlice {
     /// Iterates over the complete batches in the slice without reading their records.
     #[must_use]
     pub fn batches(&self) -> SliceBatches<'_> {
-        SliceBatches { slice: self, next: 0, buffer: Vec::new(), buffer_start: 0 }
+        SliceBatches { slice: self, next: 0, next_offset: 0, buffer: Vec::new(), buffer_start: 0 }
     }
 }
 
@@ -73,7 +75,12 @@ impl SliceBatches<'_> {
             let bytes = self.slice.clone().truncated(end).after(start).read()?;
             header = BatchView::first(&bytes).map_or(header, |batch| *batch.header());
         }
+        if header.base_offset < self.next_offset || header.next_offset() <= header.base_offset {
+            let detail = format!("the batch after offset {} is out of order", self.next_offset - 1);
+            return Err(self.slice.corrupt(detail));
+        }
         self.next = end;
+        self.next_offset = header.next_offset();
         Ok(Some(SliceBatch { header, start, end }))
     }
 

@@ -309,7 +309,7 @@ impl FutureReplica {
         now_ms: i64,
     ) -> Result<CopyOutcome, CopyError> {
         // Accept batches from any leader epoch.
-        match self.log.append_as_follower(records, LeaderEpoch(i32::MAX), now_ms) {
+        match self.log.append_fetched(records, LeaderEpoch(i32::MAX), now_ms) {
             Ok(appended) => {
                 self.with_log(|copy| copy.update_high_watermark(high_watermark))?;
                 Ok(CopyOutcome::Bytes(appended.bytes))

@@ -172,6 +172,14 @@ fn follower_does_not_copy_damaged_offsets_or_epochs() {
 }
 
 #[test]
+fn slice_with_overlapping_batches_is_an_error() {
+    let disk = closed();
+    change(&disk, 0, |bytes| bytes[batch_bytes() + BASE_OFFSET.end - 1] = 1);
+    let slice = reopen(&disk, true).unwrap().read(everything(0)).unwrap().slice;
+    assert!(slice.batches().nth(1).unwrap().unwrap_err().is_damaged_segment());
+}
+
+#[test]
 fn cleaner_does_not_rewrite_damaged_batches() {
     for byte in [BASE_OFFSET.start + 2, 70] {
         let disk = closed();
