@@ -132,10 +132,10 @@ impl Partition {
                     // middle of a batch. Only an empty log accepts such a batch.
                     let first =
                         (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
-                    match (log.append_as_follower(fetched.records, leader_epoch, now_ms), first) {
+                    match (log.append_fetched(fetched.records, leader_epoch, now_ms), first) {
                         (Err(AppendError::Rejected(_)), Some(first)) if log.size() > 0 => {
                             log.truncate_fully_and_start_at(log_end, now_ms)?;
-                            log.append_as_follower(first, leader_epoch, now_ms)?
+                            log.append_fetched(first, leader_epoch, now_ms)?
                         }
                         (outcome, _) => outcome?,
                     };
