@@ -8,6 +8,7 @@ use ottla_world::disk::{read_file, write_all_at};
 use ottla_world::memory::MemoryDisk;
 
 use super::*;
+
 fn file(name: &str) -> std::path::PathBuf {
     Path::new(DIRECTORY).join(name)
 }
