@@ -98,6 +98,10 @@ impl Controller {
     /// Bumps each partition's leader epoch when the topic stops being diskless. This invalidates
     /// the leaders' claims in object storage, so a failover cannot rely on them. Re-enabling
     /// diskless mode bumps the epoch again, which [`crate::is_complete_in_storage`] relies on.
+    ///
+    /// Disabling diskless mode also clears the ELR. A leader commits the records that it recovers
+    /// from object storage even below `min.insync.replicas`, so the ELR may lack them, and the next
+    /// leader will no longer recover them.
     pub(super) fn end_claims(
         &self,
         topic: &str,
@@ -122,6 +126,8 @@ impl Controller {
             topic_id: topic.id,
             partition_id: *index,
             leader: partition.leader.0,
+            eligible_leader_replicas: (is_diskless(before) && !partition.elr.is_empty())
+                .then(Vec::new),
             ..Default::default()
         });
         changes.map(MetadataRecord::PartitionChange).collect()
