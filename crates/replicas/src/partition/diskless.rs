@@ -224,17 +224,6 @@ impl PartitionState {
             }
         }
     }
-
-    /// Commits the records that are in object storage if the ISR is too small for the high
-    /// watermark to advance normally.
-    fn commit_uploaded(&mut self) -> Result<(), ottla_log::Error> {
-        if self.isr_len() < self.min_isr()
-            && let (Some(log), Some(journaling)) = (&mut self.log, &self.stored.journaling)
-        {
-            log.update_high_watermark(journaling.end.max(log.high_watermark()))?;
-        }
-        Ok(())
-    }
 }
 
 /// A handle to a partition's log that is valid from the start of one of this broker's leader epochs
@@ -273,7 +262,8 @@ impl LeaderLogHandle {
             } else {
                 (log.log_start_offset(), log.high_watermark())
             };
-            let journaling = JournalProgress { end, log_start, unjournaled_bytes: 0, uploads };
+            let journaling =
+                JournalProgress { end, log_start, recovered_end: 0, unjournaled_bytes: 0, uploads };
             stored.journaling = Some(Box::new(journaling));
         }
         Ok(())
@@ -297,13 +287,12 @@ impl LeaderLogHandle {
         if !matches!(state.leadership.role, Role::Recovering(_)) {
             return Err(Error::Cancelled);
         }
-        if let Err(error) = partition.make_leader(&mut state).and_then(|()| state.commit_uploaded())
-        {
+        if let Err(error) = partition.make_leader(&mut state) {
             drop(state);
             partition.on_failure(&error);
             return Err(Error::Cancelled);
         }
-        state.stored.needs_recovery = false;
+        state.stored.on_recovered();
         state.remove_restore_marker();
         partition.publish_role(&state);
         partition.report_recovery(&mut state);

@@ -7,7 +7,8 @@
 //!
 //! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A
 //! replica that leaves the ISR in that state therefore still has every committed record, which is
-//! what makes it an eligible leader replica.
+//! what makes it an eligible leader replica. The exception is the records that a diskless leader has
+//! recovered from object storage, which every later diskless leader recovers too.
 
 use std::sync::Arc;
 
@@ -236,14 +237,16 @@ impl PartitionState {
         cluster: &Cluster,
     ) -> Result<Option<i64>, ottla_log::Error> {
         let has_enough = self.isr_len() >= self.min_isr();
-        let Some(log) = self.log.as_mut().filter(|_| has_enough) else { return Ok(None) };
+        let limit =
+            if has_enough { self.stored.acknowledged_end() } else { self.stored.recovered_end() };
+        let Some(log) = self.log.as_mut() else { return Ok(None) };
         let Some(leader_state) = self.leadership.leader_state() else { return Ok(None) };
         let leader_end = log.log_end_offset();
         // Also wait for caught-up followers outside the ISR, or they would never reach the high
         // watermark under load.
         let reached = leader_state.replicated_end(
             &self.leadership.assignment,
-            log.durable_end().min(self.stored.acknowledged_end()),
+            log.durable_end().min(limit),
             |id, follower| {
                 follower.is_caught_up(leader_end, cluster.now(), cluster.lag_max)
                     && cluster.is_isr_eligible(id, follower.broker_epoch)

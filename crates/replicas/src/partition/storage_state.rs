@@ -83,6 +83,8 @@ pub(super) struct ObjectStorageState {
 pub(super) struct JournalProgress {
     pub end: i64,
     pub log_start: i64,
+    /// The value of `end` when this leader finished recovering, or 0.
+    pub recovered_end: i64,
     /// Bytes in the log after `end`, which have not been uploaded yet.
     pub unjournaled_bytes: u64,
     pub uploads: UploadHandle,
@@ -106,6 +108,14 @@ impl ObjectStorageState {
         self.is_new = false;
         self.led_epoch = Some(election.leader_epoch);
         self.needs_recovery
+    }
+
+    /// Records that the log has every record that is in object storage.
+    pub fn on_recovered(&mut self) {
+        self.needs_recovery = false;
+        if let Some(journaling) = &mut self.journaling {
+            journaling.recovered_end = journaling.end;
+        }
     }
 
     /// Records that `leader` is now another broker, or -1. `has_served` is true only if this
@@ -137,6 +147,12 @@ impl ObjectStorageState {
     /// do not wait for the journal.
     pub fn acknowledged_end(&self) -> i64 {
         self.journaling.as_ref().map_or(i64::MAX, |journaling| journaling.end)
+    }
+
+    /// Returns the offset up to which records may be committed although the ISR is below its
+    /// minimum. Otherwise, records that consumers have read could be unavailable after a failover.
+    pub fn recovered_end(&self) -> i64 {
+        self.journaling.as_ref().map_or(0, |journaling| journaling.recovered_end)
     }
 
     /// Returns the log start offset in object storage. A failover cannot bring back records below

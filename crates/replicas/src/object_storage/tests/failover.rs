@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::{TIERED, offload, wait_until};
-use crate::fixture::{BROKER, START_MS, append, batch, config};
+use crate::fixture::{BROKER, START_MS, append, batch, config, follow};
 use crate::partition::LeaderLogHandle;
 use crate::{Fetch, IsrDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
@@ -95,6 +95,24 @@ async fn acknowledged_records_are_readable_again_with_too_few_replicas_in_sync()
     let next = host.successor(MemoryDisk::new(2), &[]);
     next.served().await;
     assert_eq!(next.high_watermark(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovered_records_are_not_committed_before_an_in_sync_follower_has_them() {
+    let configs = [DISKLESS[0], ("min.insync.replicas", "3")];
+    let mut host = Host::replicated(&configs, &[BROKER, 2, 3]);
+    host.produce(3).await;
+    let topic_id = host.id;
+    let isr = Some(vec![BROKER, 2]);
+    let shrunk = PartitionChangeRecord { topic_id, partition_id: 0, isr, ..Default::default() };
+    host.fixture.apply([MetadataRecord::PartitionChange(shrunk)]);
+    let next = host.successor(MemoryDisk::new(2), &[]);
+    next.produce(1).await;
+    assert_eq!(next.high_watermark(), 0);
+    for (follower_end, high_watermark) in [(2, 2), (4, 3)] {
+        follow(&next.partition, 2, 0, follower_end);
+        assert_eq!(next.high_watermark(), high_watermark);
+    }
 }
 
 #[tokio::test(start_paused = true)]
