@@ -1,11 +1,16 @@
 //! Deletes the logs of deleted partitions, and sets aside stray logs that are not in the metadata.
 //!
 //! A deleted log is renamed immediately and removed after `file.delete.delay.ms`.
+//!
+//! A failover removes a diskless partition's replica before the new leader has rebuilt the log. If
+//! an object is damaged, the removed replica has the only complete copy. Its log therefore stays
+//! unclaimed until a leader serves the partition, and is used again if the partition moves back.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use ottla_log::Log;
+use ottla_metadata::LeaderRecovery;
 use ottla_metadata::config::tiering::is_diskless;
 use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Random;
@@ -41,9 +46,55 @@ impl ReplicaManager {
         self.jobs.forget(&partition.name());
         // From this point on, a future log can no longer be promoted.
         let copy = partition.take_future(|_| true);
-        for (log, directory) in log.map(|log| (log, partition.directory())).into_iter().chain(copy)
+        if let Some((copy, directory)) = copy {
+            self.delete_future_log(copy, directory, now_ms);
+        }
+        let Some(mut log) = log else { return };
+        if !self.awaits_recovery(log.partition(), log.topic_id()) {
+            return self.delete_future_log(log, partition.directory(), now_ms);
+        }
+        // The WAL cannot request a flush of an unclaimed log, so its entries would never be freed.
+        if log.uses_wal()
+            && let Err(error) = log.flush(now_ms)
         {
-            self.delete_future_log(log, directory, now_ms);
+            partition.report(&error);
+        }
+        self.keep_until_recovered(partition.directory(), log);
+    }
+
+    /// Returns true if a diskless partition has no leader that has recovered it.
+    pub(super) fn awaits_recovery(&self, name: &TopicPartition, topic_id: Option<Uuid>) -> bool {
+        let image = self.cluster.image();
+        let Some(topic) = topic_id.and_then(|id| image.topics.by_id(id)) else { return false };
+        image.configs.topic(&topic.name).is_some_and(|own| is_diskless(own))
+            && topic.partition(name.partition).is_some_and(|known| {
+                !known.has_leader() || known.leader_recovery == LeaderRecovery::Recovering
+            })
+    }
+
+    fn keep_until_recovered(&self, directory: usize, log: Log) {
+        tracing::info!(
+            partition = %log.partition(),
+            "keeping the log of a removed replica until the new leader serves the partition"
+        );
+        if let Some(topic_id) = log.topic_id() {
+            self.delete_when_loaded(log.partition(), topic_id);
+        }
+        self.register_log(directory, log);
+    }
+
+    /// Deletes the kept logs whose partitions have recovered or no longer exist. The caller holds
+    /// the state change lock.
+    pub(super) fn discard_recovered(&self) {
+        if !self.is_caught_up() {
+            return;
+        }
+        let is_obsolete = |name: &TopicPartition, kept: &mut UnclaimedLog| {
+            !self.hosts(name) && !self.awaits_recovery(name, kept.log.topic_id())
+        };
+        let obsolete: Vec<_> = self.unclaimed.lock().extract_if(is_obsolete).collect();
+        for (_, UnclaimedLog { directory, log }) in obsolete {
+            self.discard(directory, log);
         }
     }
 
@@ -83,8 +134,11 @@ impl ReplicaManager {
     }
 
     /// Disposes of a log that has no partition. It is deleted if its topic was deleted since
-    /// startup or the partition failed over to another broker, and is set aside otherwise.
+    /// startup or the partition has completed a failover, and is set aside otherwise.
     pub(super) fn discard(&self, directory: usize, log: Log) {
+        if self.awaits_recovery(log.partition(), log.topic_id()) {
+            return self.keep_until_recovered(directory, log);
+        }
         let is_deleted = self.take_pending_deletion(log.partition(), log.topic_id());
         if is_deleted || self.has_failed_over(&log) {
             let due_ms =

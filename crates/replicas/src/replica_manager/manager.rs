@@ -77,7 +77,8 @@ pub struct ReplicaManager {
     pub(crate) cluster: Arc<Cluster>,
     /// The replica fetchers. Unset on a standalone node.
     pub(crate) fetchers: OnceLock<ReplicaFetchers>,
-    /// Logs found on disk that have not been matched to the metadata yet.
+    /// Logs found on disk that have not been matched to the metadata yet, and logs of removed
+    /// replicas that are kept until a failover completes.
     pub(super) unclaimed: Mutex<HashMap<TopicPartition, UnclaimedLog>>,
     /// Logs that could not be opened, or whose directory has failed.
     pub(super) failed: Mutex<HashMap<TopicPartition, FailedLog>>,

@@ -66,6 +66,7 @@ impl ReplicaManager {
                 );
             }
         }
+        self.discard_recovered();
         self.reconfigure(&changes.configs, image);
         if !changes.brokers.is_empty() {
             self.all().iter().for_each(|partition| partition.on_brokers_changed());
@@ -197,7 +198,10 @@ impl ReplicaManager {
                 self.missing.lock().remove(&name);
                 self.jobs.forget(&name);
                 if self.failed.lock().contains_key(&name) {
-                    self.delete_when_loaded(&name, topic.id);
+                    // A log that may be the last copy is set aside instead.
+                    if !self.awaits_recovery(&name, Some(topic.id)) {
+                        self.delete_when_loaded(&name, topic.id);
+                    }
                     self.discard_failed(&name);
                 }
             }

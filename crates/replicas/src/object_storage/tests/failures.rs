@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::{TIERED, offload, wait_until};
-use crate::fixture::{BROKER, config};
+use crate::fixture::{BROKER, Fixture, START_MS, config};
 use crate::{Fetch, PartitionRequest};
 
 impl Host {
@@ -86,6 +86,43 @@ async fn failover_does_not_serve_without_its_claim() {
         sleep(OUTAGE).await;
         assert_eq!(host.partition.is_serving_blocked(), loses_claim);
         assert_eq!(host.failing_jobs().contains(&"partition-recovery"), loses_claim);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn former_leader_keeps_its_log_until_the_new_leader_serves() {
+    for (restarts, deletes_topic) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut host = Host::new(&DISKLESS);
+        host.produce(3).await;
+        host.fail_over_to(BROKER + 1);
+        let mut fixture = host.fixture;
+        if restarts {
+            fixture.partitions().stop_remote_storage().await;
+            fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
+            fixture.disk.crash();
+            let image = fixture.image.as_ref().clone();
+            fixture = Fixture::on(fixture.disk.clone(), fixture.clock.clone(), &["/data"], image);
+        }
+        let remaining = |fixture: &Fixture| {
+            fixture.partitions().remove_deleted(i64::MAX);
+            let mut names = fixture.subdirectories("/data");
+            names.retain(|name| name.starts_with("t-0"));
+            names
+        };
+        fixture.move_leadership(host.id, -1);
+        fixture.move_leadership(host.id, BROKER + 1);
+        assert_eq!(remaining(&fixture), ["t-0"]);
+        if deletes_topic {
+            fixture.delete(host.id);
+        } else {
+            fixture.apply([MetadataRecord::PartitionChange(PartitionChangeRecord {
+                topic_id: host.id,
+                partition_id: 0,
+                leader_recovery_state: 0,
+                ..PartitionChangeRecord::default()
+            })]);
+        }
+        assert!(remaining(&fixture).is_empty(), "{restarts} {deletes_topic}");
     }
 }
 

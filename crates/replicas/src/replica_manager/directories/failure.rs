@@ -58,6 +58,10 @@ impl ReplicaManager {
         for (name, topic_id) in unopened.into_iter().map(|name| (name, None)).chain(unclaimed) {
             self.failed.lock().insert(name, FailedLog { directory, topic_id, is_damaged: false });
         }
+        if self.is_caught_up() {
+            // The log of a removed replica must not keep a future replica offline.
+            self.discard_unclaimed_failed();
+        }
         self.deleted.lock().retain(|deleted| deleted.directory != directory);
         count
     }
