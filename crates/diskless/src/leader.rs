@@ -165,9 +165,15 @@ impl<L: LeaderLog> Leader<L> {
         self.journal.open().await?;
         for _ in 0..ATTEMPTS_MAX {
             let latest = self.read_latest(false).await?;
+            let has_local_records = with_locked_log(self.log.as_ref(), |log| Ok(log.size() > 0))?;
             let outcome = match self.recover_log(&latest).await {
                 // The commit fails unless it directly follows the manifest that the log was built
                 // from.
+                Ok(()) if has_local_records => {
+                    // Recovery has not read the pieces that the log already had.
+                    let latest = self.store.without_lost_pieces(self.key, latest).await?;
+                    self.write_next_manifest(&latest, true).await
+                }
                 Ok(()) => self.write_next_manifest(&latest, true).await,
                 Err(error) => {
                     Err(self.store.conflict_if_replaced(self.key, latest.number(), error).await)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ottla_wire::TopicIdPartition;
 
-use super::Manifest;
+use super::{Manifest, Piece};
 use crate::error::{Error, Result};
 use crate::format::FormatError;
 use crate::hedging::hedged;
@@ -121,6 +121,30 @@ impl LogStore {
             return Err(self.unreadable(&manifest_prefix(partition), detail));
         }
         Ok(())
+    }
+
+    /// Drops a snapshot's pieces from the first that no longer exists, so that the next snapshot
+    /// uploads their records again.
+    pub(crate) async fn without_lost_pieces(
+        &self,
+        partition: TopicIdPartition,
+        latest: LatestManifest,
+    ) -> Result<LatestManifest> {
+        let Some(manifest) = latest.snapshot().filter(|manifest| !manifest.pieces.is_empty())
+        else {
+            return Ok(latest);
+        };
+        let listed = self.list(&piece_prefix(partition)).await?;
+        let present: BTreeSet<String> = listed.into_iter().map(|object| object.key).collect();
+        let is_lost =
+            |piece: &Piece| piece.bytes > 0 && !present.contains(&piece_key(partition, piece.id));
+        let Some(first_lost) = manifest.pieces.iter().position(is_lost) else { return Ok(latest) };
+        tracing::warn!(
+            url = self.parts.store.url(&piece_key(partition, manifest.pieces[first_lost].id)),
+            "an object of a snapshot is missing: uploading its records again from the local log"
+        );
+        let pieces = manifest.pieces[..first_lost].to_vec();
+        Ok(LatestManifest::Valid(Arc::new(Manifest { pieces, ..Manifest::clone(manifest) })))
     }
 
     /// Commits a manifest as the latest, so that the writer of the next manifest must have read it.

@@ -127,6 +127,20 @@ async fn former_leader_keeps_its_log_until_the_new_leader_serves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn partition_that_moves_back_to_its_kept_log_replaces_a_lost_piece() {
+    let mut host = Host::new(&DISKLESS);
+    host.produce(3).await;
+    sleep(OUTAGE).await;
+    host.lose_objects("piece-").await;
+    host.fail_over_to(BROKER + 1);
+    sleep(OUTAGE).await;
+    host.fail_over_to(BROKER);
+    host.partition = host.fixture.partition("t", 0);
+    host.served().await;
+    assert_eq!(host.offsets_after_failover().await, (0, 3));
+}
+
+#[tokio::test(start_paused = true)]
 async fn partition_whose_manifest_is_missing_is_not_served_empty() {
     let host = Host::new(&DISKLESS);
     host.produce(3).await;
