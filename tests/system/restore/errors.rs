@@ -150,6 +150,43 @@ fn nodes_of_other_histories_leave_a_store_alone() {
 }
 
 #[test]
+fn original_cluster_serves_its_diskless_topics_once_a_restore_is_declared_abandoned() {
+    for has_images in [true, false] {
+        let original = node("");
+        let running = original.start();
+        let mut client = Client::connect(running.address);
+        client.create_topic("orders", 1, &[DISKLESS]);
+        append(&mut client, "orders", &["first"]);
+        running.stop();
+
+        let root = store_directory(&original);
+        let images = root.join("metadata");
+        let trial = node(if has_images { "" } else { "ottla.remote.snapshot.interval.ms=-1" });
+        std::os::unix::fs::symlink(&root, store_directory(&trial)).expect("a link");
+        restore(&trial, &[]).expect("restored");
+        let restored = trial.start();
+        append(&mut Client::connect(restored.address), "orders", &["trial"]);
+        until_true("the images are deleted", || {
+            has_images || files(&images).iter().all(|name| !name.ends_with(".checkpoint"))
+        });
+        restored.stop();
+
+        if has_images {
+            assert_contains_all(&original.fail().output, &["has been abandoned, delete"]);
+        } else {
+            let running = original.start();
+            running.wait_for_output("object storage is ahead of this cluster's metadata");
+            running.stop();
+        }
+        fs::remove_dir_all(&images).expect("the removal succeeds");
+        let running = original.start();
+        append(&mut Client::connect(running.address), "orders", &["second"]);
+        let runtime = Runtime::new().expect("the runtime starts");
+        assert_eq!(values(&runtime, running.address, "orders"), ["first", "trial", "second"]);
+    }
+}
+
+#[test]
 fn running_cluster_is_restored_only_from_a_copy_of_its_bucket() {
     let living = node("");
     let running = living.start();

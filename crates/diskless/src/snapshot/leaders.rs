@@ -18,8 +18,6 @@ pub struct StoredLeader {
     pub partition: i32,
     pub leader_epoch: LeaderEpoch,
     pub broker_epoch: BrokerEpoch,
-    /// Offset of the metadata that this leader had read.
-    pub metadata_offset: i64,
 }
 
 impl LogStore {
@@ -50,7 +48,6 @@ impl LogStore {
             partition: key.partition,
             leader_epoch: manifest.fencing_token.leader_epoch,
             broker_epoch: manifest.fencing_token.broker_epoch,
-            metadata_offset: manifest.metadata_offset,
         }))
     }
 }

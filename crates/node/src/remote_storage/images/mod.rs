@@ -15,4 +15,6 @@ mod writer;
 pub(super) use heartbeat::running_controller;
 pub(super) use new_partitions::NewPartitions;
 pub(super) use running::Images;
-pub(super) use stored::{IMAGES, RESTORE_GAP, SNAPSHOTS, SnapshotObject, StoredImage};
+pub(super) use stored::{
+    IMAGES, RESTORE_GAP, SNAPSHOTS, SnapshotObject, StoredImage, is_held_by_successor,
+};

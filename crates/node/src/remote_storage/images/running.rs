@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::heartbeat;
+use super::stored::mark_if_restored;
 use super::writer::{ImageWriter, WriteError};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
@@ -169,6 +170,7 @@ impl Task {
         if purged_at.is_some_and(|at| at.elapsed() < PURGE_INTERVAL) {
             return Ok(());
         }
+        mark_if_restored(self.store.as_ref(), self.quorum.image().provenance.offset).await?;
         let images = writer.delete_all().await?;
         if images > 0 {
             heartbeat::delete(self.store.as_ref()).await?;

@@ -19,6 +19,37 @@ pub(crate) const SNAPSHOTS: &str = "snapshots/";
 /// write this many records.
 pub(crate) const RESTORE_GAP: i64 = 1_000_000_000;
 
+/// Stands in for the images of a restored cluster that has snapshots disabled. It contains a
+/// metadata offset of that cluster, in decimal.
+const RESTORED_MARKER: &str = "metadata/restored";
+
+/// Leaves evidence of this cluster in the bucket if it was restored. `offset` is its current
+/// metadata offset.
+pub(super) async fn mark_if_restored(
+    store: &dyn ObjectStore,
+    offset: i64,
+) -> Result<(), StoreError> {
+    if offset < RESTORE_GAP {
+        return Ok(());
+    }
+    let put = store.put(RESTORED_MARKER, offset.to_string().into());
+    with_request_timeout(store, RESTORED_MARKER, put).await
+}
+
+/// Returns true if the marker was left by a cluster that has replaced the cluster at `offset`.
+pub(crate) async fn is_held_by_successor(
+    store: &dyn ObjectStore,
+    offset: i64,
+) -> Result<bool, StoreError> {
+    let bytes = match with_request_timeout(store, RESTORED_MARKER, store.get(RESTORED_MARKER)).await
+    {
+        Err(StoreError::NotFound { .. }) => return Ok(false),
+        read => read?,
+    };
+    let marked = String::from_utf8_lossy(&bytes).parse().unwrap_or(i64::MAX);
+    Ok(marked.saturating_sub(offset) >= RESTORE_GAP / 2)
+}
+
 /// The name of an image.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StoredImage {

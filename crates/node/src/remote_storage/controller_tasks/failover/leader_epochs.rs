@@ -1,5 +1,5 @@
 //! Raises leader epochs that are lower than those in object storage, as happens after restoring
-//! from a disk backup.
+//! from a disk backup, or after abandoning a cluster that was restored from the bucket.
 //!
 //! A leader cannot write to object storage while a manifest there names a later leader. Normally
 //! that leader appears in the metadata too. It never will in metadata restored from a backup, so
@@ -7,7 +7,9 @@
 //! cluster always elects a controller, so each active controller compares the epochs once.
 //!
 //! The epochs are raised only while no metadata image in object storage is ahead of this controller's metadata. A copy of
-//! a cluster that was started by mistake therefore does not take the partitions away from the original.
+//! a cluster that was started by mistake therefore does not take the partitions away from the original,
+//! and neither does the original from a cluster that was restored from the bucket. An operator declares the other
+//! cluster abandoned by deleting `metadata/`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +27,7 @@ use ottla_wire::messages::{AlterPartitionRequest, ResponseBody};
 use tokio::time::sleep;
 
 use crate::quorum::{QuorumHandle, QuorumState};
-use crate::remote_storage::images::{RESTORE_GAP, StoredImage};
+use crate::remote_storage::images::{StoredImage, is_held_by_successor};
 
 /// Delay before the first attempt. It doubles after each failure to read object storage.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
@@ -46,8 +48,8 @@ enum RaiseError {
     #[error(transparent)]
     Store(#[from] ottla_diskless::Error),
     #[error(
-        "object storage is ahead of this cluster's metadata for {partitions} partitions; hint: if the cluster was \
-         restored from a backup and no other cluster uses the bucket, delete {directory}"
+        "object storage is ahead of this cluster's metadata for {partitions} partitions; hint: if no other \
+         cluster uses the bucket, as after a restore from a backup, delete {directory}"
     )]
     ImagesAhead { partitions: usize, directory: String },
     #[error("the controller returned {}", .0.name())]
@@ -160,12 +162,14 @@ impl LeaderEpochs {
             return Ok(());
         }
         let partitions = changes.len();
-        let images = StoredImage::list(self.objects.as_ref()).await;
+        let objects = self.objects.as_ref();
+        let images = StoredImage::list(objects).await.map_err(ottla_diskless::Error::from)?;
         let is_ahead = |stored: &StoredImage| {
             stored.cluster_id == self.cluster_id
                 && stored.id.offset > self.quorum.image().provenance.offset + 1
         };
-        if images.map_err(ottla_diskless::Error::from)?.iter().any(is_ahead) {
+        let is_replaced = is_held_by_successor(objects, image.provenance.offset).await;
+        if is_replaced.map_err(ottla_diskless::Error::from)? || images.iter().any(is_ahead) {
             return Err(RaiseError::ImagesAhead {
                 partitions,
                 directory: self.objects.url("metadata/"),
@@ -201,9 +205,7 @@ fn change_for(stored: &StoredLeader, image: &MetadataImage) -> Option<TopicData>
         image.broker(partition.leader).map_or(BrokerEpoch(i64::MAX), |leader| leader.epoch);
     let is_later =
         (stored.leader_epoch, stored.broker_epoch) > (partition.leader_epoch, broker_epoch);
-    // A cluster that was restored from object storage has replaced this one, and keeps its partitions.
-    let is_successor = stored.metadata_offset - image.provenance.offset >= RESTORE_GAP / 2;
-    (is_later && !is_successor).then(|| TopicData {
+    is_later.then(|| TopicData {
         topic_id: stored.topic_id,
         partitions: vec![PartitionData {
             partition_index: stored.partition,
