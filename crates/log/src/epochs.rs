@@ -3,6 +3,7 @@
 //! Epochs and start offsets are both ascending. The file can be rebuilt from the batches after the
 //! recovery point, so it is synced only before the recovery point advances. A tiered log's file
 //! cannot be rebuilt from local batches, so it is synced on every change.
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -248,6 +249,23 @@ impl LeaderEpochs {
                 Ok(())
             }
             written => written,
+        }
+    }
+
+    /// Removes a tiered log's file if a full disk prevents updating it. Call this only if the log
+    /// has no remote-only records, so that the epochs can be rebuilt. A stale file would claim
+    /// records that have been deleted, and a restart would bring back their remote segments.
+    pub(crate) fn remove_if_stale(&mut self) -> Result<()> {
+        if !self.is_irreplaceable {
+            return Ok(());
+        }
+        self.write_pending_unless_full()?;
+        if !self.unwritten {
+            return Ok(());
+        }
+        match self.disk.remove_file(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(Error::io("remove", &self.path)),
         }
     }
 

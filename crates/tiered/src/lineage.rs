@@ -120,7 +120,15 @@ impl Lineage {
 
     /// Returns the first readable offset. It can exceed the log start offset if an earlier leader
     /// deleted segments.
+    ///
+    /// A log without epochs below its local log start offset keeps only the remote segments that
+    /// lead up to that offset without a gap. Its epochs either were lost, in which case there is no
+    /// gap, or show a deletion whose log start offset was never checkpointed. That deletion may
+    /// have removed local segments that had not been copied.
     pub(crate) fn first_readable(&self, index: &SegmentIndex) -> i64 {
+        if self.epochs.first().is_none_or(|first| first.start_offset >= self.local_start) {
+            return self.gaps(index).last().map_or(self.log_start, |gap| gap.end);
+        }
         let first = self.range_from(index, self.log_start);
         first.map_or(self.local_start, |segment_range| {
             segment_range.offsets.start.min(self.local_start)

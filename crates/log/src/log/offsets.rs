@@ -121,6 +121,9 @@ impl Log {
         self.remote.start = remote_start.filter(|start| *start < self.log_start);
         let start = self.retained_start_offset();
         self.epochs.truncate_from_start(start)?;
+        if self.remote.start.is_none() {
+            self.epochs.remove_if_stale()?;
+        }
         self.producers.log_start_moved(start);
         self.write_wal_event(WalEvent::LogStartMoved(start));
         Ok(())

@@ -7,6 +7,7 @@ use ottla_log::{AppendOrigin, Isolation, LogConfig, TablePosition, TieringConfig
 use ottla_object_store::{Faults, ObjectStore};
 use ottla_tiered::{Error, Leader, SegmentChange, SegmentEvent, SegmentState, Writer};
 use ottla_wire::records::{BatchOptions, BatchViews};
+use ottla_world::memory::Faults as DiskFaults;
 use ottla_world::{Clock, Disk};
 
 use crate::node::{DIRECTORY, Node, START_MS, World, batch, config, partition};
@@ -230,6 +231,34 @@ async fn records_that_a_lost_checkpoint_brings_back_are_copied() {
     let mut leader = node.lead(LeaderEpoch(1));
     node.log(|log| log.update_high_watermark(14)).unwrap();
     assert_eq!(round(&node, &mut leader).await, (0, 12));
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_that_was_never_checkpointed_leaves_no_gap() {
+    for is_disk_full in [false, true] {
+        let (mut node, mut leader) = leader_with(&World::new(1), config(400), nothing_local());
+        assert_eq!(round(&node, &mut leader).await, (0, 12));
+        produce(&node, 12);
+        node.log(|log| log.flush(START_MS)).unwrap();
+        if is_disk_full {
+            node.disk.set_faults(DiskFaults { capacity_bytes: 1, ..DiskFaults::default() });
+            let records = batch(BatchOptions::default(), &[START_MS], b"");
+            node.append(records, AppendOrigin::Client).unwrap_err();
+        }
+        node.log(|log| {
+            log.increment_log_start_offset(22).unwrap();
+            log.delete_old_segments(START_MS).unwrap();
+        });
+        node.disk.crash();
+        node.disk.set_faults(DiskFaults::default());
+        node.restart();
+        node.feed.read_to_end();
+        node.log(|log| log.update_high_watermark(i64::MAX)).unwrap();
+        let in_gap = node.read(12, 250, Isolation::HighWatermark).await.map(drop);
+        assert!(matches!(in_gap, Err(Error::OutOfRange { .. })), "{is_disk_full}: {in_gap:?}");
+        let (log_start, _) = round(&node, &mut node.lead(LeaderEpoch(1))).await;
+        assert_eq!(offsets_from(&node, log_start).await, Vec::from_iter(22..26), "{is_disk_full}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
