@@ -31,7 +31,7 @@ impl Controller {
     }
 
     /// Returns a resource's current overrides.
-    pub(super) fn current_overrides(&self, resource: &ConfigResource) -> Values {
+    pub(crate) fn current_overrides(&self, resource: &ConfigResource) -> Values {
         self.image.configs.get(resource).map(|values| values.as_ref().clone()).unwrap_or_default()
     }
 

@@ -4,10 +4,10 @@
 //! topic's first error becomes its result and does not prevent other topics from being created. The
 //! response includes the topic's configuration since version 5 and its ID since version 7.
 
-use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
+use ottla_ids::NodeId;
 use ottla_metadata::config::topic;
 use ottla_metadata::config::{Values, resolve, tiering};
-use ottla_metadata::{ConfigResource, LeaderRecovery, PartitionImage};
+use ottla_metadata::{ConfigResource, PartitionImage};
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use ottla_wire::messages::{
@@ -128,9 +128,7 @@ impl Controller {
                 ..Default::default()
             })
         }));
-        records.extend((0..).zip(&partitions).map(|(index, partition): (i32, _)| {
-            MetadataRecord::Partition(partition.to_record(topic_id, index))
-        }));
+        records.extend(self.new_partition_records(topic_id, 0, &partitions, &configs));
         Ok(CreatableTopicResult {
             name: topic.name.clone(),
             topic_id,
@@ -241,28 +239,6 @@ impl Controller {
                 })
             })
             .collect()
-    }
-
-    /// Builds a partition whose ISR consists of the active replicas. Returns `None` if no replica
-    /// is active.
-    pub(crate) fn new_partition(&self, replicas: &[NodeId]) -> Option<PartitionImage> {
-        let is_active =
-            |id: &NodeId| self.image.broker(*id).is_some_and(|broker| broker.is_active());
-        let isr: Vec<NodeId> = replicas.iter().copied().filter(is_active).collect();
-        Some(PartitionImage {
-            replicas: replicas.to_vec(),
-            directories: replicas.iter().map(|id| self.default_directory(*id)).collect(),
-            leader: *isr.first()?,
-            isr,
-            removing: Vec::new(),
-            adding: Vec::new(),
-            elr: Vec::new(),
-            last_known_elr: Vec::new(),
-            leader_recovery: LeaderRecovery::Recovered,
-            diskless_since: None,
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: PartitionEpoch(0),
-        })
     }
 
     fn unused_topic_id(&self, rng: &mut SeededRng) -> Uuid {

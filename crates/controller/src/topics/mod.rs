@@ -1,6 +1,7 @@
 //! Creates and deletes topics, and adds partitions to them.
 mod create;
 mod delete;
+mod initial_state;
 mod partitions;
 mod placement;
 

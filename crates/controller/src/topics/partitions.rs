@@ -1,7 +1,7 @@
 //! CreatePartitions: adds partitions to topics. Partitions can't be removed.
 
 use ottla_ids::NodeId;
-use ottla_metadata::{PartitionImage, TopicImage};
+use ottla_metadata::{ConfigResource, PartitionImage, TopicImage};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_wire::messages::create_partitions_response::CreatePartitionsTopicResult;
@@ -86,12 +86,8 @@ impl Controller {
                 .collect::<Result<Vec<_>, _>>()?,
             None => self.placed(additional, factor, rng)?,
         };
-        let numbered = partitions.iter().zip(begin..);
-        Ok(numbered
-            .map(|(partition, index)| {
-                MetadataRecord::Partition(partition.to_record(image.id, index))
-            })
-            .collect())
+        let overrides = self.current_overrides(&ConfigResource::topic(&topic.name));
+        Ok(self.new_partition_records(image.id, begin, &partitions, &overrides))
     }
 
     fn assigned(
