@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::broker::membership::AUTO_FORMAT;
-use ottla_metadata::{MetadataImage, PartitionImage};
+use ottla_metadata::{MetadataImage, PartitionImage, directory};
 use ottla_wire::messages::AssignReplicasToDirsRequest;
 use ottla_wire::messages::assign_replicas_to_dirs_request::{
     DirectoryData, PartitionData, TopicData,
@@ -15,7 +15,7 @@ use ottla_wire::messages::assign_replicas_to_dirs_request::{
 use ottla_wire::{TopicIdPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::lost::{Candidacy, candidacy, stays_lost};
+use super::lost::{Candidacy, candidacy, delays_election, stays_lost};
 use super::states::DirectoryEvent;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
@@ -39,6 +39,15 @@ impl ReplicaManager {
         let actual = self.directory_to_report(partition, image);
         let replica = partition.key();
         let is_active = self.cluster.image().broker(own).is_some_and(|broker| broker.is_active());
+        let auto_format = self.settings.file.get(AUTO_FORMAT);
+        let formats_itself =
+            auto_format.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        if !formats_itself
+            && delays_election(image, own)
+            && partition.log_offsets().is_ok_and(|offsets| offsets.log_end == 0)
+        {
+            return self.report_assignment(replica, directory::LOST);
+        }
         if known == Some(actual) {
             if is_active && candidacy(image, own) == Candidacy::Next {
                 // Apache Kafka's controller bases the election on the directory assignments from
@@ -50,9 +59,6 @@ impl ReplicaManager {
             return;
         }
         let has_records = || partition.log_offsets().is_ok_and(|offsets| offsets.log_end > 0);
-        let auto_format = self.settings.file.get(AUTO_FORMAT);
-        let formats_itself =
-            auto_format.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         if stays_lost(image, own, is_active && !formats_itself) && !has_records() {
             return;
         }

@@ -18,7 +18,9 @@
 //! If all replicas are lost, there is no data to protect, and an Ottla controller elects one of
 //! them. Apache Kafka's controller never elects a replica without a directory, so in that case the
 //! broker that is next in line reports its directory. With `ottla.auto.format`, neither happens
-//! without an unclean election, because the volumes may just not be mounted.
+//! without an unclean election, because the volumes may just not be mounted. An
+//! out-of-sync replica that never received a record has nothing to protect either, so it is reported
+//! as lost once the in-sync replicas are.
 
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage, directory};
@@ -158,6 +160,19 @@ pub(super) fn candidacy(partition: &PartitionImage, broker: NodeId) -> Candidacy
         Some(ids) if ids.contains(&broker) => Candidacy::Next,
         Some(_) => Candidacy::None,
     }
+}
+
+/// Returns true if every replica that could be elected cleanly is lost, and the controller waits
+/// because this replica may have records.
+pub(super) fn delays_election(partition: &PartitionImage, broker: NodeId) -> bool {
+    let PartitionImage { isr, elr, last_known_elr, adding, .. } = partition;
+    let is_lost = |id: NodeId| partition.directory_of(id) == Some(directory::LOST);
+    let mut candidates = isr.iter().chain(elr).chain(last_known_elr).peekable();
+    !partition.has_leader()
+        && !is_lost(broker)
+        && !adding.contains(&broker)
+        && candidates.peek().is_some()
+        && candidates.all(|id| is_lost(*id))
 }
 
 /// Returns true if a replica must stay marked as lost because there is no leader and another

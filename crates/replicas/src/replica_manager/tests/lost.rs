@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_metadata::MetadataImage;
+use ottla_metadata::{MetadataImage, directory};
 use ottla_wire::Uuid;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord};
 use ottla_world::Disk;
@@ -88,4 +88,27 @@ async fn leaderless_partitions_of_other_brokers_are_not_lost() {
     let theirs = fixture.create_replicated("theirs", 1, &[], &[2, 3], &[2]);
     fixture.move_leadership(theirs, ottla_metadata::NO_LEADER.0);
     assert!(lost_without(fixture, &[]).is_empty());
+}
+
+#[tokio::test]
+async fn empty_replica_is_reported_as_lost_once_the_in_sync_replica_is() {
+    let (mut fixture, topic_id) = running();
+    fixture.partition("t", 1).append(batch(&["x"]), append(1)).expect("appended");
+    let own = fixture.partitions().directory_ids();
+    for (other, expected) in [(Uuid::from_halves(7, 7), &[][..]), (directory::LOST, &[0])] {
+        fixture.apply((0..).zip(&own).map(|(partition_id, own)| {
+            MetadataRecord::PartitionChange(PartitionChangeRecord {
+                topic_id,
+                partition_id,
+                leader: ottla_metadata::NO_LEADER.0,
+                isr: Some(vec![2]),
+                directories: Some(vec![*own, other]),
+                ..Default::default()
+            })
+        }));
+        let reported = fixture.partitions().next_assignments().unwrap_or_default().into_iter();
+        let lost = reported.filter(|each| each.id == directory::LOST).flat_map(|each| each.topics);
+        let lost = lost.flat_map(|topic| topic.partitions).map(|each| each.partition_index);
+        assert_eq!(lost.collect::<Vec<_>>(), expected);
+    }
 }
