@@ -110,6 +110,24 @@ fn producer_continues_while_leaders_stop_hang_and_lose_their_disks() {
 }
 
 #[test]
+fn new_partition_fails_over_before_its_first_snapshot() {
+    let (mut cluster, directory) = three_nodes(LONG_SESSION_MS);
+    until_true("the bucket has an identity", || {
+        let arguments = ["--describe", "--entity-type", "brokers", "--entity-default"];
+        let described = cluster.try_tool("configs", &arguments).unwrap_or_default();
+        described.contains("ottla.remote.storage.id=") && !described.contains("creating:")
+    });
+    point_store(&directory, NOWHERE);
+    create(&cluster, TOPIC, &[]);
+    cluster.kill(2);
+    point_store(&directory, OBJECTS);
+    wait_for_failover(&cluster, 2, TOPIC);
+    let writer = Writer::start(cluster.bootstrap(), TOPIC, 1);
+    writer.wait_for_progress();
+    writer.stop().verify();
+}
+
+#[test]
 fn partition_waits_for_records_that_the_store_lacks_and_then_has_two_replicas() {
     let (mut cluster, directory) = three_nodes(LONG_SESSION_MS);
     let set = |cluster: &Cluster, value: &str| {

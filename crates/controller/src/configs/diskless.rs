@@ -139,7 +139,9 @@ fn unavailable_reason(partition: &PartitionImage) -> Option<&'static str> {
     if !partition.has_leader() {
         return Some("has no leader");
     }
-    (partition.leader_recovery == LeaderRecovery::Recovering).then_some("is being recovered")
+    // The first leader has no predecessor whose records it could lack.
+    let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
+    (is_recovering && partition.leader_epoch > LeaderEpoch(0)).then_some("is being recovered")
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 //! from object storage.
 //!
 //! The state machine cannot read the bucket, so the node reads the partition's claim and requests a
-//! failover only if [`is_complete_in_storage`] holds. The request is an AlterPartition with version
+//! failover only if [`is_complete_in_storage`] holds, or if the partition is too new to have a claim
+//! ([`PartitionImage::awaits_first_claim`]). The request is an AlterPartition with version
 //! [`FAILOVER_VERSION`]. It carries the leader epoch that the node checked for each partition, and
 //! a partition is rejected if its epoch has changed since.
 //!

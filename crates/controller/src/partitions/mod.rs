@@ -10,4 +10,4 @@ pub(crate) mod raise_epochs;
 mod reassign;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

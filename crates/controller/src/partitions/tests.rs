@@ -20,7 +20,7 @@ fn state(fixture: &TestController, broker_id: i32) -> BrokerState {
 }
 
 /// Builds an ISR change request from the leader of `t-0`.
-pub(super) fn isr_request(fixture: &TestController, isr: &[i32]) -> PartitionData {
+pub(crate) fn isr_request(fixture: &TestController, isr: &[i32]) -> PartitionData {
     let partition = fixture.partition("t", 0);
     PartitionData {
         partition_index: 0,
@@ -32,7 +32,7 @@ pub(super) fn isr_request(fixture: &TestController, isr: &[i32]) -> PartitionDat
     }
 }
 
-pub(super) fn alter(
+pub(crate) fn alter(
     fixture: &mut TestController,
     broker_id: i32,
     partition: PartitionData,

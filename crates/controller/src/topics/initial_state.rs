@@ -1,8 +1,9 @@
 //! The state in which a partition is created.
 
 use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
+use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::config::{Values, resolve, topic};
-use ottla_metadata::{LeaderRecovery, PartitionImage};
+use ottla_metadata::{BrokerImage, LeaderRecovery, PartitionImage};
 use ottla_wire::Uuid;
 use ottla_wire::messages::MetadataRecord;
 
@@ -40,6 +41,8 @@ impl Controller {
         let entry = topic::find("min.insync.replicas").expect("the key is in the table");
         let min_isr: usize =
             resolve::topic_value(entry, Some(overrides), self.layers()).parse().unwrap_or(1);
+        let supports_diskless =
+            |id: &NodeId| self.image.broker(*id).is_some_and(BrokerImage::supports_diskless);
         let records =
             partitions.iter().cloned().zip(first_index..).map(|(mut partition, index)| {
                 // Nothing is committed until the ISR reaches its minimum, so until then an empty
@@ -48,6 +51,12 @@ impl Controller {
                     partition.elr.clone_from(&partition.replicas);
                     partition.elr.retain(|id| !partition.isr.contains(id));
                     partition.elr.sort_unstable();
+                }
+                // The leader reports its recovery once it has claimed the journal. Until then, the
+                // partition can fail over without a claim.
+                if is_diskless(overrides) && partition.replicas.iter().all(supports_diskless) {
+                    partition.leader_recovery = LeaderRecovery::Recovering;
+                    partition.diskless_since = Some(LeaderEpoch::NONE);
                 }
                 MetadataRecord::Partition(partition.to_record(topic_id, index))
             });

@@ -101,7 +101,8 @@ pub struct PartitionImage {
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
     /// A leader epoch after which diskless mode was never disabled and no new leader finished
-    /// recovering, if known. It is derived from the log and preserved in snapshots.
+    /// recovering, if known. It is derived from the log and preserved in snapshots. A partition
+    /// that is created as diskless starts with -1.
     pub diskless_since: Option<LeaderEpoch>,
 }
 
@@ -190,6 +191,14 @@ impl PartitionImage {
     fn recovered_leader(&self) -> Option<NodeId> {
         (self.has_leader() && self.leader_recovery == LeaderRecovery::Recovered)
             .then_some(self.leader)
+    }
+
+    /// Returns true if the partition has been diskless since its creation, and no leader has
+    /// reported that it serves it. Any acknowledged record is then covered by a claim, and the
+    /// absence of a claim is expected.
+    #[must_use]
+    pub fn awaits_first_claim(&self) -> bool {
+        self.diskless_since == Some(LeaderEpoch::NONE)
     }
 
     /// Returns the directory that holds a broker's replica.

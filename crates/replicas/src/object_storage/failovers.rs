@@ -3,7 +3,7 @@
 //! The controller does this only after reading the partition's claim in object storage. If this
 //! broker then finds no claim, it must not serve the partition as empty. In the metadata, such a
 //! failover appears as a single change that makes a broker both a replica and the recovering
-//! leader.
+//! leader. A partition that has never been served is exempt, because it fails over without a claim.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +31,7 @@ impl Failovers {
             for (index, partition) in &topic.partitions {
                 if partition.leader == broker_id
                     && is_recovering_here(partition)
+                    && !partition.awaits_first_claim()
                     && let Some(earlier) = before.partition(topic.id, *index)
                     && !earlier.replicas.contains(&broker_id)
                 {

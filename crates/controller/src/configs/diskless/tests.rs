@@ -7,6 +7,7 @@ use ottla_wire::messages::{
 
 use super::*;
 use crate::fixture::TestController;
+use crate::partitions::tests::{alter, isr_request};
 
 const ON: (&str, &str) = (DISKLESS_ENABLE, "true");
 const OFF: (&str, &str) = (DISKLESS_ENABLE, "false");
@@ -153,4 +154,31 @@ fn switching_off_ends_the_eligibility_of_replicas_outside_the_isr() {
     fixture.set_topic_config("t", DISKLESS_ENABLE, "false");
     let partition = fixture.partition("t", 0);
     assert_eq!((partition.isr, partition.elr), (vec![NodeId(1)], vec![]));
+}
+
+#[test]
+fn new_partition_needs_no_claim_until_it_is_served_or_switched() {
+    let created = || {
+        let mut fixture = TestController::with_store(&[1], true);
+        assert_eq!(create(&mut fixture, "t", 1, &[ON]), "");
+        fixture
+    };
+    let awaits_claim = |fixture: &mut TestController| {
+        fixture.heartbeat(1, true);
+        let partition = fixture.partition("t", 0);
+        assert!(!partition.has_leader());
+        partition.awaits_first_claim()
+    };
+    assert!(awaits_claim(&mut created()));
+
+    let mut served = created();
+    let report = isr_request(&served, &[1]);
+    alter(&mut served, 1, report);
+    assert!(!awaits_claim(&mut served));
+    assert!(crate::is_complete_in_storage(&served.partition("t", 0), LeaderEpoch(0)));
+
+    let mut switched = created();
+    assert_eq!(replace(&mut switched, &[OFF]), "");
+    assert_eq!(replace(&mut switched, &[ON]), "");
+    assert!(!awaits_claim(&mut switched));
 }

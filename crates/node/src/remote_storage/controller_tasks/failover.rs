@@ -4,7 +4,8 @@
 //! acknowledges records only after they are in object storage. This task reads the claim. If the
 //! partition's last leader had claimed a journal, the bucket holds every acknowledged record, and
 //! the task asks the controller to assign the partition to another broker. Otherwise, some
-//! acknowledged records may exist only on that leader's disk, so the partition stays offline.
+//! acknowledged records may exist only on that leader's disk, so the partition stays offline. A
+//! partition that was created as diskless needs no claim until a leader has served it.
 //!
 //! Reading the claim races with metadata changes. The request therefore carries the leader epoch
 //! that was checked, and the controller rejects it if the epoch has changed. A leader that never
@@ -213,6 +214,9 @@ impl Failovers {
             match claimed {
                 Err(error) => waiting.postpone(Blocker::Store, &error.to_string()),
                 Ok(Some(epoch)) if is_complete_in_storage(&waiting.partition, epoch) => {
+                    complete.push((key, waiting.partition.leader_epoch));
+                }
+                Ok(None) if waiting.partition.awaits_first_claim() => {
                     complete.push((key, waiting.partition.leader_epoch));
                 }
                 Ok(_) => waiting.postpone(Blocker::NoClaim, ""),
