@@ -63,6 +63,10 @@ impl BatchReader {
             for batch in BatchViews::new(&bytes) {
                 let batch = batch.map_err(|error| damaged(next, error))?;
                 batch.check_crc().map_err(|error| damaged(next, error))?;
+                // The checksum does not cover the base offset.
+                if batch.next_offset() <= next {
+                    return Err(damaged(next, "the offsets of its batches do not ascend"));
+                }
                 if i64::from(batch.count) < batch.next_offset() - batch.base_offset {
                     compacted_to = batch.next_offset();
                 } else if batch.base_offset > next {

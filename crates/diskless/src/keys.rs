@@ -105,9 +105,14 @@ impl JournalId {
         let (node_id, rest) = key.strip_prefix(JOURNALS_PREFIX)?.split_once('/')?;
         let (epoch, name) = rest.split_once('/')?;
         let name = match name.strip_prefix("start-") {
-            Some(number) => JournalName::Start(number.parse().ok()?),
-            None => JournalName::Object(name.parse().ok()?),
+            Some(number) => JournalName::Start(sequence_number(number)?),
+            None => JournalName::Object(sequence_number(name)?),
         };
         Some((Self { node_id: node_id.parse().ok()?, broker_epoch: epoch.parse().ok()? }, name))
     }
+}
+
+/// Parses a journal's sequence number. Limiting it to `i64::MAX` ensures that it cannot overflow.
+fn sequence_number(text: &str) -> Option<u64> {
+    u64::try_from(text.parse::<i64>().ok()?).ok()
 }

@@ -85,6 +85,10 @@ impl Deleter {
         entry: &SegmentEntry,
         skip_if_finished: bool,
     ) -> Result<()> {
+        assert!(
+            !(skip_if_finished && entry.state == SegmentState::CopyFinished),
+            "a finished copy is deleted only if the log no longer needs it: {entry:?}"
+        );
         let is_settled = self.storage.now_ms() >= last_write_ms(entry);
         if !is_settled && !self.has_objects(entry) {
             return Ok(());

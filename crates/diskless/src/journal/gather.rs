@@ -135,6 +135,10 @@ pub(super) fn encode(contributions: &[(QueuedMember, Contribution)], time_ms: i6
     };
     let mut entries: Vec<IndexEntry> = contributions.iter().map(entry).collect();
     entries.sort_unstable_by_key(|entry| entry.partition);
+    assert!(
+        entries.is_sorted_by(|one, next| one.partition < next.partition),
+        "a journal object has one entry per partition"
+    );
     let mut object = ObjectIndex { time_ms, entries, fenced: Vec::new() }.encode();
     object.reserve_exact(position as usize);
     for (_, contribution) in contributions {

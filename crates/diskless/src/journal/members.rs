@@ -150,6 +150,7 @@ impl<L> Members<L> {
         first: u64,
         covered: JournaledOffsets,
     ) -> Result<()> {
+        assert!(first <= self.next, "a claim from object {first} skips object {}", self.next);
         let bytes_before = self.written_bytes;
         let member = self.unfenced_member(key, leadership_id)?;
         member.stored = member.stored.merge(covered);
@@ -241,6 +242,11 @@ impl<L> Members<L> {
 
     /// Pins the next object for an entry. Returns false if the entry must be omitted.
     pub(super) fn pin_for_upload(&mut self, queued: &QueuedMember, sent: JournaledOffsets) -> bool {
+        assert!(!self.is_in_flight, "a journal has only one object in flight");
+        assert!(
+            sent.end >= queued.stored.end,
+            "the journaled end never decreases within a leader epoch: {sent:?} after {queued:?}"
+        );
         let last = self.next;
         let bytes_before = self.written_bytes;
         let Some(member) = self.active_member(queued) else { return false };

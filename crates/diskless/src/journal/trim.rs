@@ -38,6 +38,7 @@ impl<L: LeaderLog> Journal<L> {
             outcome = outcome.and(self.release(key, leadership_id, pin, &mut heads).await);
         }
         let start = self.members.lock().first_needed();
+        assert!(start >= *trimmed, "object {start} is needed, but was trimmed up to {trimmed}");
         if start > *trimmed {
             let listing = self.store.list_journal_from(self.id, *trimmed).await?;
             self.store.trim_journal(self.id, &listing, start).await?;

@@ -131,6 +131,7 @@ impl<L: LeaderLog> Journal<L> {
         let idle_ms = since_ms.map_or(0, |since_ms| self.store.now_ms() - since_ms);
 
         let mut members = self.members.lock();
+        assert_eq!(object.number, members.next, "a journal's objects are numbered without gaps");
         members.next = object.number + 1;
         members.is_in_flight = false;
         let fence = match &other {
@@ -257,7 +258,8 @@ impl<L: LeaderLog> Journal<L> {
         }
         // An earlier cluster may have had the same broker epoch.
         let next = listing.objects.last().map_or(0, |last| last + 1).max(listing.start());
-        *self.trimmed.lock().await = next;
+        let mut trimmed = self.trimmed.lock().await;
+        *trimmed = next;
         self.members.lock().next = next;
         Ok(now_ms)
     }

@@ -172,6 +172,10 @@ impl Partition {
 
     /// Publishes a role change to readers that do not take the lock.
     pub(super) fn publish_role(&self, state: &PartitionState) {
+        assert!(
+            !(matches!(state.leadership.role, Role::Leader(_)) && state.stored.needs_recovery),
+            "a leader serves only a log that has every record in object storage"
+        );
         self.is_serving_blocked.store(state.leadership.is_serving_blocked(), Ordering::Release);
     }
 }
@@ -342,8 +346,7 @@ impl LeaderLog for LeaderLogHandle {
         let PartitionState { log: Some(log), stored: known, .. } = &mut *state else { return };
         let Some(journaling) = &mut known.journaling else { return };
         let start_has_moved = stored.log_start > journaling.log_start;
-        journaling.log_start = journaling.log_start.max(stored.log_start);
-        journaling.end = journaling.end.max(stored.end);
+        journaling.advance(stored);
         let end = journaling.end;
         let missed = journaling.unjournaled_bytes;
         journaling.unjournaled_bytes = if end < log.log_end_offset() {

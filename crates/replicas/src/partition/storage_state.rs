@@ -18,6 +18,7 @@
 //! Records wait in the local log until they are uploaded. As that backlog grows, producers are
 //! first slowed down and then rejected.
 
+use ottla_diskless::JournaledOffsets;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::EmptiedMarker;
 
@@ -90,10 +91,24 @@ pub(super) struct JournalProgress {
     pub uploads: UploadHandle,
 }
 
+impl JournalProgress {
+    /// Applies a report from the journal. Reports may arrive out of order.
+    pub fn advance(&mut self, stored: JournaledOffsets) {
+        self.log_start = self.log_start.max(stored.log_start);
+        self.end = self.end.max(stored.end);
+        assert!(self.log_start <= self.end, "the journaled log starts after its end: {self:?}");
+        assert!(self.recovered_end <= self.end, "the journaled end never decreases: {self:?}");
+    }
+}
+
 impl ObjectStorageState {
     /// Starts a leader epoch. Returns true if the leader must recover from object storage before it
     /// serves.
     pub fn on_elected(&mut self, election: Election) -> bool {
+        assert!(
+            !(election.is_reelection && self.needs_recovery),
+            "a leader must recover before it serves: {self:?}"
+        );
         // After an unclean election, a leader with a new log checks object storage even if the
         // topic is not diskless. A leader with an existing log does not: a crash makes every
         // single-replica election unclean, and ordinary topics must not depend on object storage in
@@ -112,6 +127,7 @@ impl ObjectStorageState {
 
     /// Records that the log has every record that is in object storage.
     pub fn on_recovered(&mut self) {
+        assert!(self.needs_recovery, "a recovery completes only once: {self:?}");
         self.needs_recovery = false;
         if let Some(journaling) = &mut self.journaling {
             journaling.recovered_end = journaling.end;
@@ -137,6 +153,10 @@ impl ObjectStorageState {
 
     /// Returns the work that this replica is currently responsible for.
     pub fn task_spec(&self) -> Option<StorageTaskSpec> {
+        assert!(
+            self.journaling.is_none() || self.led_epoch.is_some(),
+            "only a leader waits for the journal: {self:?}"
+        );
         let is_diskless = self.settings.is_diskless || self.journaling.is_some();
         let snapshots_enabled = self.settings.snapshots_enabled || is_diskless;
         let leader_epoch = self.led_epoch.filter(|_| snapshots_enabled || self.needs_recovery)?;

@@ -124,6 +124,7 @@ impl Leader {
             let Some(closed) = with_tiered(log, |log| next_to_copy(log, now_ms))? else {
                 return Ok(CopyOutcome { segments, has_more: false });
             };
+            assert!(self.is_caught_up, "a leader copies only with an up-to-date catalog");
             let copy = SegmentCopy::new(&self.storage, &self.partition, self.leader_epoch, closed);
             let copied = copy.run(log, self.should_probe_store).await;
             self.should_probe_store = matches!(copied, Err(Error::Store(_)));
@@ -152,6 +153,10 @@ impl Leader {
                 retained_from(index, &segment_ranges, local_bytes, &config, hold, now_ms)
             });
             if let Some(start) = start {
+                assert!(
+                    lineage.log_start < start && start <= last.offsets.end,
+                    "retention passes only copied records, but {start} is outside {segment_ranges:?}"
+                );
                 log.with_log(|log| log.warn_if_table_is_overtaken("retention", start));
                 raise_log_start(log, start)?;
             }

@@ -48,6 +48,7 @@ impl IndexCache {
         self.by_use.insert(self.uses, id);
         self.manifests.insert(id, (manifest, self.uses));
         self.shrink();
+        assert_eq!(self.by_use.len(), self.manifests.len(), "every cached manifest can be evicted");
     }
 
     pub(crate) fn remove(&mut self, id: Uuid) -> Option<Arc<Manifest>> {
