@@ -19,8 +19,9 @@ const OPENING: JobKind = JobKind {
     name: "log-open",
     summary: "Logs cannot be opened",
     hint: "These replicas are offline. A log with a damaged segment is replicated again as soon as another broker \
-           leads it. If no other replica has the records, restore the file in the error, or create an empty file named \
-           ottla-salvage in the log's directory to drop only the damaged batches. Then restart the broker.",
+           leads it. For a diskless topic, move the log's directory away. For the only copy of any other log, restore \
+           the file in the error, or create an empty file named ottla-salvage in the log's directory to drop only the \
+           damaged batches. Then restart the broker.",
     // The broker does not try to open the log again.
     grace: Duration::ZERO,
 };
