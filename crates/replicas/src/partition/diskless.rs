@@ -129,8 +129,6 @@ impl Partition {
     /// Applies the topic's settings for snapshots and the journal.
     pub(crate) fn set_snapshot_settings(&self, settings: SnapshotSettings) {
         let mut state = self.state.lock();
-        // The previous process may have exited after a failover but before the cleaner noticed it.
-        state.stored.is_rebuilt |= settings.is_diskless && !state.stored.settings.is_diskless;
         state.stored.has_been_diskless |= settings.is_diskless;
         state.stored.settings = settings;
         state.enable_prefix_guarantee_if_needed();
@@ -146,12 +144,6 @@ impl Partition {
         let state = self.state.lock();
         let is_fenced = matches!(state.leadership.role, Role::Fenced);
         state.stored.task_spec().filter(|_| state.log.is_some() && !is_fenced)
-    }
-
-    /// Returns and clears the flag indicating that a failover may have replaced committed records
-    /// with a less compacted copy from object storage.
-    pub(crate) fn take_rebuilt(&self) -> bool {
-        std::mem::take(&mut self.state.lock().stored.is_rebuilt)
     }
 
     /// Returns true if the topic is configured as diskless.
@@ -325,12 +317,9 @@ impl LeaderLogHandle {
 impl LockedLog for LeaderLogHandle {
     fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
         let mut state = self.state().ok()?;
-        let PartitionState { log, stored, .. } = &mut *state;
-        let log = log.as_mut().filter(|log| !log.is_offline() || log.is_disk_full())?;
-        let high_watermark = log.high_watermark();
+        let log = state.log.as_mut().filter(|log| !log.is_offline() || log.is_disk_full())?;
         let log_start = log.log_start_offset();
         let outcome = work(log);
-        stored.is_rebuilt |= log.high_watermark() < high_watermark;
         // A rebuild can lower the log start offset, and a restart would apply the old checkpoint.
         if log.log_start_offset() < log_start {
             self.partition.cluster.notify_log_start_raised();

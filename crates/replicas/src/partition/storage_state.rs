@@ -64,9 +64,6 @@ pub(super) struct ObjectStorageState {
     pub has_been_diskless: bool,
     /// True while object storage may contain acknowledged records that are missing from the log.
     pub needs_recovery: bool,
-    /// True after a failover may have replaced committed records, until the cleaner has seen the
-    /// flag.
-    pub is_rebuilt: bool,
     /// True if this leader has committed a snapshot that depends on no remote segments, and the log
     /// has not been tiered since. A snapshot in progress cannot depend on any either, because a
     /// leader writes one snapshot at a time.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ottla_diskless::LockedLog;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Isolation;
 use ottla_metadata::config::tiering::{DISKLESS_ENABLE, SNAPSHOT_ENABLE};
@@ -14,8 +13,7 @@ use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::{TIERED, offload, wait_until};
-use crate::fixture::{BROKER, START_MS, append, batch, config, follow};
-use crate::partition::LeaderLogHandle;
+use crate::fixture::{BROKER, append, batch, config, follow};
 use crate::{Fetch, IsrDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
 /// Returns the errors from Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and
@@ -113,19 +111,6 @@ async fn recovered_records_are_not_committed_before_an_in_sync_follower_has_them
         follow(&next.partition, 2, 0, follower_end);
         assert_eq!(next.high_watermark(), high_watermark);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn cleaner_is_notified_of_a_rebuilt_log() {
-    let host = Host::new(&DISKLESS);
-    host.produce(3).await;
-    let host = host.restart().await;
-    host.served().await;
-    assert!(host.partition.take_rebuilt(), "the previous process may have replaced the log");
-    assert!(!host.partition.take_rebuilt(), "the log has not been replaced since");
-    let log = LeaderLogHandle::in_epoch(&host.partition, host.partition.leader().1);
-    log.with_log(|log| log.truncate_fully_and_start_at(0, START_MS).expect("a working disk"));
-    assert!(host.partition.take_rebuilt() && !host.partition.take_rebuilt());
 }
 
 #[tokio::test(start_paused = true)]
