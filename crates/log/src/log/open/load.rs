@@ -278,7 +278,8 @@ impl Log {
                 producers = self.producers.newest_snapshot_up_to(base_offset)?;
                 replay_up_to(&self.segments, &mut producers, base_offset)?;
             }
-            create_rebuild_marker(&self.location, base_offset)?;
+            let marked = create_rebuild_marker(&self.location, base_offset);
+            self.tolerate_full_disk(marked)?;
             self.scan_segment(base_offset, Some(&mut producers), scope)?;
             if scope.sync_may_have_failed {
                 self.rewrite(base_offset)?;
