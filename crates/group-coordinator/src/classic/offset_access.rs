@@ -75,13 +75,11 @@ impl ClassicGroup {
     /// Returns when the retention period starts for offsets of unsubscribed topics, or `None` while
     /// the subscriptions are unknown.
     pub(crate) fn offset_expiry(&self) -> Option<RetentionStart> {
-        if self.protocol_type.is_none() {
-            return Some(RetentionStart::SinceCommit);
-        }
         match self.state {
             ClassicGroupState::Empty => Some(
                 self.state_since.map_or(RetentionStart::SinceCommit, RetentionStart::SinceEmpty),
             ),
+            _ if self.protocol_type.is_none() => Some(RetentionStart::SinceCommit),
             ClassicGroupState::Stable if self.subscribed.is_some() => {
                 Some(RetentionStart::SinceCommit)
             }

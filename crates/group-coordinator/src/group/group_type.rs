@@ -8,6 +8,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use crate::classic::{self, ClassicGroup};
 use crate::consumer::{self, ConsumerGroup};
 use crate::modern::{self, Committer, GroupEpoch};
+use crate::record::Record;
 use crate::request::Response;
 use crate::share::{self, ShareGroup};
 use crate::streams::{self, StreamsGroup};
@@ -48,6 +49,7 @@ impl GroupState {
 /// When an offset's retention period starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetentionStart {
+    /// When the group became empty, or at the commit if that is later.
     SinceEmpty(Millis),
     SinceCommit,
 }
@@ -270,12 +272,25 @@ impl Group {
     }
 
     /// Returns when the retention period starts for offsets of unsubscribed topics. Returns `None`
-    /// while the subscriptions are unknown, and for share groups, which have no committed offsets.
+    /// while that time or the subscriptions are unknown, and for share groups, which have no
+    /// committed offsets.
     pub(crate) fn offset_expiry(&self) -> Option<RetentionStart> {
         match self {
             Self::Classic(group) => group.offset_expiry(),
-            Self::Consumer(_) | Self::Streams(_) => Some(RetentionStart::SinceCommit),
+            Self::Consumer(group) if group.has_unresolved_regex() => None,
+            Self::Consumer(group) => group.offset_expiry(),
+            Self::Streams(group) => group.offset_expiry(),
             Self::Share(_) => None,
+        }
+    }
+
+    /// Returns the record that starts the retention period now, if the group became empty under a
+    /// coordinator that did not record the time.
+    pub(crate) fn start_retention(&self, wall_time: Millis) -> Option<Record> {
+        match self {
+            Self::Consumer(group) => group.start_retention(wall_time),
+            Self::Streams(group) => group.start_retention(wall_time),
+            Self::Classic(_) | Self::Share(_) => None,
         }
     }
 

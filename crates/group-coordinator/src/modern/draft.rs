@@ -145,7 +145,7 @@ impl<'a, P: Protocol> Draft<'a, P> {
 
     /// Sets the assignment epoch to the current group epoch.
     pub(crate) fn write_target_epoch(&mut self, timestamp: Millis) {
-        let value = TargetMetadata { epoch: self.group.epoch.0, timestamp };
+        let value = TargetMetadata { epoch: self.group.epoch.0, timestamp, empty_since: None };
         self.write(P::Record::target_metadata(&self.group.id, Some(value)));
     }
 

@@ -11,6 +11,7 @@ use ottla_state_machine::Millis;
 
 use super::{GroupEpoch, GroupError, Member, MemberDetails, MemberState, Protocol, SoftState};
 use crate::coordinator::GroupCoordinator;
+use crate::group::RetentionStart;
 use crate::record::{GroupRecord, Record, TargetMetadata};
 
 /// A consumer, share or streams group with its hard and soft state.
@@ -25,6 +26,9 @@ pub(crate) struct ModernGroup<P: Protocol> {
     /// Wall-clock time at which the target assignment was computed, or zero if it is unknown or
     /// there is none.
     pub(crate) target_since: Millis,
+    /// Wall-clock time at which the last member left. It applies only while the group is empty, and
+    /// is `None` if the coordinator at that time did not record it.
+    empty_since: Option<Millis>,
     pub(crate) target: OrdMap<String, Arc<P::Target>>,
     pub(crate) members: OrdMap<String, Arc<Member<P::Details>>>,
     /// Member IDs by group instance ID.
@@ -53,6 +57,7 @@ impl<P: Protocol> ModernGroup<P> {
             metadata_hash: 0,
             target_epoch: GroupEpoch::INITIAL,
             target_since: 0,
+            empty_since: None,
             target: OrdMap::new(),
             members: OrdMap::new(),
             static_members: OrdMap::new(),
@@ -88,6 +93,30 @@ impl<P: Protocol> ModernGroup<P> {
         self.target.get(member_id).cloned().unwrap_or_default()
     }
 
+    /// Returns when the retention period starts for offsets of unsubscribed topics, or `None` if the
+    /// group became empty at an unknown time.
+    pub(crate) fn offset_expiry(&self) -> Option<RetentionStart> {
+        if self.is_empty() {
+            self.empty_since.map(RetentionStart::SinceEmpty)
+        } else {
+            Some(RetentionStart::SinceCommit)
+        }
+    }
+
+    /// Returns the assignment record of a group whose last member left at `wall_time`. Its timestamp
+    /// is zero, as in a new group, so that the next member does not wait for the assignment interval.
+    pub(crate) fn empty_record(&self, wall_time: Millis) -> P::Record {
+        let empty_since = P::HAS_OFFSETS.then_some(wall_time);
+        let value = TargetMetadata { epoch: self.epoch.0, timestamp: 0, empty_since };
+        P::Record::target_metadata(&self.id, Some(value))
+    }
+
+    /// Returns the record that starts the retention period now, if the group became empty at an
+    /// unknown time.
+    pub(crate) fn start_retention(&self, wall_time: Millis) -> Option<Record> {
+        self.offset_expiry().is_none().then(|| self.empty_record(wall_time).into())
+    }
+
     /// Returns the tombstones that delete the group, in an order that Kafka can load. `targets`
     /// lists the members whose target assignments are deleted, and `specific` holds the tombstones
     /// specific to this group type.
@@ -116,6 +145,7 @@ impl<P: Protocol> ModernGroup<P> {
     pub(crate) fn apply_target_metadata(&mut self, value: Option<TargetMetadata>) {
         self.target_epoch = value.map_or(GroupEpoch::NONE, |value| GroupEpoch(value.epoch));
         self.target_since = value.map_or(0, |value| value.timestamp);
+        self.empty_since = value.and_then(|value| value.empty_since);
     }
 
     pub(crate) fn apply_target(&mut self, member_id: &str, target: Option<P::Target>) {

@@ -167,9 +167,7 @@ impl<P: Protocol> Draft<'_, P> {
         }
         bump_epoch(self);
         if self.group.is_empty() {
-            // Nothing is left to assign. Use timestamp zero, as in a new group, so that the next
-            // member does not wait for the assignment interval.
-            self.write_target_epoch(0);
+            self.write(self.group.empty_record(self.wall_time));
         }
     }
 }

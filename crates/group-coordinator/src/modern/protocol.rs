@@ -17,6 +17,8 @@ pub(crate) trait Protocol: Clone + Default {
     const RESOURCES: &str = "partitions";
     /// Whether rebalances are recorded in the group's history.
     const HAS_HISTORY: bool = true;
+    /// Whether the group has committed offsets.
+    const HAS_OFFSETS: bool = true;
     /// Whether Kafka's error message for a stale member epoch includes the previous epoch.
     const REPORTS_PREVIOUS_EPOCH: bool = false;
 

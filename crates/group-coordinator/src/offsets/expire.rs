@@ -1,8 +1,11 @@
 //! Expires offsets after `offsets.retention.minutes`, and deletes groups that have no members or
 //! offsets left (KIP-211).
 //!
-//! The retention period starts when the group becomes empty. For simple consumers, and for topics
-//! that a stable consumer group does not subscribe to, it starts at the last commit.
+//! The retention period starts when the group becomes empty, or at a later commit. For topics that
+//! the members do not subscribe to, it starts at the last commit.
+//!
+//! Apache Kafka does not record when a consumer or streams group became empty. For such a group, the
+//! period starts at the first check that finds it empty.
 
 use ottla_state_machine::{Decision, Millis, Token};
 use ottla_time::MonotonicMillis;
@@ -51,6 +54,8 @@ impl GroupCoordinator {
             if has_finished && group.is_empty() {
                 decision.records.extend(self.group_tombstones(group));
                 decision.touches.push(SoftStateUpdate::forget_history(group.id()));
+            } else {
+                decision.records.extend(group.start_retention(wall_time));
             }
         }
         decision.touches.extend(SoftStateUpdate::add_counters(counters));
@@ -96,7 +101,7 @@ impl GroupCoordinator {
         expiry: RetentionStart,
     ) -> Millis {
         let unused_since = match expiry {
-            RetentionStart::SinceEmpty(at) => at,
+            RetentionStart::SinceEmpty(at) => at.max(committed.committed_at),
             RetentionStart::SinceCommit => committed.committed_at,
         };
         let usual = unused_since.saturating_add(self.config().offsets_retention_ms());

@@ -5,7 +5,8 @@
 
 use bytes::Bytes;
 use ottla_state_machine::Millis;
-use ottla_wire::codec::EncodeError;
+use ottla_wire::additions::Addition;
+use ottla_wire::codec::{DecodeError, EncodeError, Reader, Writer};
 use ottla_wire::messages;
 
 use super::{KeyedRecord, Record, RecordError};
@@ -15,6 +16,25 @@ use super::{KeyedRecord, Record, RecordError};
 pub(crate) struct TargetMetadata {
     pub(crate) epoch: i32,
     pub(crate) timestamp: Millis,
+    /// When the last member left.
+    pub(crate) empty_since: Option<Millis>,
+}
+
+/// The tagged field for [`TargetMetadata::empty_since`]. Apache Kafka ignores the field, and drops
+/// it when it writes the next assignment.
+struct EmptySince(Millis);
+
+impl Addition for EmptySince {
+    const TAG: u32 = 0x4f74;
+
+    fn write(&self, writer: &mut Writer) -> Result<(), EncodeError> {
+        writer.i64(self.0);
+        Ok(())
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        reader.i64().map(Self)
+    }
 }
 
 /// Creates the records common to all three group types. A value of `None` creates a tombstone.
@@ -124,11 +144,14 @@ macro_rules! impl_group_record {
 
             fn target_metadata(group_id: &str, value: Option<TargetMetadata>) -> Self {
                 let key = messages::$metadata_key { group_id: group_id.into() };
-                let value = value.map(|value| messages::$metadata_value {
-                    assignment_epoch: value.epoch,
-                    assignment_timestamp: value.timestamp,
-                    ..Default::default()
-                });
+                let value =
+                    value.map(|value| messages::$metadata_value {
+                        assignment_epoch: value.epoch,
+                        assignment_timestamp: value.timestamp,
+                        unknown_tagged_fields: Vec::from_iter(value.empty_since.map(|at| {
+                            EmptySince(at).field().expect("a number has no length limit")
+                        })),
+                    });
                 Self::TargetMetadata(KeyedRecord { key, value })
             }
 
@@ -157,7 +180,12 @@ macro_rules! impl_group_record {
 
         impl From<&messages::$metadata_value> for TargetMetadata {
             fn from(value: &messages::$metadata_value) -> Self {
-                Self { epoch: value.assignment_epoch, timestamp: value.assignment_timestamp }
+                let empty_since = EmptySince::find(&value.unknown_tagged_fields).ok().flatten();
+                Self {
+                    epoch: value.assignment_epoch,
+                    timestamp: value.assignment_timestamp,
+                    empty_since: empty_since.map(|EmptySince(at)| at),
+                }
             }
         }
     };

@@ -109,6 +109,11 @@ impl ConsumerGroup {
             || self.details.resolved.values().any(|resolved| resolved.topics.contains(topic))
     }
 
+    /// Returns true if a member's regular expression has not been matched against the topics yet.
+    pub(crate) fn has_unresolved_regex(&self) -> bool {
+        self.details.regexes.keys().any(|regex| !self.details.resolved.contains_key(regex))
+    }
+
     /// Returns the topics that a member subscribes to, by name or by regular expression.
     pub(in crate::consumer) fn topics_of<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
         let resolved = member.regex().and_then(|regex| self.details.resolved.get(regex));

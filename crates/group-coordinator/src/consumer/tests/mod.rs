@@ -4,6 +4,7 @@ mod committing;
 mod heartbeats;
 mod migration;
 mod regexes;
+mod retention;
 mod static_members;
 
 use std::collections::BTreeMap;

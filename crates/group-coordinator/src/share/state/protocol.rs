@@ -25,6 +25,7 @@ pub(in crate::share) type Draft<'a> = modern::Draft<'a, Share>;
 impl Protocol for Share {
     const NAME: &str = "share";
     const HAS_HISTORY: bool = false;
+    const HAS_OFFSETS: bool = false;
     const REPORTS_PREVIOUS_EPOCH: bool = true;
 
     type Details = ShareDetails;

@@ -44,7 +44,9 @@ fn comparable_records(mut records: Vec<Record>) -> Vec<Record> {
             Record::Streams(StreamsRecord::TargetMetadata(entry)) => {
                 let values = entry.value.iter_mut();
                 values.for_each(|value| {
-                    value.assignment_timestamp = value.assignment_timestamp.min(1)
+                    value.assignment_timestamp = value.assignment_timestamp.min(1);
+                    // Only Ottla records when the group became empty.
+                    value.unknown_tagged_fields.clear();
                 });
             }
             _ => {}

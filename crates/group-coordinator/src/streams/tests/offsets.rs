@@ -52,6 +52,9 @@ fn offsets_of_source_topics_stay_while_there_are_members() {
     harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed(), [("in".to_owned(), 0, 5)]);
     harness.advance(8 * DAY_MS);
+    harness.reload();
+    harness.advance(DAY_MS);
+    assert_eq!(harness.committed().len(), 1, "retention counts from the end of the session");
     harness.advance(8 * DAY_MS);
     assert_eq!(harness.committed(), []);
     let (running, _) = harness.running_and_replayed();
