@@ -124,8 +124,19 @@ impl Harness {
         let before = &self.subject.metadata;
         let is_new = topics.iter().any(|(name, _)| before.id_of(name).is_none());
         let changes = if is_new { TopicChanges::Created } else { TopicChanges::Modified };
-        let image = Arc::new(image_of(topics, before.version() + 1));
-        let metadata = before.next(image, changes);
+        self.set_image(image_of(topics, before.version() + 1), changes);
+    }
+
+    /// Replaces the cluster's topics with one topic that has one partition and a new ID.
+    pub(crate) fn recreate_topic(&mut self, name: &str) {
+        let version = self.subject.metadata.version() + 1;
+        let mut image = image_of(&[("__consumer_offsets", 1)], version);
+        add_topic(&mut image, name, Uuid::from_halves(7, version.cast_unsigned()), 1);
+        self.set_image(image, TopicChanges::Created);
+    }
+
+    fn set_image(&mut self, image: MetadataImage, changes: TopicChanges) {
+        let metadata = self.subject.metadata.next(Arc::new(image), changes);
         let config = self.subject.config.clone();
         self.set_subject(Groups { config, metadata: metadata.clone() });
         self.send_request(0, Body::MetadataChanged(metadata));
@@ -303,15 +314,18 @@ pub(crate) fn image_of(topics: &[(&str, i32)], version: i64) -> MetadataImage {
     let mut image = MetadataImage::empty();
     image.provenance.offset = version;
     for (name, partitions) in topics {
-        let topic_id = topic_id(name);
-        let topic = TopicRecord { name: (*name).to_owned(), topic_id, ..Default::default() };
-        image.apply(&MetadataRecord::Topic(topic)).expect("a topic");
-        for partition_id in 0..*partitions {
-            let partition = PartitionRecord { partition_id, topic_id, ..Default::default() };
-            image.apply(&MetadataRecord::Partition(partition)).expect("a partition");
-        }
+        add_topic(&mut image, name, topic_id(name), *partitions);
     }
     image
+}
+
+fn add_topic(image: &mut MetadataImage, name: &str, topic_id: Uuid, partitions: i32) {
+    let topic = TopicRecord { name: name.to_owned(), topic_id, ..Default::default() };
+    image.apply(&MetadataRecord::Topic(topic)).expect("a topic");
+    for partition_id in 0..partitions {
+        let partition = PartitionRecord { partition_id, topic_id, ..Default::default() };
+        image.apply(&MetadataRecord::Partition(partition)).expect("a partition");
+    }
 }
 
 /// Derives a test topic's ID from its name.

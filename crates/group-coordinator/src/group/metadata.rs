@@ -8,6 +8,9 @@ use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
 
+/// The internal topic that stores groups and their offsets.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
 /// The first byte of a topic's hash input, which identifies the hash format.
 const HASH_MAGIC: u8 = 0;
 
@@ -57,6 +60,11 @@ impl Metadata {
 
     pub(crate) fn version(&self) -> i64 {
         self.image.provenance.offset
+    }
+
+    /// Returns false until the metadata contains the topic that this coordinator is stored in.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.id_of(OFFSETS_TOPIC).is_some()
     }
 
     pub(crate) fn topics_created(&self) -> i64 {

@@ -16,9 +16,6 @@ use crate::group::{Group, GroupCounters};
 use crate::record::Record;
 use crate::request::{DeletedTopic, Response};
 
-/// The internal topic that stores groups and their offsets.
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
 impl GroupCoordinator {
     pub(crate) fn delete_offsets(
         &self,
@@ -98,8 +95,7 @@ impl GroupCoordinator {
         token: Token,
         now: MonotonicMillis,
     ) -> Decision<Self> {
-        // If even the offsets topic is missing, the metadata has not been loaded yet.
-        if self.metadata().id_of(OFFSETS_TOPIC).is_none() {
+        if !self.metadata().is_loaded() {
             return Decision::nothing().and_answer(token, Response::TopicsDeleted);
         }
         let is_gone = |topic: &str, topic_id: Uuid| {

@@ -204,6 +204,7 @@ impl Draft<'_> {
         for topic in partitions.keys() {
             state.forget(*topic);
             let name = self.metadata.name_of(*topic).unwrap_or_default().to_owned();
+            state.awaited.remove(&name);
             state.deleting.insert(*topic, name);
         }
         if self.group.details.state_partitions.as_deref() != Some(&state) {

@@ -11,6 +11,12 @@
 //! `group.share.initialize.retry.interval.ms`, the next heartbeat repeats the request. If the
 //! broker reports a failure, the next heartbeat retries immediately. Failed partitions stay marked
 //! as initializing, because they may have state that must be deleted with the group.
+//!
+//! `share.auto.offset.reset` applies only to a topic that is older than the group's interest in it.
+//! A topic that the group was waiting for starts at offset 0, because records can arrive before the
+//! next heartbeat. The group waits for a name if a member subscribes to it while no such topic
+//! exists, or if a topic that the group was consuming is deleted. These names are stored with the
+//! partitions, so they survive a failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +29,7 @@ use ottla_wire::messages::initialize_share_group_state_request::{
 use ottla_wire::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
 use ottla_wire::{ErrorCode, Uuid};
 
-use super::state::{Attempt, Draft, Share, TopicState};
+use super::state::{Attempt, Draft, Share, StatePartitions, TopicState};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::modern::{GroupEpoch, TopicProtocol};
@@ -38,6 +44,9 @@ pub const INITIALIZATION_TIME_MIN: Duration = Duration::from_secs(5);
 
 /// The maximum increase of the group epoch to catch up with the state of a deleted group.
 const EPOCH_STEP_MAX: i32 = 1 << 16;
+
+/// No topic has a longer name.
+const TOPIC_NAME_BYTES_MAX: usize = 249;
 
 /// Start offsets by topic and partition.
 pub(super) type Offsets = BTreeMap<Uuid, BTreeMap<i32, i64>>;
@@ -150,7 +159,7 @@ impl GroupCoordinator {
             let mut draft = Draft::new(self, now, group.clone());
             let mut state = draft.state_partitions();
             for topic in &gone {
-                state.forget(*topic);
+                state.forget_deleted(*topic);
                 draft.group.soft.details.attempts.remove(topic);
             }
             draft.write_state_partitions(&state);
@@ -164,6 +173,7 @@ impl Draft<'_> {
     /// Starts initializing the subscribed partitions that have no state yet, and returns the
     /// request to send.
     pub(super) fn initialize_subscribed(&mut self) -> Option<InitializeShareGroupStateRequest> {
+        self.update_awaited();
         let topics = Share::subscribed_topics(&self.group);
         let ids = topics.into_iter().filter_map(|name| self.metadata.id_of(name));
         let offsets: Offsets = ids
@@ -171,6 +181,27 @@ impl Draft<'_> {
             .filter(|(_, partitions)| !partitions.is_empty())
             .collect();
         (!offsets.is_empty()).then(|| self.initialize(&offsets))
+    }
+
+    /// Stores the names under which the group expects a new topic, if they have changed.
+    fn update_awaited(&mut self) {
+        if !self.metadata.is_loaded() {
+            return;
+        }
+        let no_state = StatePartitions::default();
+        let state = self.group.details.state_partitions.as_deref().unwrap_or(&no_state);
+        let subscribed = Share::subscribed_topics(&self.group);
+        let is_awaited = |name: &&str| match self.metadata.id_of(name) {
+            None => subscribed.contains(name) && name.len() <= TOPIC_NAME_BYTES_MAX,
+            Some(id) if state.initialized.contains_key(&id) => false,
+            Some(id) => state.awaited.contains(*name) || state.has_predecessor(id, name),
+        };
+        let names = subscribed.iter().copied().chain(state.awaited.iter().map(String::as_str));
+        let awaited: BTreeSet<String> = names.filter(is_awaited).map(str::to_owned).collect();
+        if awaited != state.awaited {
+            let state = StatePartitions { awaited, ..state.clone() };
+            self.write_state_partitions(&state);
+        }
     }
 
     /// Returns the topic's partitions that need initializing now, with their start offsets.
@@ -186,9 +217,11 @@ impl Draft<'_> {
         let missing = (0..self.metadata.partition_count(topic)).filter(|partition| {
             !initialized.is_some_and(|topic| topic.partitions.contains(partition))
         });
-        // Partitions added to a topic that the group already consumes start at offset 0, because
-        // records may have been written before the group discovered them.
-        let start_offset = if initialized.is_some() { 0 } else { UNSET };
+        let name = self.metadata.name_of(topic).unwrap_or_default();
+        let is_awaited = state.is_some_and(|state| state.awaited.contains(name));
+        // Added partitions and awaited topics start at offset 0, because records may have been
+        // written before the group discovered them.
+        let start_offset = if initialized.is_some() || is_awaited { 0 } else { UNSET };
         missing.map(|partition| (partition, start_offset)).collect()
     }
 

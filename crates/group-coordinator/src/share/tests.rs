@@ -207,6 +207,60 @@ fn added_partitions_are_read_from_their_beginning() {
     assert_eq!(assigned(&mut harness)["m"], all);
 }
 
+/// Joins the member again, and returns the start offsets that are initialized as a result.
+fn start_offsets(harness: &mut Harness, topics: &[&str], result: ErrorCode) -> Vec<i64> {
+    let Some(request) = send(harness, heartbeat("m", 0, topics)).1 else { return Vec::new() };
+    report(harness, &request, result);
+    let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.map(|partition| partition.start_offset).collect()
+}
+
+#[test]
+fn recreated_topic_is_read_from_its_beginning() {
+    // The heartbeat can arrive before or after the coordinator has removed the old topic.
+    for (is_forgotten, has_left) in [(false, false), (true, false), (true, true)] {
+        let mut harness = harness();
+        join(&mut harness, "m", &["a"]);
+        if has_left {
+            send(&mut harness, heartbeat("m", -1, &[]));
+        }
+        harness.recreate_topic("a");
+        if is_forgotten {
+            harness.call(0, Body::ForgetMissingTopics);
+        }
+        harness.reload();
+        assert_eq!(start_offsets(&mut harness, &["a"], ErrorCode::NotCoordinator), [0]);
+        harness.call(0, Body::ForgetMissingTopics);
+        harness.reload();
+        harness.advance(30_000);
+        assert_eq!(start_offsets(&mut harness, &["a"], ErrorCode::None), [0]);
+        assert_eq!(start_offsets(&mut harness, &["a"], ErrorCode::None), []);
+    }
+}
+
+#[test]
+fn topic_that_is_created_after_the_subscription_is_read_from_its_beginning() {
+    let mut harness = harness();
+    join(&mut harness, "m", &["late"]);
+    harness.reload();
+    harness.recreate_topic("late");
+    assert_eq!(start_offsets(&mut harness, &["late"], ErrorCode::None), [0]);
+
+    // Without offsets, the group is new to the topic again.
+    send(&mut harness, heartbeat("m", -1, &[]));
+    delete_offsets(&mut harness, "late");
+    assert_eq!(start_offsets(&mut harness, &["late"], ErrorCode::None), [-1]);
+}
+
+#[test]
+fn group_stops_waiting_for_a_topic_when_its_members_unsubscribe() {
+    let mut harness = harness();
+    join(&mut harness, "m", &["late"]);
+    join(&mut harness, "m", &["b"]);
+    harness.recreate_topic("late");
+    assert_eq!(start_offsets(&mut harness, &["late"], ErrorCode::None), [-1]);
+}
+
 #[test]
 fn members_share_partitions_evenly() {
     let mut harness = harness();

@@ -9,4 +9,4 @@ pub use group::ShareGroupState;
 pub(crate) use group::{Share, ShareGroup};
 pub(in crate::share) use member::Member;
 pub(in crate::share) use protocol::Draft;
-pub(in crate::share) use state_partitions::TopicState;
+pub(in crate::share) use state_partitions::{StatePartitions, TopicState};

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_wire::Uuid;
+use ottla_wire::additions::Addition;
+use ottla_wire::codec::{DecodeError, EncodeError, Reader, Writer};
 use ottla_wire::messages::ShareGroupStatePartitionMetadataValue;
 use ottla_wire::messages::share_group_state_partition_metadata_value::{
     TopicInfo, TopicPartitionsInfo,
@@ -26,15 +28,36 @@ pub(in crate::share) struct StatePartitions {
     pub(in crate::share) initialized: Topics,
     /// Names of topics whose state is being deleted.
     pub(in crate::share) deleting: BTreeMap<Uuid, String>,
+    /// Names under which the group expects a new topic, until that topic has state.
+    pub(in crate::share) awaited: BTreeSet<String>,
+}
+
+/// The tagged field for [`StatePartitions::awaited`], which Apache Kafka ignores.
+struct AwaitedTopics(BTreeSet<String>);
+
+impl Addition for AwaitedTopics {
+    const TAG: u32 = 0x4f74;
+
+    fn write(&self, writer: &mut Writer) -> Result<(), EncodeError> {
+        writer.unsigned_varint(self.0.len() as u32);
+        self.0.iter().try_for_each(|name| writer.string(true, name))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let count = reader.unsigned_varint()?;
+        (0..count).map(|_| reader.string(true)).collect::<Result<_, _>>().map(Self)
+    }
 }
 
 impl StatePartitions {
     pub(super) fn read(value: &ShareGroupStatePartitionMetadataValue) -> Self {
         let deleting = value.deleting_topics.iter();
+        let awaited = AwaitedTopics::find(&value.unknown_tagged_fields).ok().flatten();
         Self {
             initializing: read_topics(&value.initializing_topics),
             initialized: read_topics(&value.initialized_topics),
             deleting: deleting.map(|topic| (topic.topic_id, topic.topic_name.clone())).collect(),
+            awaited: awaited.map(|AwaitedTopics(names)| names).unwrap_or_default(),
         }
     }
 
@@ -44,11 +67,13 @@ impl StatePartitions {
             topic_name: name.clone(),
             ..TopicInfo::default()
         });
+        let awaited = (!self.awaited.is_empty())
+            .then(|| AwaitedTopics(self.awaited.clone()).field().expect("topic names are short"));
         ShareGroupStatePartitionMetadataValue {
             initializing_topics: write_topics(&self.initializing),
             initialized_topics: write_topics(&self.initialized),
             deleting_topics: deleting.collect(),
-            ..ShareGroupStatePartitionMetadataValue::default()
+            unknown_tagged_fields: awaited.into_iter().collect(),
         }
     }
 
@@ -66,6 +91,7 @@ impl StatePartitions {
         let partitions: BTreeSet<i32> = topic.partitions.extract_if(.., is_completed).collect();
         if !partitions.is_empty() {
             let name = topic.name.clone();
+            self.awaited.remove(&name);
             add(&mut self.initialized, topic_id, TopicState { name, partitions });
         }
         if topic.partitions.is_empty() {
@@ -85,6 +111,20 @@ impl StatePartitions {
             self.deleting.remove(&topic_id).is_some(),
         ];
         is_known.contains(&true)
+    }
+
+    /// Removes a topic that was deleted from the cluster. If the group was consuming it, the group
+    /// awaits the next topic with that name.
+    pub(in crate::share) fn forget_deleted(&mut self, topic_id: Uuid) {
+        let topic = self.initialized.get(&topic_id).or_else(|| self.initializing.get(&topic_id));
+        self.awaited.extend(topic.map(|topic| topic.name.clone()));
+        self.forget(topic_id);
+    }
+
+    /// Returns true if the group has state for an earlier topic with this name.
+    pub(in crate::share) fn has_predecessor(&self, topic_id: Uuid, name: &str) -> bool {
+        let mut topics = self.initialized.iter().chain(&self.initializing);
+        topics.any(|(id, topic)| *id != topic_id && topic.name == name)
     }
 
     /// Returns all topics that have or may have state.
