@@ -39,8 +39,6 @@ pub enum AcceptError {
          seconds, and the limit is {limit_s}; hint: synchronize the clocks"
     )]
     ClockSkew { client: String, difference_s: i64, limit_s: i64 },
-    #[error("the KDC did not check the realms that the ticket of {client} passed through")]
-    UncheckedPath { client: String },
     #[error("the request of {client} is a replay")]
     Replay { client: String },
     #[error(

@@ -15,7 +15,6 @@ use crate::name::PrincipalName;
 
 /// The ticket is postdated, and the KDC has not validated it.
 const INVALID: Flags = Flags::bit(7);
-const TRANSITED_POLICY_CHECKED: Flags = Flags::bit(12);
 
 /// Maximum number of keys that are tried on one ticket.
 const KEYS_TRIED_MAX: usize = 4;
@@ -117,10 +116,9 @@ impl Service<'_> {
         if now_ms > millis(ticket.ends_at) + skew_ms {
             return Err(AcceptError::Expired { client: abbreviate(client) });
         }
-        // RFC 4120, section 2.7: a server that does not check the path must rely on the KDC's check.
-        if !ticket.transited.bytes.is_empty() && !ticket.flags.contains(TRANSITED_POLICY_CHECKED) {
-            return Err(AcceptError::UncheckedPath { client: abbreviate(client) });
-        }
+        // As in Java, the realms that the ticket passed through are left to the KDCs. Active
+        // Directory never sets TRANSITED-POLICY-CHECKED, and servers must ignore that flag (MS-KILE,
+        // section 3.1.5.4).
         Ok(())
     }
 

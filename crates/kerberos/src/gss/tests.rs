@@ -164,8 +164,6 @@ fn times_may_differ_by_five_minutes() {
 #[test]
 fn unacceptable_tickets_are_rejected_with_the_reason() {
     let mut server = Server::new(EncryptionType::Rc4Hmac);
-    let transited =
-        |ticket: &mut TicketContents| ticket.transited.bytes = asn1::octets(b"X".into());
     let other_server = Server::new(EncryptionType::Rc4Hmac);
     for (ticket, expected) in [
         (
@@ -174,7 +172,6 @@ fn unacceptable_tickets_are_rejected_with_the_reason() {
         ),
         (other_server.issue(SERVICE, |_| {}), "for kafka/host@R (key version 3, arcfour-hmac)"),
         (server.issue(SERVICE, |ticket| ticket.flags = Flags::bit(7)), "postdated"),
-        (server.issue(SERVICE, transited), "did not check the realms"),
         (
             Credential { client: name("admin@R"), ..server.issue(SERVICE, |_| {}) },
             "different clients",
@@ -195,6 +192,14 @@ fn unacceptable_tickets_are_rejected_with_the_reason() {
 fn ticket_for_an_alias_with_the_servers_key_is_accepted() {
     let server = Server::new(EncryptionType::Aes256Sha1);
     let ticket = server.issue("kafka/load-balancer@R", |_| {});
+    server.authenticate(&ticket, NOW_MS, NOW_MS).expect("accepted");
+}
+
+#[test]
+fn ticket_from_a_sibling_realm_needs_no_flag_from_the_kdc() {
+    let server = Server::new(EncryptionType::Aes256Sha1);
+    let ticket =
+        server.issue(SERVICE, |ticket| ticket.transited.bytes = asn1::octets(b"PARENT".into()));
     server.authenticate(&ticket, NOW_MS, NOW_MS).expect("accepted");
 }
 
