@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use tooling::{TestCounts, cargo};
 
-const PACKAGES: [&str; 15] = [
+const PACKAGES: [&str; 16] = [
     "ottla-client",
     "ottla-client-core",
     "ottla-clock",
@@ -16,6 +16,7 @@ const PACKAGES: [&str; 15] = [
     "ottla-connection",
     "ottla-console-tools",
     "ottla-consumer",
+    "ottla-dns",
     "ottla-kerberos",
     "ottla-producer",
     "ottla-serializers",

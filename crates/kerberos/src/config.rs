@@ -15,7 +15,8 @@ pub use profile::{Include, ReadInclude};
 use crate::crypto::EncryptionType;
 use profile::Profile;
 
-const KDC_PORT: u16 = 88;
+/// The port of a KDC whose address names none.
+pub const KDC_PORT: u16 = 88;
 
 /// A Kerberos configuration. The default is that of an empty `krb5.conf`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,8 +30,12 @@ pub struct Config {
     pub clock_skew_ms: i64,
     /// `ticket_lifetime`
     pub ticket_lifetime_ms: i64,
-    /// `kdc_timeout`: how long to wait for each KDC.
+    /// `kdc_timeout`: how long the first attempt waits for each KDC.
     pub kdc_timeout_ms: i64,
+    /// `max_retries`: how often a slow KDC is asked. As in Java, this includes the first attempt.
+    pub kdc_attempts: u32,
+    /// `dns_lookup_kdc`: whether to look up the KDCs of a realm for which none are listed.
+    pub looks_up_kdcs: bool,
     /// `permitted_enctypes`
     pub permitted_types: Vec<EncryptionType>,
     /// `default_tkt_enctypes`
@@ -67,6 +72,8 @@ impl Default for Config {
             clock_skew_ms: 300_000,
             ticket_lifetime_ms: 86_400_000,
             kdc_timeout_ms: 3000,
+            kdc_attempts: 3,
+            looks_up_kdcs: true,
             permitted_types: EncryptionType::ALL.to_vec(),
             initial_types: EncryptionType::ALL.to_vec(),
             service_types: EncryptionType::ALL.to_vec(),
@@ -102,6 +109,11 @@ impl Config {
             ticket_lifetime_ms: duration("ticket_lifetime")?.unwrap_or(defaults.ticket_lifetime_ms),
             kdc_timeout_ms: values::read(&profile, "kdc_timeout", values::TIMEOUT)?
                 .unwrap_or(defaults.kdc_timeout_ms),
+            kdc_attempts: values::read(&profile, "max_retries", values::ATTEMPTS)?
+                .unwrap_or(defaults.kdc_attempts),
+            looks_up_kdcs: profile
+                .default_value("dns_lookup_kdc")
+                .map_or_else(|| is_enabled("dns_fallback"), values::is_true),
             initial_types: requested_types("default_tkt_enctypes")?,
             service_types: requested_types("default_tgs_enctypes")?,
             permitted_types,
@@ -218,6 +230,19 @@ mod tests {
         assert_eq!(config.realm_of_host("x.y.b.test"), Some("B.TEST"));
         assert_eq!(config.realm_of_host("special.b.test"), Some("A.TEST"));
         assert_eq!(config.realm_of_host("b.test"), None);
+    }
+
+    #[test]
+    fn kdcs_are_looked_up_in_dns_unless_that_is_disabled() {
+        for (settings, expected) in [
+            ("", true),
+            ("dns_lookup_kdc = false", false),
+            ("dns_fallback = no", false),
+            ("dns_fallback = no\ndns_lookup_kdc = true", true),
+        ] {
+            let config = parse(&format!("[libdefaults]\n{settings}")).expect(settings);
+            assert_eq!(config.looks_up_kdcs, expected, "{settings}");
+        }
     }
 
     #[test]

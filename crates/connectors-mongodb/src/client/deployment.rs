@@ -6,10 +6,10 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigKey, Properties, Settings, invalid};
 use ottla_connectors_common::keys::{flag, non_empty_text, text, unsupported};
 use ottla_connectors_common::outbound::{Address, client_tls};
+use ottla_dns::Resolver;
 use ottla_tls::ClientTls;
 
 use super::auth::authenticate;
-use super::dns::Resolver;
 use super::srv;
 use super::uri::{DEFAULT_PORT, URI};
 use super::{Connection, MongoError, Uri};
@@ -105,7 +105,7 @@ impl Deployment {
         let uri = match (&self.uri.srv, &self.resolver) {
             (None, _) => self.uri.clone(),
             (Some(name), Some(resolver)) => srv::resolve(&self.uri, name, resolver).await?,
-            (Some(name), None) => srv::resolve(&self.uri, name, &Resolver::from_system()?).await?,
+            (Some(name), None) => srv::resolve(&self.uri, name, &srv::system_resolver()?).await?,
         };
         let mut servers = uri.seeds.clone();
         let mut failures = Vec::new();
@@ -152,7 +152,7 @@ impl Deployment {
         address: &Address,
     ) -> Result<(Connection, Document), MongoError> {
         let resolved = match &self.resolver {
-            Some(resolver) => resolver.addresses(&address.host).await?,
+            Some(resolver) => resolver.addresses(&address.host).await.map_err(srv::lookup_error)?,
             None => Vec::new(),
         };
         let api = self.api.clone();

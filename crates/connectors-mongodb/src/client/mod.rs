@@ -3,7 +3,6 @@
 //! # Layout
 //! - `uri`: parses the connection string; no I/O
 //! - `srv`: resolves the hosts and options of `mongodb+srv://`
-//! - `dns`: DNS queries
 //! - `deployment`: TLS and primary discovery
 //! - `connection`: the wire protocol
 //! - `auth`: SCRAM authentication
@@ -14,7 +13,6 @@ mod auth;
 mod connection;
 mod cursor;
 mod deployment;
-mod dns;
 mod error;
 mod srv;
 mod uri;

@@ -3,11 +3,10 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use hickory_proto::rr::{RData, RecordType};
 use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::Address;
+use ottla_dns::{LookupError, RESOLV_CONF, Resolver};
 
-use super::dns::Resolver;
 use super::uri::{Srv, URI, Uri};
 
 /// Returns the connection string with the hosts from its SRV records and the options from its TXT
@@ -18,27 +17,38 @@ use super::uri::{Srv, URI, Uri};
 /// violate the specification.
 pub async fn resolve(uri: &Uri, srv: &Srv, resolver: &Resolver) -> Result<Uri, ConnectError> {
     let service = format!("_{}._tcp.{}", srv.service_name, srv.host);
-    let mut seeds = Vec::new();
-    for record in resolver.lookup(&service, RecordType::SRV).await? {
-        if let RData::SRV(record) = record {
-            let host = record.target.to_ascii().trim_end_matches('.').to_ascii_lowercase();
-            seeds.push(Address { host, port: record.port });
-        }
-    }
+    let records = resolver.srv(&service).await.map_err(lookup_error)?;
+    let seeds: Vec<Address> = records
+        .into_iter()
+        .map(|record| Address { host: record.host, port: record.port })
+        .collect();
     if seeds.is_empty() {
         return Err(ConnectError::retriable(format!(
             "DNS has no SRV record for the host of {URI}"
         )));
     }
-    let mut texts = Vec::new();
-    for record in resolver.lookup(&srv.host, RecordType::TXT).await? {
-        if let RData::TXT(record) = record {
-            texts.push(String::from_utf8_lossy(&record.txt_data.concat()).into_owned());
-        }
-    }
+    let texts = resolver.txt(&srv.host).await.map_err(lookup_error)?;
     apply(uri, srv, seeds, &texts).map_err(|reason| {
         ConnectError::connect(format!("the DNS records for {URI} are invalid: {reason}"))
     })
+}
+
+/// Returns a resolver for the system's DNS servers.
+pub(super) fn system_resolver() -> Result<Resolver, ConnectError> {
+    Resolver::from_system().ok_or_else(|| {
+        ConnectError::connect(format!(
+            "{RESOLV_CONF} names no DNS server; hint: set connection.dns.servers"
+        ))
+    })
+}
+
+pub(super) fn lookup_error(error: LookupError) -> ConnectError {
+    match error {
+        LookupError::InvalidName => {
+            ConnectError::config("the host of MongoDB is not a valid DNS name")
+        }
+        error => ConnectError::retriable(error.to_string()),
+    }
 }
 
 fn apply(uri: &Uri, srv: &Srv, mut seeds: Vec<Address>, texts: &[String]) -> Result<Uri, String> {

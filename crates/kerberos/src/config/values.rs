@@ -18,6 +18,11 @@ pub(super) const DURATION: Format<i64> =
 pub(super) const TIMEOUT: Format<i64> =
     Format { parse: timeout_ms, expected: "a timeout such as 3000 or 3s" };
 
+pub(super) const ATTEMPTS: Format<u32> = Format {
+    parse: |value| value.parse().ok().map(|attempts: u32| attempts.max(1)),
+    expected: "a number",
+};
+
 pub(super) const ENCRYPTION_TYPES: Format<Vec<EncryptionType>> =
     Format { parse: encryption_types, expected: "an AES or RC4 encryption type" };
 

@@ -5,6 +5,7 @@
 //! - `client`: a principal's tickets, which all connections in the process share
 //! - `requests`: obtains tickets from a ticket cache or from the KDC
 //! - `schedule`: when to renew a ticket (no I/O)
+//! - `discovery`: finds a realm's KDCs in `krb5.conf` or in DNS
 //! - `transport`: sends requests to a realm's KDCs
 //! - `host_names`: the name that Java would use for a host
 //! - [`environment`]: locates and reads `krb5.conf`, keytabs and ticket caches
@@ -16,6 +17,7 @@
 )]
 
 mod client;
+mod discovery;
 pub mod environment;
 mod error;
 pub(crate) mod host_names;

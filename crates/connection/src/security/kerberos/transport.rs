@@ -9,17 +9,45 @@ use ottla_kerberos::{Config, Credential};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, lookup_host};
 
+use super::discovery::Discovery;
 use super::error::TicketError;
 use super::{fill_random, now_ms};
 
 /// The size limit for a reply. The largest tickets of Active Directory have 64 KiB.
 const REPLY_BYTES_MAX: u32 = 1 << 20;
 
+/// Maximum number of slow KDCs that are asked again.
+const RETRIED_KDCS_MAX: usize = 3;
+
+/// How often the timeout doubles. A busy KDC may need longer than `kdc_timeout` for every request.
+const DOUBLINGS_MAX: u32 = 2;
+
 /// Connects to KDCs, and remembers which ones did not respond.
 #[derive(Debug, Default)]
 pub(super) struct Transport {
     /// The addresses whose last request failed. They are tried after the other addresses.
     failed: Vec<SocketAddr>,
+    discovery: Discovery,
+}
+
+/// A request to one KDC that got no reply.
+struct Failure {
+    /// The KDC's `host:port`.
+    name: String,
+    description: String,
+    is_timeout: bool,
+}
+
+impl Failure {
+    fn new(name: &str, address: Option<SocketAddr>, error: &io::Error) -> Self {
+        let description = match address {
+            None => format!("{name}: {error}"),
+            Some(address) if name == address.to_string() => format!("{name} (TCP): {error}"),
+            Some(address) => format!("{name} at {address} (TCP): {error}"),
+        };
+        let is_timeout = error.kind() == io::ErrorKind::TimedOut;
+        Self { name: name.to_owned(), description, is_timeout }
+    }
 }
 
 impl Transport {
@@ -38,29 +66,47 @@ impl Transport {
         }
     }
 
-    /// Sends the next request to each KDC in turn, until one responds.
+    /// Sends the next request to the realm's KDCs. Those that time out get more attempts.
     async fn send(
         &mut self,
         exchange: &mut dyn Exchange,
         config: &Config,
     ) -> Result<Vec<u8>, TicketError> {
         let realm = exchange.realm().to_owned();
-        let names = config.kdcs(&realm);
-        if names.is_empty() {
-            return Err(TicketError::Local(format!(
-                "krb5.conf lists no KDC for the realm {realm}; hint: add `kdc = HOST` to the realm \
-                 under [realms], because KDCs are not looked up in DNS, and name the file with \
-                 KRB5_CONFIG or with -Djava.security.krb5.conf in KAFKA_OPTS"
-            )));
-        }
-        let timeout = Duration::from_millis(config.kdc_timeout_ms.unsigned_abs());
+        let mut names = self.discovery.kdcs(&realm, config).await?;
+        let first_timeout = Duration::from_millis(config.kdc_timeout_ms.unsigned_abs());
         let mut attempts = Vec::new();
+        for attempt in 0..config.kdc_attempts {
+            let timeout = first_timeout * (1 << attempt.min(DOUBLINGS_MAX));
+            let failures = match self.send_to_each(exchange, &names, timeout).await {
+                Ok(reply) => return Ok(reply),
+                Err(failures) => failures,
+            };
+            names.retain(|name| failures.iter().any(|one| one.is_timeout && one.name == *name));
+            names.truncate(RETRIED_KDCS_MAX);
+            attempts.extend(failures.into_iter().map(|failure| failure.description));
+            if names.is_empty() {
+                break;
+            }
+        }
+        self.discovery.forget(&realm);
+        Err(TicketError::Unreachable { realm, attempts: attempts.join("; ") })
+    }
+
+    /// Sends the next request to each KDC in turn, until one responds.
+    async fn send_to_each(
+        &mut self,
+        exchange: &mut dyn Exchange,
+        names: &[String],
+        timeout: Duration,
+    ) -> Result<Vec<u8>, Vec<Failure>> {
+        let mut failures = Vec::new();
         // A name can stand for several KDCs, as the domain name does in Active Directory.
         let mut addresses = Vec::new();
         for name in names {
             match within(timeout, lookup_host(name)).await {
                 Ok(found) => addresses.extend(found.map(|address| (name, address))),
-                Err(reason) => attempts.push(format!("{name}: {reason}")),
+                Err(error) => failures.push(Failure::new(name, None, &error)),
             }
         }
         addresses.sort_by_key(|(_, address)| self.failed.contains(address));
@@ -70,25 +116,22 @@ impl Transport {
             self.failed.retain(|failed| *failed != address);
             match outcome {
                 Ok(reply) => return Ok(reply),
-                Err(reason) if *name == address.to_string() => {
-                    attempts.push(format!("{name} (TCP): {reason}"));
-                }
-                Err(reason) => attempts.push(format!("{name} at {address} (TCP): {reason}")),
+                Err(error) => failures.push(Failure::new(name, Some(address), &error)),
             }
             self.failed.push(address);
         }
-        Err(TicketError::Unreachable { realm, attempts: attempts.join("; ") })
+        Err(failures)
     }
 }
 
 async fn within<T>(
     timeout: Duration,
     operation: impl Future<Output = io::Result<T>>,
-) -> Result<T, String> {
-    match tokio::time::timeout(timeout, operation).await {
-        Ok(outcome) => outcome.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response within {} ms", timeout.as_millis())),
-    }
+) -> io::Result<T> {
+    tokio::time::timeout(timeout, operation).await.unwrap_or_else(|_| {
+        let reason = format!("no response within {} ms", timeout.as_millis());
+        Err(io::Error::new(io::ErrorKind::TimedOut, reason))
+    })
 }
 
 async fn call(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
@@ -104,5 +147,52 @@ async fn call(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     match ErrorCode::of_reply(&reply) {
         Some(code @ ErrorCode::UNAVAILABLE) => Err(io::Error::other(code.to_string())),
         _ => Ok(reply),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_kerberos::Random;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    struct Ping;
+
+    impl Exchange for Ping {
+        fn realm(&self) -> &'static str {
+            "SLOW.TEST"
+        }
+
+        fn request(&mut self, _: i64, _: Random<'_>) -> Vec<u8> {
+            b"ping".to_vec()
+        }
+
+        fn reply(&mut self, _: &[u8]) -> Result<Option<Credential>, KdcError> {
+            Ok(None)
+        }
+    }
+
+    #[tokio::test]
+    async fn slow_kdc_is_asked_again_with_a_longer_timeout() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let mut config = Config::default();
+        config.set_default_realm("SLOW.TEST", &listener.local_addr().expect("bound").to_string());
+        config.kdc_timeout_ms = 10;
+        let error = Transport::default().send(&mut Ping, &config).await.expect_err("no reply");
+        let message = error.to_string();
+        assert!(message.contains("within 20 ms") && message.ends_with("within 40 ms"), "{message}");
+
+        // This KDC ignores its first connection.
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        config.set_default_realm("SLOW.TEST", &listener.local_addr().expect("bound").to_string());
+        config.kdc_timeout_ms = 1000;
+        let _kdc = tokio::spawn(async move {
+            let ignored = listener.accept().await.expect("a connection");
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            stream.write_all(b"\0\0\0\x04pong").await.expect("the write succeeds");
+            (ignored, stream)
+        });
+        assert_eq!(Transport::default().send(&mut Ping, &config).await, Ok(b"pong".to_vec()));
     }
 }

@@ -1,4 +1,4 @@
-//! Queries to recursive DNS servers, for the record types that the system's resolver library does not return.
+//! Sends queries to recursive DNS servers, over UDP and then TCP.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -6,18 +6,35 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
-use ottla_connect_api::ConnectError;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+use crate::srv::SrvRecord;
+
+/// The file that lists the system's DNS servers.
+pub const RESOLV_CONF: &str = "/etc/resolv.conf";
 const DNS_PORT: u16 = 53;
 /// The query timeout and the number of attempts per server. Both match the `resolv.conf` defaults.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 const ATTEMPTS: usize = 2;
 /// Without EDNS, responses are limited to 512 bytes, but some servers send more.
 const DATAGRAM_BYTES_MAX: usize = 4096;
+
+/// A failed lookup.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum LookupError {
+    /// The name cannot appear in a query.
+    #[error("the name is not a valid DNS name")]
+    InvalidName,
+    /// No server returned a result. The message omits the name.
+    #[error("{0}")]
+    Unanswered(String),
+    /// The host has no IP address.
+    #[error("DNS has no address for {0}")]
+    NoAddress(String),
+}
 
 /// The DNS servers to query, in order.
 #[derive(Clone, Debug)]
@@ -27,6 +44,7 @@ pub struct Resolver {
 
 impl Resolver {
     /// Parses a comma-separated list of `IP` or `IP:PORT` entries.
+    #[must_use]
     pub fn parse(list: &str) -> Option<Resolver> {
         let server = |text: &str| {
             let without_port = || Some(SocketAddr::new(text.parse().ok()?, DNS_PORT));
@@ -37,26 +55,43 @@ impl Resolver {
         })
     }
 
-    /// Reads the system's DNS servers.
-    ///
-    /// # Errors
-    /// Fails if none are configured.
-    pub fn from_system() -> Result<Resolver, ConnectError> {
-        let text = std::fs::read_to_string(RESOLV_CONF).unwrap_or_default();
-        Resolver::from_resolv_conf(&text).ok_or_else(|| {
-            ConnectError::connect(format!(
-                "{RESOLV_CONF} names no DNS server; hint: set connection.dns.servers"
-            ))
-        })
+    /// Reads the system's DNS servers. Returns `None` if [`RESOLV_CONF`] names none, as on Windows.
+    #[must_use]
+    pub fn from_system() -> Option<Resolver> {
+        Resolver::from_resolv_conf(&std::fs::read_to_string(RESOLV_CONF).ok()?)
     }
 
-    /// Looks up records of the given type. The result is empty if the name does not exist.
+    /// Looks up SRV records. The result is empty if the name does not exist.
     ///
     /// # Errors
-    /// No server responded. The error message omits the name.
-    pub async fn lookup(&self, name: &str, kind: RecordType) -> Result<Vec<RData>, ConnectError> {
-        let invalid = |_| ConnectError::config("the host of MongoDB is not a valid DNS name");
-        let mut name = Name::from_ascii(name).map_err(invalid)?;
+    /// The name is invalid, or no server responded.
+    pub async fn srv(&self, name: &str) -> Result<Vec<SrvRecord>, LookupError> {
+        let convert = |data| {
+            let RData::SRV(record) = data else { return None };
+            Some(SrvRecord {
+                priority: record.priority,
+                weight: record.weight,
+                host: record.target.to_ascii().trim_end_matches('.').to_ascii_lowercase(),
+                port: record.port,
+            })
+        };
+        Ok(self.lookup(name, RecordType::SRV).await?.into_iter().filter_map(convert).collect())
+    }
+
+    /// Looks up TXT records. The result is empty if the name does not exist.
+    ///
+    /// # Errors
+    /// The name is invalid, or no server responded.
+    pub async fn txt(&self, name: &str) -> Result<Vec<String>, LookupError> {
+        let convert = |data| {
+            let RData::TXT(record) = data else { return None };
+            Some(String::from_utf8_lossy(&record.txt_data.concat()).into_owned())
+        };
+        Ok(self.lookup(name, RecordType::TXT).await?.into_iter().filter_map(convert).collect())
+    }
+
+    async fn lookup(&self, name: &str, kind: RecordType) -> Result<Vec<RData>, LookupError> {
+        let mut name = Name::from_ascii(name).map_err(|_| LookupError::InvalidName)?;
         name.set_fqdn(true);
         let mut query = Message::query();
         query.metadata.recursion_desired = true;
@@ -81,14 +116,14 @@ impl Resolver {
             };
             failure = format!("the {kind} query to the DNS server {server} failed: {reason}");
         }
-        Err(ConnectError::retriable(failure))
+        Err(LookupError::Unanswered(failure))
     }
 
     /// Looks up a host's IPv4 addresses, or its IPv6 addresses if it has none.
     ///
     /// # Errors
     /// No server responded, or the host has no address.
-    pub async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>, ConnectError> {
+    pub async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>, LookupError> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
         }
@@ -99,7 +134,7 @@ impl Resolver {
                 return Ok(addresses);
             }
         }
-        Err(ConnectError::retriable(format!("DNS has no address for {host}")))
+        Err(LookupError::NoAddress(host.to_owned()))
     }
 
     fn from_resolv_conf(text: &str) -> Option<Resolver> {
