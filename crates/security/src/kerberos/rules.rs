@@ -53,6 +53,9 @@ pub enum LocalNameError {
     Invalid { rule: String, reason: String },
     #[error("No rules apply to {0}")]
     NoMatch(String),
+    /// A component of the principal contains `/` or `@`, so no rule can match it.
+    #[error("No rules apply to {0}, because a part of its name contains '@' or '/'")]
+    Ambiguous(String),
     /// The result contains `/` or `@`, or is empty.
     #[error("Non-simple name '{name}' after applying the rules to {principal}")]
     NotSimple { principal: String, name: String },
@@ -83,7 +86,9 @@ impl LocalNameRules {
     ) -> Result<String, LocalNameError> {
         let components = principal.components();
         // With a separator inside a component, a principal could pass for one in another realm.
-        let is_plain = !components.iter().any(|part| part.contains(['/', '@']));
+        if components.iter().any(|part| part.contains(['/', '@'])) {
+            return Err(LocalNameError::Ambiguous(principal.to_string()));
+        }
         let apply = |rule: &Rule| match rule {
             Rule::Default if principal.realm() == default_realm && components.len() <= 2 => {
                 components.first().cloned()
@@ -91,7 +96,7 @@ impl LocalNameRules {
             Rule::Default => None,
             Rule::Custom(rule) => rule.apply(principal),
         };
-        let name = self.0.iter().filter(|_| is_plain).find_map(apply);
+        let name = self.0.iter().find_map(apply);
         let name = name.ok_or_else(|| LocalNameError::NoMatch(principal.to_string()))?;
         if name.is_empty() || name.contains(['/', '@']) {
             return Err(LocalNameError::NotSimple { principal: principal.to_string(), name });
@@ -219,6 +224,7 @@ mod tests {
             ("DEFAULT", "a/b/c@A.TEST", "No rules apply"),
             ("RULE:[2:$1]", "alice@A.TEST", "No rules apply"),
             ("RULE:[1:$1@$0](.*@A.TEST.*)s/@.*//", r"admin\@A.TEST@B.TEST", "No rules apply"),
+            ("DEFAULT", r"a\@b@A.TEST", r"No rules apply to a\@b@A.TEST, because a part"),
             ("RULE:[1:$1@$0],DEFAULT", "alice@A.TEST", "Non-simple name 'alice@A.TEST'"),
         ] {
             let error = apply(rules, principal).expect_err(principal).to_string();

@@ -8,7 +8,7 @@ use ottla_kerberos::gss::{AcceptError, Acceptor, Service};
 use ottla_kerberos::{Config, Keytab, PrincipalName};
 use ottla_metadata::config::ListenerValues;
 use ottla_security::jaas::LoginModule;
-use ottla_security::kerberos::{LocalNameRules, LoginOptions, SERVICE_NAME};
+use ottla_security::kerberos::{LocalNameError, LocalNameRules, LoginOptions, SERVICE_NAME};
 use ottla_security::sasl::{LoginError, Mechanism};
 use parking_lot::Mutex;
 
@@ -75,8 +75,10 @@ impl KerberosListener {
         let own = own_principal(principal.as_ref(), &keytab, &keys).map_err(|error| {
             failed(&error).hint("correct the principal in the Krb5LoginModule, or export its keys")
         })?;
+        // A principal without a host is an Active Directory account, whose service names share its key.
         if let Some(service) = options.service_name.filter(|_| principal.is_some())
-            && own.components().first() != Some(&service)
+            && let [own_service, _host] = own.components()
+            && !own_service.eq_ignore_ascii_case(&service)
         {
             tracing::warn!(
                 "clients of listener {name} request tickets for {service}/HOST, which do not match \
@@ -137,10 +139,14 @@ impl KerberosListener {
     /// Maps a client's principal to its user name.
     pub(crate) fn user_name(&self, client: &PrincipalName) -> Result<String, LoginError> {
         self.current_rules().apply(client, &self.default_realm).map_err(|error| {
-            let message = format!(
-                "Authentication failed with SASL mechanism GSSAPI: {error}; hint: add a rule to \
-                 the server's {RULES}"
-            );
+            let hint = if matches!(error, LocalNameError::Ambiguous(_)) {
+                "for an enterprise name, run kinit -E with -C, or log in with the account's name"
+                    .to_owned()
+            } else {
+                format!("add a rule to the server's {RULES}")
+            };
+            let message =
+                format!("Authentication failed with SASL mechanism GSSAPI: {error}; hint: {hint}");
             LoginError::Refused(message.into())
         })
     }
