@@ -56,6 +56,11 @@ impl Keytab {
         Ok(Self { entries })
     }
 
+    /// Creates a keytab with one key.
+    pub(crate) fn with_key(principal: PrincipalName, key: Key) -> Self {
+        Self { entries: vec![Entry { principal, version: 1, key: Some(key) }] }
+    }
+
     /// Returns whether the keytab has a key of a supported type for the principal.
     #[must_use]
     pub fn contains(&self, principal: &PrincipalName) -> bool {

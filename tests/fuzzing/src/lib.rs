@@ -8,6 +8,7 @@ use ottla_connectors_mongodb::bson::{Bson, Document, Style};
 use ottla_connectors_mysql::binlog::{Body, Decoder, Rows, Value, json_text, patched_json_text};
 use ottla_connectors_mysql::client::{Flavor, MySqlError};
 use ottla_file_formats::avro::Reader;
+use ottla_kerberos::{Config, Keytab, TicketCache};
 use ottla_registry::schema::avro::AvroSchema;
 use ottla_security::stores::{KeystoreConfig, TruststoreConfig};
 use ottla_serializers::avro::{Form, decode};
@@ -16,6 +17,7 @@ use ottla_sql::parser::{self, CustomTypes};
 pub use ottla_connectors_postgres::fuzzing::pgoutput;
 pub use ottla_diskless::fuzzing::{journal_index, manifest as snapshot_manifest};
 pub use ottla_iceberg::fuzzing::manifest_list as iceberg_manifest;
+pub use ottla_kerberos::gss::fuzzing::ap_request as kerberos_ap_request;
 pub use ottla_tiered::fuzzing::manifest as segment_manifest;
 
 const AVRO_BLOCK_BYTES_MAX: usize = 1 << 20;
@@ -144,4 +146,29 @@ pub fn key_store(input: &[u8]) -> bool {
     };
     let has_certificates = trust.load(Some(input)).is_ok();
     keys.load(Some(input)).is_ok() || has_certificates
+}
+
+/// A `krb5.conf`. Every file that it includes has one setting.
+pub fn kerberos_config(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input).into_owned();
+    let included = "[libdefaults]\nrdns = false";
+    let Ok(config) = Config::parse(&[text], &|_| Ok(vec![included.to_owned()])) else {
+        return false;
+    };
+    assert!(config.kdc_timeout_ms > 0 && config.kdc_attempts > 0);
+    true
+}
+
+/// A keytab must have a key for the principal that it offers, and must be printable.
+pub fn kerberos_keytab(input: &[u8]) -> bool {
+    let Ok(keytab) = Keytab::parse(input) else { return false };
+    assert!(!keytab.to_string().is_empty());
+    keytab.any_principal().inspect(|principal| assert!(keytab.contains(principal))).is_some()
+}
+
+/// A ticket cache offers only its owner's tickets.
+pub fn kerberos_ticket_cache(input: &[u8]) -> bool {
+    let Ok(cache) = TicketCache::parse(input) else { return false };
+    let ticket = cache.ticket_granting_ticket();
+    ticket.inspect(|ticket| assert_eq!(ticket.client, *cache.principal())).is_some()
 }

@@ -1,10 +1,15 @@
 //! The syntax of `krb5.conf`: sections that contain relations (`name = value`) and nested groups
 //! (`name = { … }`), and the `include` and `includedir` directives.
 
+use std::rc::Rc;
+
 use super::ConfigError;
 
 /// Maximum depth of includes. The limit ends include cycles.
 const INCLUDE_DEPTH_MAX: usize = 5;
+
+/// Maximum number of groups around a relation. Each relation stores its whole path.
+const GROUP_DEPTH_MAX: usize = 16;
 
 /// The target of an `include` or `includedir` directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +23,7 @@ pub type ReadInclude<'a> = &'a dyn Fn(Include<'_>) -> Result<Vec<String>, String
 
 /// All relations in file order, each with the names of its section and groups.
 #[derive(Default)]
-pub(super) struct Profile(Vec<(Vec<String>, String)>);
+pub(super) struct Profile(Vec<(Vec<Rc<str>>, String)>);
 
 impl Profile {
     pub(super) fn parse(files: &[String], read: ReadInclude<'_>) -> Result<Self, ConfigError> {
@@ -29,7 +34,7 @@ impl Profile {
 
     /// Returns the path and the value of each relation.
     pub(super) fn relations(&self) -> impl Iterator<Item = (Vec<&str>, &str)> {
-        self.0.iter().map(|(path, value)| (path.iter().map(String::as_str).collect(), &**value))
+        self.0.iter().map(|(path, value)| (path.iter().map(|name| &**name).collect(), &**value))
     }
 
     /// Returns the first value of a relation in `[libdefaults]`.
@@ -43,7 +48,7 @@ impl Profile {
         read: ReadInclude<'_>,
         depth: usize,
     ) -> Result<(), ConfigError> {
-        let mut path: Vec<String> = Vec::new();
+        let mut path: Vec<Rc<str>> = Vec::new();
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).enumerate();
         let mut lines =
             lines.filter(|(_, line)| !line.is_empty() && !line.starts_with(['#', ';'])).peekable();
@@ -53,7 +58,7 @@ impl Profile {
                 self.add_include(include, read, depth)?;
             } else if let Some(header) = line.strip_prefix('[') {
                 let (section, _) = header.split_once(']').ok_or_else(|| syntax("expected ]"))?;
-                path = vec![section.trim().to_owned()];
+                path = vec![section.trim().into()];
             } else if path.is_empty() {
                 // MIT Kerberos ignores the text before the first section.
             } else if line.starts_with('}') {
@@ -65,12 +70,14 @@ impl Profile {
                 let (name, value) =
                     line.split_once('=').ok_or_else(|| syntax("expected NAME = VALUE"))?;
                 let value = value.trim();
-                path.push(name.trim().trim_end_matches('*').to_owned());
+                path.push(name.trim().trim_end_matches('*').into());
                 let opens_group = value == "{"
                     || value.is_empty() && lines.next_if(|(_, next)| *next == "{").is_some();
                 if !opens_group {
                     self.0.push((path.clone(), value.trim_matches('"').to_owned()));
                     path.pop();
+                } else if path.len() > GROUP_DEPTH_MAX {
+                    return Err(syntax("groups are nested too deeply"));
                 }
             }
         }

@@ -19,10 +19,13 @@
 //! - `replay`: remembers the authenticators that were accepted
 //! - `token`: the framing of AP-REQ and AP-REP, and the constants that both sides share
 //! - `wrap`, `wrap_rc4`: wrap tokens
+//! - `fuzzing`: the entry point for the fuzz target
 //! - `error`: the reasons why authentication fails
 
 mod acceptor;
 mod error;
+#[doc(hidden)]
+pub mod fuzzing;
 mod initiator;
 mod replay;
 mod service;

@@ -79,6 +79,10 @@ targets! {
     bson_json: 60,
     iceberg_manifest: 20,
     journal_index: 60,
+    kerberos_ap_request: 60,
+    kerberos_config: 60,
+    kerberos_keytab: 60,
+    kerberos_ticket_cache: 60,
     key_store: 6,
     mqtt: 40,
     mysql_binlog: 100,
@@ -114,6 +118,8 @@ fn deep_nesting_does_not_overflow_the_stack() {
     assert!(!bounded(fuzzing::avro_datum, arrays.as_bytes()));
     let list = br#"{"type":"record","name":"l","fields":[{"name":"n","type":["null","l"]}]}"#;
     assert!(!bounded(fuzzing::avro_datum, &[&list[..], b"\n", &[2; 100_000]].concat()));
+    let groups = nested("[realms]\n", "a = {\nb = c\n", "", "}\n");
+    assert!(!bounded(fuzzing::kerberos_config, groups.as_bytes()));
     assert!(!bounded(fuzzing::segment_manifest, nested("", "[", "1", "]").as_bytes()));
 }
 

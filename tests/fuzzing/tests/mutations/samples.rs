@@ -2,6 +2,7 @@
 
 use ottla_connectors_mongodb::bson::Document;
 use ottla_file_formats::avro::{Codec, Writer};
+pub use ottla_kerberos::gss::fuzzing::ap_request_samples as kerberos_ap_request;
 
 /// Table map and rows for `INSERT INTO t VALUES (2000, 3, 1, 1, POINT(1, 2), 'a', 'a', '{"a":1}',
 /// 'x', 1.5, 't')`.
@@ -93,6 +94,37 @@ pub fn journal_index() -> Vec<Vec<u8>> {
     );
     let fence = format!("{partition} 00000003 {:016x}", 4);
     vec![hex(&format!("{:016x} 00000001 {entry} 00000001 {fence}", 1000))]
+}
+
+pub fn kerberos_config() -> Vec<Vec<u8>> {
+    owned(&[
+        "[libdefaults]\ndefault_realm = A.TEST\nclockskew = 1h 30m\nticket_lifetime = 1:30:00\n\
+         kdc_timeout = 3s\nmax_retries = 2\npermitted_enctypes = DEFAULT -rc4 # comment\n",
+        "includedir /d\n[realms]\nA.TEST = {\nkdc = tcp/a.test:750 [::1]\nb =\n{\nc = \"d\"\n}*\n}\n\
+         [domain_realm]\n.a.test = A.TEST\n",
+    ])
+}
+
+pub fn kerberos_keytab() -> Vec<Vec<u8>> {
+    // The principal `a/h@R` with an AES key, and a deleted entry.
+    let key = "07".repeat(16);
+    let entry =
+        format!("0000002c 0002 000152 000161 000168 00000001 00000000 02 0011 0010{key} 00000002");
+    vec![hex(&format!("0502 {entry} fffffffd 000000 {entry}"))]
+}
+
+pub fn kerberos_ticket_cache() -> Vec<Vec<u8>> {
+    let client = "00000001 00000001 0000000152 0000000161";
+    let service = "00000002 00000002 0000000152 000000066b7262746774 0000000152";
+    let key = "07".repeat(16);
+    let times = "6b49d200 6b49d200 6b49e010 00000000";
+    let addresses = "00000001 0002 000000047f000001";
+    let rest =
+        format!("00000010{key} {times} 00 00000000 {addresses} 00000000 000000023000 00000000");
+    vec![
+        hex(&format!("0504 0004 00010000 {client} {client} {service} 0011 {rest}")),
+        hex(&format!("0503 {client} {client} {service} 0011 0011 {rest}")),
+    ]
 }
 
 pub fn key_store() -> Vec<Vec<u8>> {
