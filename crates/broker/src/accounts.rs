@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerValues, Values};
 use ottla_security::delegation_token::{DelegationTokens, is_expired};
 use ottla_security::scram::server::Account;
 use ottla_security::scram::{ScramCredential, ScramMechanism};
+use ottla_wire::messages::DelegationTokenRecord;
 
 /// A point-in-time view of the accounts. It shares the metadata image and copies only the account
 /// being looked up.
@@ -53,6 +54,25 @@ impl Accounts {
         }
         let salt: Vec<u8> = self.seed.iter().flat_map(|bits| bits.to_be_bytes()).collect();
         tokens.account(token, mechanism, &salt)
+    }
+}
+
+/// Finds the delegation token that a request identifies by its HMAC.
+pub(crate) struct TokenFinder(Option<DelegationTokens>);
+
+impl TokenFinder {
+    pub(crate) fn new(properties: &Values) -> Self {
+        let secret = properties.get("delegation.token.secret.key");
+        // The lifetimes apply only to new and renewed tokens.
+        Self(secret.map(|secret| DelegationTokens::new(secret.trim(), 0, 0)))
+    }
+
+    pub(crate) fn find<'a>(
+        &self,
+        image: &'a MetadataImage,
+        hmac: &[u8],
+    ) -> Option<&'a DelegationTokenRecord> {
+        self.0.as_ref()?.find(image.security.delegation_tokens.values(), hmac).map(AsRef::as_ref)
     }
 }
 

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use super::gate_operations::required_cluster_operation;
 use super::gate_parts::take_denied;
 use super::permissions::{Action, Client, Permissions};
+use crate::accounts::TokenFinder;
 use crate::api::cluster::matching_acls_response;
 use crate::api::{error_response, is_expired_on_arrival};
 use crate::forward::{ControllerChannel, ControllerFuture, Requester};
@@ -31,6 +32,7 @@ pub struct AuthorizingController {
     controller: Arc<dyn ControllerChannel>,
     metadata: CommittedMetadata,
     permissions: Permissions,
+    tokens: TokenFinder,
     /// `delete.topic.enable`
     deletes_topics: bool,
     /// Held while new metadata is published to `permissions`.
@@ -57,7 +59,8 @@ impl AuthorizingController {
             .get("delete.topic.enable")
             .is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"));
         let publish_lock = Mutex::default();
-        Self { controller, metadata, permissions, deletes_topics, publish_lock }
+        let tokens = TokenFinder::new(properties);
+        Self { controller, metadata, permissions, tokens, deletes_topics, publish_lock }
     }
 
     /// Returns an error response if the sender may not use this API at all.
@@ -148,6 +151,22 @@ impl AuthorizingController {
         (!is_allowed).then_some(ErrorCode::DelegationTokenAuthorizationFailed)
     }
 
+    /// Returns the owner of the token that a super user wants to expire. The controller accepts that
+    /// request only from the owner or a renewer, so the super user acts as the owner.
+    fn token_owner_to_act_as(
+        &self,
+        request: &RequestBody,
+        requester: Requester<'_>,
+    ) -> Option<String> {
+        let RequestBody::ExpireDelegationToken(expired) = request else { return None };
+        let Sender { client, groups, .. } = self.sender(request.api_key(), requester);
+        if !self.permissions.is_super_user(client, groups) {
+            return None;
+        }
+        let image = (self.metadata)()?;
+        self.tokens.find(&image, &expired.hmac).map(|token| token.owner.clone())
+    }
+
     /// Passes the request to the controller, unless its timeout has already expired.
     fn submit(
         &self,
@@ -185,6 +204,9 @@ impl ControllerChannel for AuthorizingController {
         }
         if let Some(code) = self.token_error(&request, requester) {
             return respond(error_response(&request, version, code).ok_or(code));
+        }
+        if let Some(owner) = self.token_owner_to_act_as(&request, requester) {
+            return self.submit(request, version, Requester { principal: &owner, ..requester });
         }
         match &request {
             RequestBody::DescribeAcls(requested) => {

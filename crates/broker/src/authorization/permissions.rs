@@ -191,6 +191,12 @@ impl Permissions {
         self.rules.as_ref()?.load().authorizer.group_denial(client.identity(groups)).cloned()
     }
 
+    /// Returns false if there is no authorizer.
+    pub(super) fn is_super_user(&self, client: Client<'_>, groups: &Groups) -> bool {
+        let rules = self.rules.as_ref();
+        rules.is_some_and(|rules| rules.load().authorizer.is_super_user(client.identity(groups)))
+    }
+
     /// Returns a snapshot of the current authorizer.
     pub(crate) fn authorizer(&self) -> Option<Authorizer> {
         self.rules.as_ref().map(|rules| rules.load().authorizer.clone())

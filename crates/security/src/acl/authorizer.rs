@@ -198,7 +198,9 @@ impl Authorizer {
         denials.find(|acl| caller.is_covered_as_member_by(acl))
     }
 
-    fn is_super_user(&self, caller: Identity<'_>) -> bool {
+    /// Returns true if `super.users` lists the caller or one of its groups.
+    #[must_use]
+    pub fn is_super_user(&self, caller: Identity<'_>) -> bool {
         let mut groups = self.super_users.iter().filter_map(|user| user.strip_prefix(GROUP_PREFIX));
         self.super_users.contains(caller.principal)
             || (!caller.groups.is_none() && groups.any(|group| caller.groups.contains(group)))

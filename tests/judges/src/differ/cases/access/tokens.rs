@@ -150,7 +150,8 @@ fn lifecycle(settings: &'static str) -> Case {
         renew(&mut case, "viewer", -1, move |_| other.clone());
         expire(&mut case, "viewer", -1, move |_| unknown.clone());
     }
-    for user in ["nobody", "main", "owner"] {
+    // Only Ottla lets the super user `main` expire the token.
+    for user in ["nobody", "owner"] {
         expire(&mut case, user, HOUR_MS, token);
     }
     expire(&mut case, "viewer", 72 * HOUR_MS, token);
