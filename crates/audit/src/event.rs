@@ -54,9 +54,21 @@ pub enum Action {
         protocol: String,
         /// Whether the connection was not encrypted.
         is_cleartext: bool,
+        credential: Option<Credential>,
     },
     Request(Request),
     Lifecycle(Lifecycle),
+}
+
+/// The credential that a client presented, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Credential {
+    /// For example, `delegation_token`.
+    pub kind: String,
+    /// A token's ID, a Kerberos principal or a certificate's subject.
+    pub id: String,
+    /// The principal that created a delegation token.
+    pub requester: Option<String>,
 }
 
 /// A request to a node or a service.
@@ -161,6 +173,14 @@ impl Service {
             Self::Sql => "sql",
             Self::Console => "console",
         }
+    }
+}
+
+impl Credential {
+    /// Creates a credential without a requester.
+    #[must_use]
+    pub fn new(kind: &str, id: String) -> Self {
+        Self { kind: kind.to_owned(), id, requester: None }
     }
 }
 

@@ -15,8 +15,8 @@ pub mod protocol;
 mod reporter;
 
 pub use event::{
-    Action, Caller, Category, Event, Lifecycle, Outcome, Request, Resource, Service, Status,
-    snake_case,
+    Action, Caller, Category, Credential, Event, Lifecycle, Outcome, Request, Resource, Service,
+    Status, snake_case,
 };
 pub use reporter::{Auditor, BoxFuture, NotRecorded, Reporter, Ticket};
 

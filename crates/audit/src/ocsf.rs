@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::{Action, Caller, Event, Lifecycle, Request, Resource, Status};
+use crate::{Action, Caller, Credential, Event, Lifecycle, Request, Resource, Status};
 
 /// The version of the OCSF schema that events follow.
 pub const VERSION: &str = "1.3.0";
@@ -66,8 +66,12 @@ pub fn encode(
     mut next_uid: impl FnMut() -> String,
 ) -> Vec<String> {
     let bodies = match &event.action {
-        Action::Authentication { protocol, is_cleartext } => {
-            vec![authentication(event, origin, protocol, *is_cleartext)]
+        Action::Authentication { protocol, is_cleartext, credential } => {
+            let mut body = authentication(event, origin, protocol, *is_cleartext);
+            if let Some(credential) = credential {
+                add_credential(&mut body, credential);
+            }
+            vec![body]
         }
         Action::Request(request) => split(&request.resources)
             .into_iter()
@@ -94,6 +98,14 @@ fn authentication(event: &Event, origin: &Origin, protocol: &str, is_cleartext: 
     body["service"] = json!({ "name": event.service.name() });
     add_endpoints(&mut body, event, origin);
     body
+}
+
+fn add_credential(body: &mut Value, credential: &Credential) {
+    body["user"]["credential_uid"] = name(&credential.id).into();
+    body["unmapped"]["credential_type"] = name(&credential.kind).into();
+    if let Some(requester) = &credential.requester {
+        body["unmapped"]["token_requester"] = name(requester).into();
+    }
 }
 
 fn api_activity(

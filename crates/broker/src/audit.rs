@@ -36,12 +36,14 @@ use ottla_audit::{Caller, snake_case};
 use ottla_audit_recorder::Recorder;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::Values;
 use ottla_wire::codec::RawTaggedField;
 use ottla_wire::{ApiKey, Uuid};
 pub use protection::send_unless_protected;
 pub(crate) use rejection::rejection;
 pub use topic::TopicSettings;
 
+use crate::accounts::TokenFinder;
 use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::request::{Connection, RequestContext};
@@ -54,6 +56,7 @@ pub struct Audit {
     /// Set on a broker, before it registers.
     credential: OnceLock<BrokerCredential>,
     committers: Committers,
+    tokens: TokenFinder,
     /// The number of times that a client's request has been sent to a controller again.
     retries: AtomicU64,
 }
@@ -61,12 +64,13 @@ pub struct Audit {
 impl Audit {
     /// Creates the audit log of a node. `reporters` may submit the events of standalone servers.
     #[must_use]
-    pub fn new(recorder: Arc<Recorder>, reporters: Vec<String>) -> Self {
+    pub fn new(recorder: Arc<Recorder>, reporters: Vec<String>, properties: &Values) -> Self {
         Self {
             recorder,
             reporters,
             credential: OnceLock::new(),
             committers: Committers::default(),
+            tokens: TokenFinder::new(properties),
             retries: AtomicU64::new(0),
         }
     }

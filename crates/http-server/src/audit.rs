@@ -21,7 +21,11 @@ impl HttpConfig {
         let caller = caller(info, user.as_deref());
         if error == AccessError::Unauthorized && user.is_some() {
             let is_cleartext = !info.extensions.get::<Peer>().is_some_and(|peer| peer.is_secure);
-            let action = Action::Authentication { protocol: "HTTP-Basic".to_owned(), is_cleartext };
+            let action = Action::Authentication {
+                protocol: "HTTP-Basic".to_owned(),
+                is_cleartext,
+                credential: None,
+            };
             let outcome = Outcome::new(Status::Failure, "The user or the password is wrong.");
             return self.audit.record(caller, action, outcome);
         }

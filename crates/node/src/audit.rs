@@ -85,7 +85,11 @@ impl RunningAudit {
         })?);
         let recovered_events = recorder.undelivered_events();
         recorder.record_lifecycle(Lifecycle::AuditingStarted);
-        let audit = Arc::new(Audit::new(Arc::clone(&recorder), config.list(keys::REPORTERS)));
+        let audit = Arc::new(Audit::new(
+            Arc::clone(&recorder),
+            config.list(keys::REPORTERS),
+            config.values(),
+        ));
         let jobs = environment.jobs.clone();
         let mut recording = JoinSet::new();
         recording.spawn(async move { recorder.run(&jobs).await });

@@ -13,7 +13,7 @@ use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use crate::principal::Principal;
-use crate::scram::server::Account;
+use crate::scram::server::{Account, TokenIdentity};
 use crate::scram::{ITERATIONS_MIN, ScramCredential, ScramMechanism};
 
 /// The `delegation.token.…` settings for a cluster that has a secret key.
@@ -159,7 +159,9 @@ impl DelegationTokens {
         let credential = ScramCredential::from_password(mechanism, &password, salt, ITERATIONS_MIN);
         let principal = token.owner.parse().ok()?;
         let expires_at_ms = Some(token.expiration_timestamp);
-        Some(Account { credential, principal, expires_at_ms, is_token: true })
+        let identity =
+            TokenIdentity { id: token.token_id.clone(), requester: token.requester.clone() };
+        Some(Account { credential, principal, expires_at_ms, token: Some(identity) })
     }
 }
 

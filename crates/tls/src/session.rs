@@ -11,6 +11,7 @@
 
 use std::ops::Range;
 
+use ottla_security::certificate::Certificate;
 use ring::aead::{
     AES_128_GCM, AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey,
 };
@@ -101,6 +102,12 @@ impl Session {
             needs_key_update: false,
             certificate,
         })
+    }
+
+    /// Returns the subject of the client's certificate, before the mapping rules are applied.
+    #[must_use]
+    pub fn certificate_subject(&self) -> Option<String> {
+        Some(Certificate::from_der(self.certificate()?.to_vec()).ok()?.subject())
     }
 
     /// Returns the client's DER-encoded certificate, if it presented one.

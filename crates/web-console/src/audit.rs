@@ -54,7 +54,7 @@ pub(crate) fn log_login(
     let is_cleartext = !is_secure(&console.config);
     console.config.audit.record(
         caller(principal, request),
-        Action::Authentication { protocol: "HTTP-Form".to_owned(), is_cleartext },
+        Action::Authentication { protocol: "HTTP-Form".to_owned(), is_cleartext, credential: None },
         Outcome::new(status, &format!("{outcome} to log in to {server}")),
     );
 }

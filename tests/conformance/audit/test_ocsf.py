@@ -25,6 +25,8 @@ TOPIC = "_ottla-audit-log"
 OCSF_VERSION = "1.3.0"
 CLASSES = {3002: "authentication", 6002: "application_lifecycle", 6003: "api_activity"}
 TIMEOUT_SECONDS = 60
+PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 
 # The kinds of event that the actions must cause, as returned by `kind`.
 EXPECTED = {
@@ -41,6 +43,8 @@ EXPECTED = {
     ("register_schema", 1),
     ("delete_subject", 2),
     ("folded", 1),
+    ("token_login", 1),
+    ("create_delegation_token", 1),
 }
 
 
@@ -77,12 +81,13 @@ def running(directory: Path, subcommand: str, settings: str) -> Iterator[None]:
 
 
 def node_settings(directory: Path, ports: Ports) -> str:
-    module = "org.apache.kafka.common.security.plain.PlainLoginModule required"
     return f"""
         log.dirs={directory / "data"}
         listeners=PLAINTEXT://127.0.0.1:{ports.plain},SASL_PLAINTEXT://127.0.0.1:{ports.sasl}
-        sasl.enabled.mechanisms=PLAIN
-        listener.name.sasl_plaintext.plain.sasl.jaas.config={module} user_alice="secret";
+        sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256
+        delegation.token.secret.key=secret
+        listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config={SCRAM_MODULE};
+        listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN_MODULE} user_alice="secret";
         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
         super.users=User:ANONYMOUS
         group.initial.rebalance.delay.ms=0
@@ -121,6 +126,19 @@ def use_kafka(ports: Ports) -> None:
         stranger.poll(0.1)
 
 
+def use_token(directory: Path, ports: Ports) -> None:
+    def run(mechanism: str, module: str, *arguments: str) -> str:
+        file = directory / "client.properties"
+        file.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config={module};\n")
+        connection = ["--bootstrap-server", f"127.0.0.1:{ports.sasl}", "--command-config", str(file)]
+        return subprocess.check_output([os.environ["OTTLA_BINARY"], *arguments, *connection], text=True, timeout=TIMEOUT_SECONDS)
+
+    alice = f'{PLAIN_MODULE} username="alice" password="secret"'
+    created = run("PLAIN", alice, "delegation-tokens", "--create", "--max-life-time-period", "-1")
+    token_id, hmac = [line for line in created.splitlines() if "User:alice" in line][-1].split()[:2]
+    run("SCRAM-SHA-256", f'{SCRAM_MODULE} username="{token_id}" password="{hmac}" tokenauth="true"', "topics", "--list")
+
+
 def call_registry(port: int, method: str, path: str) -> None:
     body = json.dumps({"schema": '"string"'}).encode()
     request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", body, {"Content-Type": "application/json"}, method=method)
@@ -130,7 +148,7 @@ def call_registry(port: int, method: str, path: str) -> None:
 
 def kind(event: Event) -> tuple[str, int]:
     if event["class_uid"] == 3002:
-        return ("login", event["status_id"])
+        return ("token_login" if "credential_uid" in event["user"] else "login", event["status_id"])
     if event["class_uid"] == 6002:
         return ("lifecycle", event["activity_id"])
     return ("folded" if event["count"] > 1 else event["api"]["operation"], event["status_id"])
@@ -143,6 +161,7 @@ def events(tmp_path_factory: pytest.TempPathFactory) -> list[Event]:
     settings = node_settings(directory, ports)
     with running(directory, "start", settings):
         use_kafka(ports)
+        use_token(directory, ports)
         call_registry(ports.node_registry, "POST", "/subjects/orders-value/versions")
     registry = f"listeners=http://127.0.0.1:{ports.registry}\nkafkastore.bootstrap.servers=127.0.0.1:{ports.plain}\n"
     with running(directory, "start", settings), running(directory, "registry", registry):

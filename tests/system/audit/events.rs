@@ -90,6 +90,42 @@ fn logins_changes_and_denials_are_recorded_with_their_outcomes_and_without_secre
 }
 
 #[test]
+fn delegation_token_is_named_from_its_creation_until_a_super_user_expires_it() {
+    let (setup, open) = secured();
+    let setup = setup.set("delegation.token.secret.key", "key");
+    let _node = setup.start();
+    let brokers = [open];
+    let as_user = |user: &str, arguments: &str| {
+        tools_for(&setup, user).run("delegation-tokens", &arguments.split(' ').collect::<Vec<_>>())
+    };
+    let created = as_user("admin", "--create --max-life-time-period -1 --owner-principal User:bob");
+    let created = created.expect("a super user can create a token for bob");
+    let row = created.lines().rfind(|line| line.contains("User:bob")).expect("a row");
+    let [id, hmac, ..] = row.split_whitespace().collect::<Vec<_>>()[..] else { panic!("{row}") };
+    let properties = format!(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=\
+         org.apache.kafka.common.security.scram.ScramLoginModule required \
+         username=\"{id}\" password=\"{hmac}\" tokenauth=\"true\";\n"
+    );
+    let can_log_in = || Tools::at(&setup, 9092, &*properties).run("topics", &["--list"]).is_ok();
+    until_true("the token works", can_log_in);
+    let expire = format!("--expire --expiry-time-period -1 --hmac {hmac}");
+    as_user("alice", &expire).expect_err("alice is neither the owner nor a super user");
+    as_user("admin", &expire).expect("a super user can expire any token");
+    until_true("the token no longer works", || !can_log_in());
+
+    await_request(&brokers, "create_delegation_token", id, SUCCESS);
+    let login = await_event(&brokers, "the login", |event| event["user"]["credential_uid"] == id);
+    assert_eq!(login["user"]["name"], "bob");
+    assert_eq!(login["unmapped"]["token_requester"], "User:admin");
+    for (user, status) in [("alice", FAILURE), ("admin", SUCCESS)] {
+        let event = await_request(&brokers, "expire_delegation_token", id, status);
+        assert_eq!(event["actor"]["user"]["name"], user);
+    }
+    assert_absent(&brokers, hmac);
+}
+
+#[test]
 fn repeated_requests_are_folded_and_excluded_topics_are_skipped() {
     const REPEATS: i64 = 200;
     let (setup, open) = secured();

@@ -83,7 +83,7 @@ impl Audit {
         image: &MetadataImage,
     ) -> Result<PendingRequest<'_>, NotRecorded> {
         let api = request.api_key();
-        let description = Description::new(request, version, image);
+        let description = Description::new(request, version, image, &self.tokens);
         let priority = match request {
             RequestBody::OffsetCommit(commit) => {
                 self.committers.priority(&caller, commit, image, self.recorder.policy())

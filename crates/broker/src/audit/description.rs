@@ -11,6 +11,7 @@ use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode, Uuid};
 
 use super::rejection::error_response;
+use crate::accounts::TokenFinder;
 use crate::activity::{Change, Changes, RequestedChanges};
 use crate::authorization::configured_resource;
 
@@ -27,12 +28,17 @@ pub(super) struct Description {
 }
 
 impl Description {
-    pub(super) fn new(request: &RequestBody, version: i16, image: &MetadataImage) -> Self {
+    pub(super) fn new(
+        request: &RequestBody,
+        version: i16,
+        image: &MetadataImage,
+        tokens: &TokenFinder,
+    ) -> Self {
         let mut description = Self {
             api: request.api_key(),
             details: RequestedChanges::in_full(request),
             is_validation: RequestedChanges::is_validate_only(request),
-            subject: subject(request),
+            subject: changed_token(request, image, tokens).unwrap_or_else(|| subject(request)),
             topic_names: topic_names(request, image),
             requested: Vec::new(),
         };
@@ -75,6 +81,10 @@ impl Description {
                     (Resource::new(Resource::TOPIC, &name).with_change("delete"), topic.error_code)
                 });
                 return deleted.collect();
+            }
+            ResponseBody::CreateDelegationToken(response) if !response.token_id.is_empty() => {
+                let owner = format!("{}:{}", response.principal_type, response.principal_name);
+                return vec![(token(&response.token_id, "create", &owner), response.error_code)];
             }
             ResponseBody::DescribeConfigs(response) => {
                 let described = response.results.iter().filter_map(|result| {
@@ -156,6 +166,25 @@ pub(super) fn acl_resource(kind: ResourceType, name: &str) -> Resource {
     Resource::new(&kind.name().to_ascii_lowercase(), name)
 }
 
+/// Returns the delegation token that a request renews or expires, if it exists.
+fn changed_token(
+    request: &RequestBody,
+    image: &MetadataImage,
+    tokens: &TokenFinder,
+) -> Option<Resource> {
+    let (action, hmac) = match request {
+        RequestBody::RenewDelegationToken(request) => ("renew", &request.hmac),
+        RequestBody::ExpireDelegationToken(request) => ("expire", &request.hmac),
+        _ => return None,
+    };
+    tokens.find(image, hmac).map(|found| token(&found.token_id, action, &found.owner))
+}
+
+fn token(id: &str, action: &str, owner: &str) -> Resource {
+    acl_resource(ResourceType::DelegationToken, id)
+        .with_change(format!("{action} a delegation token for {owner}"))
+}
+
 fn subject(request: &RequestBody) -> Resource {
     let group = |id: &str| acl_resource(ResourceType::Group, id);
     let cluster = acl_resource(ResourceType::Cluster, CLUSTER_NAME);
@@ -167,7 +196,6 @@ fn subject(request: &RequestBody) -> Resource {
         RequestBody::UnregisterController(request) => {
             cluster.with_change(format!("unregister controller {}", request.controller_id))
         }
-        // The other token requests identify the token only by its secret.
         RequestBody::CreateDelegationToken(request) => match &request.owner_principal_name {
             Some(owner) if !owner.is_empty() => {
                 cluster.with_change(format!("create a delegation token for {owner}"))

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_audit::{Action, Caller, Event, Outcome, Service, Status};
+use ottla_audit::{Action, Caller, Credential, Event, Outcome, Service, Status};
 use ottla_broker::Connection;
 use ottla_broker::audit::Audit;
 use ottla_security::Principal;
-use ottla_security::sasl::Claim;
+use ottla_security::sasl::{Claim, Login, LoginCredential};
 use ottla_wire::Reader;
 use ottla_wire::header::decode_request_header;
 
@@ -42,13 +42,14 @@ impl LoginAudit {
     }
 
     /// Records a TLS handshake that identified the client.
-    pub(crate) fn certificate_accepted(&self, principal: &Principal) {
-        self.record(MUTUAL_TLS, principal.as_str(), Outcome::new(Status::Success, ""));
+    pub(crate) fn certificate_accepted(&self, principal: &Principal, subject: Option<String>) {
+        let credential = subject.map(|subject| Credential::new("certificate", subject));
+        self.record(MUTUAL_TLS, principal.as_str(), credential, Outcome::new(Status::Success, ""));
     }
 
     /// Records a failed TLS handshake.
     pub(crate) fn handshake_failed(&self, reason: &str) {
-        self.record(MUTUAL_TLS, "", failure(reason));
+        self.record(MUTUAL_TLS, "", None, failure(reason));
     }
 
     /// Notes the client ID in a SASL request.
@@ -67,9 +68,10 @@ impl LoginAudit {
     }
 
     /// Records a completed SASL exchange.
-    pub(crate) fn sasl_succeeded(&mut self, principal: &Principal) {
+    pub(crate) fn sasl_succeeded(&mut self, login: &Login) {
         let protocol = protocol(self.claim.take().as_ref());
-        self.record(&protocol, principal.as_str(), Outcome::new(Status::Success, ""));
+        let success = Outcome::new(Status::Success, "");
+        self.record(&protocol, login.principal.as_str(), credential(login), success);
     }
 
     /// Records a failed SASL exchange.
@@ -77,13 +79,20 @@ impl LoginAudit {
         let claim = self.claim.take();
         let user = claim.as_ref().and_then(|claim| claim.user.as_deref());
         let principal = user.map(|user| format!("User:{user}")).unwrap_or_default();
-        self.record(&protocol(claim.as_ref()), &principal, failure(reason));
+        self.record(&protocol(claim.as_ref()), &principal, None, failure(reason));
     }
 
-    fn record(&self, protocol: &str, principal: &str, outcome: Outcome) {
+    fn record(
+        &self,
+        protocol: &str,
+        principal: &str,
+        credential: Option<Credential>,
+        outcome: Outcome,
+    ) {
         let caller = Caller { principal: principal.to_owned(), ..self.caller.clone() };
         let is_cleartext = self.is_cleartext;
-        let action = Action::Authentication { protocol: protocol.to_owned(), is_cleartext };
+        let action =
+            Action::Authentication { protocol: protocol.to_owned(), is_cleartext, credential };
         self.audit
             .recorder
             .record(Event::new(Service::Kafka, caller, action).with_outcome(outcome));
@@ -95,6 +104,20 @@ impl Drop for LoginAudit {
     fn drop(&mut self) {
         if self.claim.is_some() {
             self.sasl_failed("The connection was closed before the authentication was complete.");
+        }
+    }
+}
+
+/// Describes a credential that the user's name and the protocol do not identify.
+fn credential(login: &Login) -> Option<Credential> {
+    match &login.credential {
+        LoginCredential::Password | LoginCredential::OAuthToken => None,
+        LoginCredential::DelegationToken(token) => Some(Credential {
+            requester: Some(token.requester.clone()),
+            ..Credential::new("delegation_token", token.id.clone())
+        }),
+        LoginCredential::KerberosTicket(principal) => {
+            Some(Credential::new("kerberos_ticket", principal.to_string()))
         }
     }
 }

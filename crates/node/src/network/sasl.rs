@@ -167,12 +167,12 @@ impl SaslAuthenticator {
         if let Some(session) = self.session.login()
             && (session.principal != self.connection.principal
                 || session.groups != self.connection.groups
-                || session.is_delegated != self.connection.is_delegated)
+                || session.is_delegated() != self.connection.is_delegated)
         {
             self.connection = Arc::new(Connection {
                 principal: session.principal.clone(),
                 groups: session.groups.clone(),
-                is_delegated: session.is_delegated,
+                is_delegated: session.is_delegated(),
                 ..Connection::clone(&self.connection)
             });
         }
@@ -188,9 +188,7 @@ impl SaslAuthenticator {
             (SaslAction::Reject(_, reason) | SaslAction::Close(reason), _) => {
                 audit.sasl_failed(reason)
             }
-            (SaslAction::Respond(_), Some(login)) if was_due => {
-                audit.sasl_succeeded(&login.principal)
-            }
+            (SaslAction::Respond(_), Some(login)) if was_due => audit.sasl_succeeded(login),
             _ => {}
         }
     }

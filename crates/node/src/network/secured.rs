@@ -115,7 +115,7 @@ async fn open(
                     .inspect_err(record_failure)?;
                 if let Some(audit) = audit.as_ref().filter(|_| principal != Principal::anonymous())
                 {
-                    audit.certificate_accepted(&principal);
+                    audit.certificate_accepted(&principal, session.certificate_subject());
                 }
                 connection = Arc::new(Connection { principal, ..Connection::clone(&connection) });
             }

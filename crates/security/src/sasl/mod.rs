@@ -26,5 +26,5 @@ pub use client::SaslClient;
 pub use client_config::{ClientLogin, TokenSource};
 pub use error::{LoginError, Step};
 pub use mechanism::Mechanism;
-pub use server::{Login, SaslServer};
+pub use server::{Login, LoginCredential, SaslServer};
 pub use session::{Answer, Claim, SaslSession, SessionSettings};

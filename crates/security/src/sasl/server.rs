@@ -1,6 +1,7 @@
 //! The server side of a SASL exchange, for any mechanism. Each client message yields a challenge or
 //! an authenticated principal.
 
+use ottla_kerberos::PrincipalName;
 use ottla_kerberos::gss::Acceptor;
 
 use super::accounts::Accounts;
@@ -10,7 +11,7 @@ use super::plain;
 use crate::groups::Groups;
 use crate::oauth::server::OAuthServer;
 use crate::principal::Principal;
-use crate::scram::server::{Account, AccountName};
+use crate::scram::server::{Account, AccountName, TokenIdentity};
 use crate::scram::{ScramMechanism, ScramServer};
 
 /// The result of successful authentication.
@@ -19,11 +20,20 @@ pub struct Login {
     pub principal: Principal,
     /// Only OAuth tokens have groups.
     pub groups: Groups,
-    /// Whether the client used a delegation token, in which case it cannot create more tokens.
-    pub is_delegated: bool,
+    pub credential: LoginCredential,
     /// When the credential expires, in milliseconds since the Unix epoch. `None` if it never
     /// expires.
     pub expires_at_ms: Option<i64>,
+}
+
+/// The credential that a client presented, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LoginCredential {
+    Password,
+    OAuthToken,
+    DelegationToken(TokenIdentity),
+    /// A ticket for this principal, before the mapping rules are applied.
+    KerberosTicket(PrincipalName),
 }
 
 /// A SASL exchange in progress.
@@ -76,19 +86,14 @@ impl SaslServer {
         match &mut self.0 {
             Exchange::Plain => {
                 let user = plain::verify(message, |user| accounts.password(user))?;
-                Ok(Step::Complete(Vec::new(), Login::for_user(&user)))
+                Ok(Step::Complete(Vec::new(), Login::for_user(&user, LoginCredential::Password)))
             }
             Exchange::Scram(mechanism, server) => {
                 let step = server.evaluate(message, |name| match name {
                     AccountName::User(user) => {
                         let credential = accounts.scram_credential(*mechanism, user)?;
                         let principal = Principal::user(user);
-                        Some(Account {
-                            credential,
-                            principal,
-                            expires_at_ms: None,
-                            is_token: false,
-                        })
+                        Some(Account { credential, principal, expires_at_ms: None, token: None })
                     }
                     AccountName::DelegationToken(id) => accounts.delegation_token(*mechanism, id),
                 })?;
@@ -107,7 +112,7 @@ impl SaslServer {
                         let login = Login {
                             expires_at_ms,
                             groups: token.groups,
-                            ..Login::for_user(&token.subject)
+                            ..Login::for_user(&token.subject, LoginCredential::OAuthToken)
                         };
                         Step::Complete(bytes, login)
                     }
@@ -137,17 +142,25 @@ fn evaluate_gssapi(
         Some(response) => Ok(Step::Continue(response)),
         None => {
             let user = accounts.kerberos_user(acceptor.client())?;
-            Ok(Step::Complete(Vec::new(), Login::for_user(&user)))
+            let credential = LoginCredential::KerberosTicket(acceptor.client().clone());
+            Ok(Step::Complete(Vec::new(), Login::for_user(&user, credential)))
         }
     }
 }
 
 impl Login {
-    fn for_user(name: &str) -> Self {
+    /// Returns true if the client used a delegation token, in which case it cannot create more
+    /// tokens.
+    #[must_use]
+    pub fn is_delegated(&self) -> bool {
+        matches!(self.credential, LoginCredential::DelegationToken(_))
+    }
+
+    fn for_user(name: &str, credential: LoginCredential) -> Self {
         Self {
             principal: Principal::user(name),
             groups: Groups::default(),
-            is_delegated: false,
+            credential,
             expires_at_ms: None,
         }
     }
@@ -155,7 +168,8 @@ impl Login {
 
 impl From<Account> for Login {
     fn from(account: Account) -> Self {
-        let Account { principal, expires_at_ms, is_token, .. } = account;
-        Self { principal, groups: Groups::default(), is_delegated: is_token, expires_at_ms }
+        let Account { principal, expires_at_ms, token, .. } = account;
+        let credential = token.map_or(LoginCredential::Password, LoginCredential::DelegationToken);
+        Self { principal, groups: Groups::default(), credential, expires_at_ms }
     }
 }

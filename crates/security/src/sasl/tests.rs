@@ -138,7 +138,7 @@ fn each_mechanism_logs_in() {
         assert_eq!(response.session_lifetime_ms, lifetime_ms, "{login:?}");
         let found = session.login().expect("logged in");
         assert_eq!(found.principal, Principal::user("alice"));
-        assert_eq!(found.is_delegated, is_delegated);
+        assert_eq!(found.is_delegated(), is_delegated);
         assert_eq!(session.expires_at_ms(), (lifetime_ms > 0).then_some(NOW + lifetime_ms));
     }
 }

@@ -39,7 +39,16 @@ pub struct Account {
     pub principal: crate::Principal,
     /// When the token expires, in milliseconds since the Unix epoch. `None` for a user.
     pub expires_at_ms: Option<i64>,
-    pub is_token: bool,
+    /// `None` for a user.
+    pub token: Option<TokenIdentity>,
+}
+
+/// The public parts of a delegation token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenIdentity {
+    pub id: String,
+    /// The principal that created the token, which may differ from its owner.
+    pub requester: String,
 }
 
 /// A name to be looked up.

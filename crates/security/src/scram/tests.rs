@@ -7,7 +7,7 @@ use crate::Principal;
 use crate::sasl::{LoginError, Step};
 
 fn account(credential: ScramCredential) -> Account {
-    Account { credential, principal: Principal::user("u"), expires_at_ms: None, is_token: false }
+    Account { credential, principal: Principal::user("u"), expires_at_ms: None, token: None }
 }
 
 /// RFC 7677, section 3.

@@ -207,7 +207,7 @@ async fn tokens_are_visible_only_to_related_principals() {
 
     let accounts = fixture.broker.accounts();
     let account = accounts.delegation_token(ScramMechanism::Sha256, "1").expect("an account");
-    assert_eq!((account.principal, account.is_token), (Principal::user("alice"), true));
+    assert_eq!((account.principal, account.token.is_some()), (Principal::user("alice"), true));
     assert_eq!(account.expires_at_ms, Some(START_MS + 5000));
     assert!(
         accounts.delegation_token(ScramMechanism::Sha256, "2").is_none(),
