@@ -5,8 +5,10 @@
 //! - `protection`: attempts to change the topic or to forge events
 //! - `outages`: controller failover, controller-only nodes and an offline topic
 //! - `services`: the schema registry, Connect, SQL and the console
+//! - `effects`: what the events of those services say about a change
 //! - `enabling`: a standalone server whose brokers do not audit yet, or not all
 
+mod effects;
 mod enabling;
 mod events;
 mod outages;

@@ -74,15 +74,21 @@ impl Reporter for ClusterReporter {
         })
     }
 
-    fn finish(&self, ticket: Ticket, event: Event) -> BoxFuture<'_, ()> {
+    fn finish(&self, ticket: Ticket, events: Vec<Event>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let request = |node_id| {
-                let intent = ticket.intent.filter(|_| node_id == ticket.node_id);
-                AuditRequest::Finish { intent, event: event.clone() }
-            };
-            let has_response = self.brokers.report(request).await;
-            if !has_response {
-                self.queue.push(event);
+            let mut has_response = true;
+            let mut events = events.into_iter().peekable();
+            while let Some(event) = events.next() {
+                // The announcement is replaced only after all other outcomes are stored.
+                let intent = ticket.intent.filter(|_| events.peek().is_none());
+                let request = |node_id| {
+                    let intent = intent.filter(|_| node_id == ticket.node_id);
+                    AuditRequest::Finish { intent, event: event.clone() }
+                };
+                has_response = has_response && self.brokers.report(request).await;
+                if !has_response {
+                    self.queue.push(event);
+                }
             }
         })
     }

@@ -366,8 +366,8 @@ impl Reporter for Recorder {
         })
     }
 
-    fn finish(&self, ticket: Ticket, event: Event) -> BoxFuture<'_, ()> {
-        Box::pin(Recorder::finish(self, ticket.intent, vec![event], Priority::Change))
+    fn finish(&self, ticket: Ticket, events: Vec<Event>) -> BoxFuture<'_, ()> {
+        Box::pin(Recorder::finish(self, ticket.intent, events, Priority::Change))
     }
 
     fn record(&self, event: Event) {

@@ -5,15 +5,18 @@
 //!
 //! # Layout
 //! - `event`: who did what, with which outcome
+//! - `effects`: the objects that a service's request has changed
 //! - [`ocsf`]: the JSON form of an event in the topic
 //! - [`protocol`]: the tagged field that carries events and credentials between processes
 //! - `reporter`: the interface through which a service records its events
 
+mod effects;
 mod event;
 pub mod ocsf;
 pub mod protocol;
 mod reporter;
 
+pub use effects::{Effects, Report, changed_settings};
 pub use event::{
     Action, Caller, Category, Credential, Event, Lifecycle, Outcome, Request, Resource, Service,
     Status, snake_case,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crate::{Action, Caller, Event, Outcome, Resource, Service};
+use crate::{Action, Caller, Event, Outcome, Report, Resource, Service};
 
 /// The future that a [`Reporter`] returns.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -28,8 +28,8 @@ pub trait Reporter: fmt::Debug + Send + Sync {
     /// unknown outcome. Returns `None` if the cluster does not audit.
     fn begin<'a>(&'a self, event: &'a Event) -> BoxFuture<'a, Result<Option<Ticket>, NotRecorded>>;
 
-    /// Records the outcome of an announced change, and waits until it is stored.
-    fn finish(&self, ticket: Ticket, event: Event) -> BoxFuture<'_, ()>;
+    /// Records the outcomes of an announced change, and waits until they are stored.
+    fn finish(&self, ticket: Ticket, events: Vec<Event>) -> BoxFuture<'_, ()>;
 
     /// Records an event without waiting.
     fn record(&self, event: Event);
@@ -52,27 +52,42 @@ impl Auditor {
         self.0.is_some()
     }
 
-    /// Runs `change` between its announcement and the record of its outcome.
+    /// Runs `change` between its announcement and the record of its effects. `requested` lists the
+    /// objects that the request names.
     ///
     /// # Errors
     /// Fails without running `change` if it cannot be recorded and the failure policy is `reject`.
-    pub async fn change<T>(
+    pub async fn change<T, R: Into<Report>>(
         &self,
         caller: Caller,
         operation: &str,
-        resources: Vec<Resource>,
+        requested: Vec<Resource>,
         change: impl Future<Output = T>,
-        outcome: impl FnOnce(&T) -> Outcome,
+        report: impl FnOnce(&T) -> R,
     ) -> Result<T, NotRecorded> {
         let Some((service, reporter)) = &self.0 else { return Ok(change.await) };
-        let event = Event::change(*service, caller, operation, resources);
+        let event = Event::change(*service, caller.clone(), operation, requested.clone());
         let ticket = reporter.begin(&event).await?;
         let result = change.await;
         if let Some(ticket) = ticket {
-            let event = event.with_outcome(outcome(&result));
-            reporter.finish(ticket, event).await;
+            let events = events(*service, &caller, operation, requested, report(&result).into());
+            reporter.finish(ticket, events).await;
         }
         Ok(result)
+    }
+
+    /// Records the result of a change that has no pending announcement, without waiting.
+    pub fn record_change(
+        &self,
+        caller: &Caller,
+        operation: &str,
+        requested: Vec<Resource>,
+        report: Report,
+    ) {
+        let Some((service, reporter)) = &self.0 else { return };
+        for event in events(*service, caller, operation, requested, report) {
+            reporter.record(event);
+        }
     }
 
     /// Records something that changed nothing, such as an authentication or a denial.
@@ -81,4 +96,18 @@ impl Auditor {
             reporter.record(Event::new(*service, caller, action).with_outcome(outcome));
         }
     }
+}
+
+/// Returns one event for each distinct outcome of a change.
+fn events(
+    service: Service,
+    caller: &Caller,
+    operation: &str,
+    requested: Vec<Resource>,
+    report: Report,
+) -> Vec<Event> {
+    let event = |(resources, outcome)| {
+        Event::change(service, caller.clone(), operation, resources).with_outcome(outcome)
+    };
+    report.by_outcome(requested).into_iter().map(event).collect()
 }

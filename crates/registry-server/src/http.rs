@@ -5,6 +5,7 @@
 //! - `reply`: JSON responses and content negotiation
 //! - `access`: origin checks and authentication
 //! - `audit`: records writes in the audit log
+//! - `effects`: describes what a write has changed
 //! - `forward`: forwards writes to the leader
 //! - `schemas`, `subjects`, `tags`, `settings`, `associations`, `server_metadata`: the endpoints
 //! - `entity`: the JSON representation of schemas
@@ -12,6 +13,7 @@
 mod access;
 mod associations;
 mod audit;
+mod effects;
 mod entity;
 mod forward;
 mod reply;

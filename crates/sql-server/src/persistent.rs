@@ -152,6 +152,10 @@ impl QueryHandle {
         self.set_desired_state(DesiredState::Pause);
     }
 
+    pub fn is_paused(&self) -> bool {
+        *self.desired_state.borrow() == DesiredState::Pause
+    }
+
     pub fn resume(&self) {
         self.set_desired_state(DesiredState::Run);
     }
@@ -249,7 +253,7 @@ impl QueryHandle {
 
     /// Returns the state's name for API responses.
     pub fn state(&self) -> &'static str {
-        if *self.desired_state.borrow() == DesiredState::Pause {
+        if self.is_paused() {
             return "PAUSED";
         }
         if self.has_failed() || self.partitioning.failed_topic().is_some() {

@@ -1,5 +1,7 @@
-//! The server's state, which is built by applying the command topic. `follow` reads the topic.
+//! The server's state, which is built by applying the command topic. `follow` reads the topic, and
+//! `changes` finds what a command has changed.
 
+mod changes;
 mod follow;
 
 use std::collections::BTreeMap;
@@ -7,6 +9,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ottla_audit::Resource;
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, Cluster, Error, Producer, ProducerConfig};
 use ottla_http_client::HttpClient;
@@ -34,6 +37,7 @@ use crate::processing_log;
 use crate::schemas;
 use crate::select::ClientQueries;
 use crate::statements;
+use changes::Snapshot;
 
 /// Number of command outcomes kept for waiting requests.
 const OUTCOMES_MAX: usize = 10_000;
@@ -46,6 +50,14 @@ pub(crate) struct CommandOutcome {
     pub message: String,
     /// ID of the query that the command started, if any.
     pub query: Option<String>,
+    /// The objects that the command changed, for the audit log.
+    pub changes: Vec<Resource>,
+}
+
+impl CommandOutcome {
+    fn new(status: &'static str, message: String, query: Option<String>) -> Self {
+        Self { status, message, query, changes: Vec::new() }
+    }
 }
 
 /// Status of a command that was planned without seeing the preceding command. Its server must plan
@@ -362,12 +374,13 @@ impl Server {
         wait: Option<WaitReason>,
         starts_queries: bool,
     ) -> Result<CommandOutcome, String> {
+        let before = Snapshot::new(state);
         let mut metastore = Metastore::clone(&state.metastore());
         let server_settings = metastore.engine.settings.clone();
         prepare(&mut metastore.engine, command);
         let types = &mut metastore.engine.catalog.types.clone();
         let parsed = ottla_sql::parser::parse_script_verbatim(&command.statement, types);
-        let mut last = CommandOutcome { status: "SUCCESS", message: String::new(), query: None };
+        let mut last = CommandOutcome::new("SUCCESS", String::new(), None);
         let mut altered = Vec::new();
         let parsed = match parsed {
             Ok(parsed) => parsed,
@@ -410,7 +423,7 @@ impl Server {
         metastore.engine.settings.extend(altered);
         metastore.engine.topics.clear();
         *state.metastore.write() = Arc::new(metastore);
-        Ok(last)
+        Ok(CommandOutcome { changes: before.changes_until(&Snapshot::new(state)), ..last })
     }
 
     fn apply_statement(
@@ -423,7 +436,7 @@ impl Server {
         wait: Option<WaitReason>,
         starts_queries: bool,
     ) -> Result<CommandOutcome, String> {
-        let done = |message: String| Ok(CommandOutcome { status: "SUCCESS", message, query: None });
+        let done = |message: String| Ok(CommandOutcome::new("SUCCESS", message, None));
         let parsed = match statement {
             Parsed::Statement(parsed) => parsed,
             Parsed::Request(Request::Pause(id), _) => {
@@ -470,7 +483,7 @@ impl Server {
                     Statement::Create(_) => message,
                     _ => format!("Created query with ID {id}"),
                 };
-                return Ok(CommandOutcome { status: "SUCCESS", message, query: Some(id) });
+                return Ok(CommandOutcome::new("SUCCESS", message, Some(id)));
             }
             StatementOutcome::Terminate(ids) => {
                 for id in &ids {
@@ -485,11 +498,7 @@ impl Server {
                 if let [id] = &ids[..]
                     && matches!(parsed.statement, Statement::Terminate(_))
                 {
-                    return Ok(CommandOutcome {
-                        status: "TERMINATED",
-                        message,
-                        query: Some(id.clone()),
-                    });
+                    return Ok(CommandOutcome::new("TERMINATED", message, Some(id.clone())));
                 }
             }
             StatementOutcome::Done

@@ -33,6 +33,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_audit::Effects;
 use ottla_sql::engine::TopicSize;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
@@ -84,7 +85,7 @@ pub(crate) async fn run(
         Ok(validated) => validated,
         Err(error) => {
             for change in changes.into_iter().flatten() {
-                change.record_rejection(server, session.caller.clone(), &error);
+                change.record(server, &session.caller, Effects::default(), Some(&error));
             }
             return Err(error);
         }
@@ -92,12 +93,14 @@ pub(crate) async fn run(
     let mut results = Vec::new();
     for (statement, change) in parsed.iter().zip(changes) {
         let caller = session.caller.clone();
+        let effects = Effects::default();
+        session.effects = effects.clone();
         let execution = Box::pin(execute(server, statement, &mut session, &dry_run_engine));
         let result = match change {
             Some(change) => {
                 let is_queued =
                     |entity: &Option<Json>| entity.as_ref().is_some_and(distribute::is_queued);
-                change.run(server, caller, execution, is_queued).await
+                change.run(server, caller, effects, execution, is_queued).await
             }
             None => execution.await,
         };

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, Request as HttpRequest, header};
 use bytes::Bytes;
+use ottla_audit::Effects;
 use ottla_connect_api::json::Json;
 use ottla_http_client::HttpClient;
 
@@ -89,7 +90,12 @@ pub async fn send(
         .get(header::LOCATION)
         .and_then(|value| value.to_str().ok())
         .map(str::to_owned);
-    Ok(RestResponse { status, location, body: Json::parse(response.body()).ok(), text: None })
+    let effects = Effects::default();
+    if let Some(value) = response.headers().get(Effects::HEADER) {
+        effects.add_header(value.as_bytes());
+    }
+    let body = Json::parse(response.body()).ok();
+    Ok(RestResponse { status, location, body, text: None, effects })
 }
 
 #[cfg(test)]

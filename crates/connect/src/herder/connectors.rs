@@ -1,5 +1,6 @@
 //! Creates, reconfigures, pauses, restarts and deletes connectors.
 
+use ottla_audit::changed_settings;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::json::Json;
 
@@ -26,6 +27,16 @@ enum Origin {
 pub struct PutResult {
     pub is_new: bool,
     pub info: Json,
+    /// Names the settings that have changed, if any.
+    pub changed_settings: Option<String>,
+}
+
+/// The result of a request to restart a connector.
+pub struct RestartResult {
+    /// A status that shows what is restarting, or `None` for a plain connector restart.
+    pub status: Option<Json>,
+    pub includes_connector: bool,
+    pub tasks: Vec<usize>,
 }
 
 /// Adds the connector's name to a configuration, or rejects a conflicting name.
@@ -149,6 +160,8 @@ impl Herder {
         if !is_new && !may_exist {
             return Err(RestError::new(409, format!("Connector {name} already exists")));
         }
+        let changed_settings =
+            changed_settings(configs.connector(name).unwrap_or(&Properties::new()), &config);
         let tasks_before = configs.tasks(name).len();
         let target_state = target.unwrap_or_else(|| configs.target(name));
         let mut changes: Vec<ConfigRecord> = Vec::new();
@@ -164,7 +177,7 @@ impl Herder {
         } else {
             self.info_with_tasks(name, tasks_before)
         };
-        Ok(PutResult { is_new, info: info? })
+        Ok(PutResult { is_new, info: info?, changed_settings })
     }
 
     /// Updates individual settings of a connector. A null value removes the setting.
@@ -240,11 +253,11 @@ impl Herder {
         Ok(())
     }
 
-    /// Starts, pauses or stops a connector.
+    /// Starts, pauses or stops a connector. Returns false if it already had this target state.
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub async fn set_target(&self, name: &str, target: TargetState) -> RestResult<()> {
+    pub async fn set_target(&self, name: &str, target: TargetState) -> RestResult<bool> {
         let _guard = self.change_lock.lock().await;
         let configs = self.configs();
         let Some(config) = configs.connector(name) else {
@@ -268,15 +281,16 @@ impl Herder {
         if let Some(tasks) = tasks.filter(|tasks| tasks != configs.tasks(name)) {
             changes.extend(records::tasks(name, &tasks));
         }
-        self.write(changes).await
+        let has_changed = configs.target(name) != target;
+        self.write(changes).await?;
+        Ok(has_changed)
     }
 
-    /// Restarts a connector and, if requested, its tasks. Returns a status that shows what is
-    /// restarting, or `None` for a plain connector restart.
+    /// Restarts a connector and, if requested, its tasks.
     ///
     /// # Errors
     /// Fails if the connector does not exist.
-    pub async fn restart(&self, request: RestartRequest) -> RestResult<Option<Json>> {
+    pub async fn restart(&self, request: RestartRequest) -> RestResult<RestartResult> {
         let name = request.connector.clone();
         if self.configs().connector(&name).is_none() {
             // Kafka's standalone worker responds with 500 to a plain restart of an unknown
@@ -287,7 +301,7 @@ impl Herder {
         }
         if !request.include_tasks && !request.only_failed {
             self.restart_local(&request).await;
-            return Ok(None);
+            return Ok(RestartResult { status: None, includes_connector: true, tasks: Vec::new() });
         }
         let (connector, tasks) = self.restart_targets(&request);
         let response = self.restarting_status(&name, connector, &tasks)?;
@@ -295,7 +309,7 @@ impl Herder {
             Some(log) => log.write(vec![records::restart(&request)]).await?,
             None => self.restart_local(&request).await,
         }
-        Ok(Some(response))
+        Ok(RestartResult { status: Some(response), includes_connector: connector, tasks })
     }
 
     /// Sets a logger's level on all workers in the group. Returns false on a standalone worker.

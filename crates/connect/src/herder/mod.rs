@@ -14,7 +14,7 @@ mod offsets;
 mod responses;
 mod states;
 
-pub use connectors::{PutResult, SubmittedConfig};
+pub use connectors::{PutResult, RestartResult, SubmittedConfig};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Records changes in the cluster's audit log. Of a request's body, only the connector's name is
-//! recorded, because configurations contain secrets.
+//! Records changes in the cluster's audit log. Of a configuration, only the names of the changed
+//! settings are recorded, because its values contain secrets.
 
-use ottla_audit::{Auditor, Caller, Outcome, Resource};
+use ottla_audit::{Auditor, Caller, Effects, Outcome, Report, Resource};
 
 use super::{Handler, Request, RestResponse, bodies};
 use crate::herder::RestError;
@@ -14,16 +14,28 @@ pub(super) async fn handle(
     handler: Handler,
 ) -> RestResponse {
     let Some((operation, resource)) = describe(&request) else { return handler(request).await };
-    let outcome = |response: &RestResponse| Outcome::from_http_status(response.status);
+    let is_forwarded = !request.parameters("forward").is_empty();
+    let report = |response: &RestResponse| Report {
+        outcome: Outcome::from_http_status(response.status),
+        effects: response.effects.clone(),
+    };
     let change = async { handler(request).await };
-    let recorded = audit.change(caller, operation, vec![resource], change, outcome).await;
-    recorded.unwrap_or_else(|error| RestError::new(503, error.to_string()).into())
+    let recorded = audit.change(caller, operation, vec![resource], change, report).await;
+    match recorded {
+        // The worker that forwarded the request records the effects with the client's address.
+        Ok(response) if is_forwarded => response,
+        Ok(response) => RestResponse { effects: Effects::default(), ..response },
+        Err(error) => RestError::new(503, error.to_string()).into(),
+    }
+}
+
+pub(super) fn connector(name: &str) -> Resource {
+    Resource::new("connector", name)
 }
 
 /// Returns `None` for reads, validations and requests between workers.
 fn describe(request: &Request) -> Option<(&'static str, Resource)> {
     let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
-    let connector = |name: &str| Resource::new("connector", name);
     Some(match (request.method.as_str(), path.as_slice()) {
         ("POST", ["connectors"]) => {
             let name = bodies::new_connector(&request.body).map(|new| new.name);

@@ -22,6 +22,7 @@ pub use server::{Handler, RestServer};
 
 use axum::http::HeaderValue;
 use bytes::Bytes;
+use ottla_audit::{Effects, Resource};
 use ottla_connect_api::json::Json;
 
 use crate::group::Signature;
@@ -67,6 +68,8 @@ pub struct RestResponse {
     pub body: Option<Json>,
     /// Plain text, in place of JSON.
     pub text: Option<String>,
+    /// The objects that the request has changed, for the audit log.
+    pub effects: Effects,
 }
 
 impl RestResponse {
@@ -79,6 +82,12 @@ impl RestResponse {
     pub fn starting() -> RestResponse {
         let body = health("starting", "Worker is still starting up.");
         RestResponse { status: 503, ..RestResponse::ok(body) }
+    }
+
+    /// Lists all objects that the request has changed.
+    #[must_use]
+    pub fn with_changes(self, changes: impl IntoIterator<Item = Resource>) -> RestResponse {
+        RestResponse { effects: Effects::from_changes(changes), ..self }
     }
 
     /// Creates a response with no body.

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use ottla_audit::Resource;
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect_api::json::Json;
 use ottla_http_client::HttpClient;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
+use super::audit::connector;
 use super::loggers::Loggers;
 use super::{Request, RestResponse, bodies, health};
 use crate::group::{Membership, check_signature, forward};
-use crate::herder::{Herder, PutResult, RestError, RestResult};
+use crate::herder::{Herder, PutResult, RestError, RestResult, RestartResult};
 use crate::plugins::VERSION;
 use crate::store::{RestartRequest, TargetState, TaskId};
 use crate::validation;
@@ -173,10 +175,7 @@ impl Api {
                     include_tasks: request.flag("includeTasks"),
                     only_failed: request.flag("onlyFailed"),
                 };
-                match herder.restart(restart).await? {
-                    Some(status) => RestResponse { status: 202, ..RestResponse::ok(status) },
-                    None => RestResponse::empty(204),
-                }
+                restarted(name, herder.restart(restart).await?)
             }
             ("PUT", ["connectors", name, state @ ("pause" | "resume" | "stop")]) => {
                 let (target, status) = match *state {
@@ -184,8 +183,8 @@ impl Api {
                     "resume" => (TargetState::Started, 202),
                     _ => (TargetState::Stopped, 204),
                 };
-                herder.set_target(name, target).await?;
-                RestResponse::empty(status)
+                let has_changed = herder.set_target(name, target).await?;
+                RestResponse::empty(status).with_changes(has_changed.then(|| connector(name)))
             }
             ("GET", ["connectors", name, "topics"]) => {
                 self.check_tracking("topic.tracking.enable", "Topic tracking is disabled.")?;
@@ -334,15 +333,22 @@ impl Api {
             if !self.herder.set_cluster_logger(logger, &level).await? {
                 self.loggers.set(logger, &level);
             }
-            return Ok(RestResponse::empty(204));
+            let change = Resource::new("logger", logger).with_change("set on all workers");
+            return Ok(RestResponse::empty(204).with_changes([change]));
         }
         let changed = self.loggers.set(logger, &level);
-        Ok(RestResponse::ok(Json::Array(changed.into_iter().map(Json::from).collect())))
+        let changes: Vec<_> = changed.iter().map(|name| Resource::new("logger", name)).collect();
+        let names = Json::Array(changed.into_iter().map(Json::from).collect());
+        Ok(RestResponse::ok(names).with_changes(changes))
     }
 }
 
 fn created(request: &Request, name: &str, written: PutResult) -> RestResponse {
-    let response = RestResponse::ok(written.info);
+    let prefix = if written.is_new { "create, " } else { "" };
+    let change = written
+        .changed_settings
+        .map(|settings| connector(name).with_change(format!("{prefix}{settings}")));
+    let response = RestResponse::ok(written.info).with_changes(change);
     if !written.is_new {
         return response;
     }
@@ -353,4 +359,16 @@ fn created(request: &Request, name: &str, written: PutResult) -> RestResponse {
         utf8_percent_encode(name, LOCATION_ENCODE_SET)
     );
     RestResponse { status: 201, location: Some(location), ..response }
+}
+
+fn restarted(name: &str, result: RestartResult) -> RestResponse {
+    let own = result.includes_connector.then(|| "restart the connector".to_owned());
+    let tasks = result.tasks.iter().map(|task| format!("restart task {task}"));
+    let steps: Vec<String> = own.into_iter().chain(tasks).collect();
+    let response = match result.status {
+        Some(status) => RestResponse { status: 202, ..RestResponse::ok(status) },
+        None => RestResponse::empty(204),
+    };
+    response
+        .with_changes((!steps.is_empty()).then(|| connector(name).with_change(steps.join(", "))))
 }

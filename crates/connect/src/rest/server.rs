@@ -9,6 +9,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
+use ottla_audit::Effects;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::java_text::sort_as_hash_map;
 use ottla_http_server::{
@@ -308,6 +309,10 @@ fn to_response(rest_response: RestResponse, is_typed: bool) -> Response {
         rest_response.location.and_then(|location| HeaderValue::from_str(&location).ok())
     {
         response.headers_mut().insert(header::LOCATION, location);
+    }
+    let effects = rest_response.effects.to_header();
+    if let Some(value) = effects.and_then(|value| HeaderValue::from_bytes(&value).ok()) {
+        response.headers_mut().insert(Effects::HEADER, value);
     }
     response
 }

@@ -3,14 +3,17 @@
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::http::Method;
+use axum::http::{HeaderValue, Method};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
-use ottla_audit::{Caller, NotRecorded, Outcome, Resource};
+use ottla_audit::{Caller, Effects, NotRecorded, Outcome, Report, Resource};
 use ottla_http_server::parameters;
+use ottla_registry::state::Subject;
+use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use percent_encoding::percent_decode_str;
 
-use super::{App, PathContext};
+use super::forward::FORWARDED;
+use super::{App, PathContext, effects};
 use crate::error::RestError;
 
 const REGISTER: &str = "register_schema";
@@ -26,21 +29,38 @@ impl Unrecorded {
 }
 
 /// Records a request to one of the routes that change the state.
-pub(super) async fn record(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+pub(super) async fn record(
+    State(app): State<Arc<App>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let audit = &app.config.http.audit;
     if !audit.is_connected() || request.method().is_safe() {
         return next.run(request).await;
     }
     let caller = request.extensions().get::<Caller>().cloned().unwrap_or_default();
-    let (operation, resources) = describe(&request);
-    let outcome = |response: &Response| Outcome::from_http_status(response.status().as_u16());
+    let (operation, resources) = describe(&app, &request);
+    let is_forwarded = request.headers().contains_key(FORWARDED);
+    let effects = Effects::default();
+    request.extensions_mut().insert(effects.clone());
+    let report = |response: &Response| Report {
+        outcome: Outcome::from_http_status(response.status().as_u16()),
+        effects: effects.clone(),
+    };
     let mut pending = Some((request, next));
     let change = async {
         let (request, next) = pending.take().expect("the change runs once");
         next.run(request).await
     };
-    let error = match audit.change(caller, operation, resources, change, outcome).await {
-        Ok(response) => return response,
+    let error = match audit.change(caller, operation, resources, change, report).await {
+        Ok(mut response) => {
+            // Only the instance that forwarded the request knows the client's address.
+            let header = effects.to_header().filter(|_| is_forwarded);
+            if let Some(value) = header.and_then(|value| HeaderValue::from_bytes(&value).ok()) {
+                response.headers_mut().insert(Effects::HEADER, value);
+            }
+            return response;
+        }
         Err(error) => Unrecorded(error),
     };
     match pending {
@@ -53,7 +73,8 @@ pub(super) async fn record(State(app): State<Arc<App>>, request: Request, next: 
     }
 }
 
-fn describe(request: &Request) -> (&'static str, Vec<Resource>) {
+/// Names a request and its objects, for the announcement and for a request that has no effects.
+fn describe(app: &App, request: &Request) -> (&'static str, Vec<Resource>) {
     let segments = request.uri().path().split('/').filter(|segment| !segment.is_empty());
     let path: Vec<_> = segments.map(|part| percent_decode_str(part).decode_utf8_lossy()).collect();
     let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
@@ -69,6 +90,10 @@ fn describe(request: &Request) -> (&'static str, Vec<Resource>) {
         resource.change = format!("{} permanently", resource.change).trim_start().to_owned();
     }
     let context = request.extensions().get::<PathContext>();
+    if let (["subjects", name, ..], Some(service)) = (&path[..], app.service.get()) {
+        let named = Subject::parse_within(name, context.map_or(DEFAULT_CONTEXT, |one| &one.0));
+        resource.name = service.store.read(|registry| registry.resolve(&named)).to_string();
+    }
     let context = context.map(|PathContext(name)| Resource::new("context", name));
     (operation, [resource].into_iter().chain(context).collect())
 }
@@ -79,7 +104,7 @@ fn name_change(method: &Method, path: &[&str]) -> (&'static str, Resource) {
     let version = |name: &str, number: &str| subject(name).with_change(format!("version {number}"));
     let scope = |names: &[&str]| match names {
         [name, ..] => subject(name),
-        [] => Resource::new("registry", "<default>"),
+        [] => effects::scope(None),
     };
     match path {
         ["contexts", name] => ("delete_context", Resource::new("context", name)),

@@ -12,6 +12,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
+use ottla_audit::Effects;
 use ottla_http_client::{HttpError, escaped};
 use ottla_http_server::read_body;
 use tokio::time::Instant;
@@ -34,7 +35,7 @@ const END_OFFSET_TIMEOUT: Duration = Duration::from_millis(120);
 const READ_MAX: Duration = Duration::from_secs(2);
 
 /// Marks a request that comes from another instance.
-const FORWARDED: HeaderName = HeaderName::from_static("x-forward");
+pub(super) const FORWARDED: HeaderName = HeaderName::from_static("x-forward");
 
 /// Marks the retry of a request that may have taken effect although its response was lost.
 pub(super) const RETRIED: HeaderName = HeaderName::from_static("x-repeated");
@@ -156,6 +157,11 @@ async fn forward(
             // Catch up so that the client can read its own write from this instance.
             if let Err(error) = service.store.catch_up().await {
                 tracing::warn!(%error, "cannot read up to the leader's last change: schemas may be stale");
+            }
+            if let Some(effects) = parts.extensions.get::<Effects>()
+                && let Some(value) = reply.headers().get(Effects::HEADER)
+            {
+                effects.add_header(value.as_bytes());
             }
             let status = reply.status();
             let body = reply.into_body();

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use bytes::Bytes;
+use ottla_audit::{Effects, Outcome, Status};
 use ottla_http_server::{BodyError, parameters, read_json};
 use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use ottla_registry::state::{Entry, Registry, Request as Change, Response, Subject};
 use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
 
 use super::audit::Unrecorded;
 use super::forward::RETRIED;
-use super::{App, PathContext, REQUEST_BYTES_MAX};
-use crate::error::RestError;
+use super::{App, PathContext, REQUEST_BYTES_MAX, effects};
+use crate::error::{RestError, RetryPolicy};
 use crate::service::Service;
 use crate::writer::DecisionResult;
 
@@ -35,6 +37,8 @@ pub(super) struct RequestContext {
     /// True if this is a retry of a request that may already have taken effect.
     pub(super) is_retry: bool,
     unrecorded: Option<Unrecorded>,
+    /// Set if the request is audited.
+    effects: Option<Effects>,
 }
 
 impl FromRequest<Arc<App>> for RequestContext {
@@ -51,8 +55,9 @@ impl FromRequest<Arc<App>> for RequestContext {
             .map_or(DEFAULT_CONTEXT, |PathContext(name)| name)
             .to_owned();
         let unrecorded = request.extensions().get::<Unrecorded>().cloned();
+        let effects = request.extensions().get::<Effects>().cloned();
         let body = read_json(request.into_body(), REQUEST_BYTES_MAX).await.map_err(body_error)?;
-        Ok(Self { app: Arc::clone(app), parameters, context, body, is_retry, unrecorded })
+        Ok(Self { app: Arc::clone(app), parameters, context, body, is_retry, unrecorded, effects })
     }
 }
 
@@ -129,14 +134,39 @@ impl RequestContext {
         &self,
         decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
     ) -> Result<T, RestError> {
-        let Some(unrecorded) = self.unrecorded.clone() else {
-            return self.service()?.write(decide).await;
-        };
+        let Some(unrecorded) = self.unrecorded.clone() else { return self.commit(decide).await };
         self.compute(move |_, registry| match decide(registry) {
             Ok((response, entries)) if entries.is_empty() => Ok(response),
             _ => Err(unrecorded.rejection()),
         })
         .await
+    }
+
+    /// Commits a write, and adds what it has changed to the request's effects.
+    async fn commit<T: Send + 'static>(
+        &self,
+        decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
+    ) -> Result<T, RestError> {
+        let service = self.service()?;
+        let Some(effects) = &self.effects else { return service.write(decide).await };
+        let (sender, mut receiver) = oneshot::channel();
+        let result = service.write(move |registry| {
+            let (response, entries) = decide(registry)?;
+            // The receiver is gone if the client has disconnected.
+            let _ = sender.send(effects::describe(registry, &entries));
+            Ok((response, entries))
+        });
+        let result = result.await;
+        match (receiver.try_recv(), &result) {
+            // The earlier attempt may have made the change.
+            (Ok(changes), Ok(_)) if changes.is_empty() && self.is_retry => {}
+            (Ok(changes), Ok(_)) => effects.add(Status::Success, changes),
+            (Ok(changes), Err(error)) if error.retry != RetryPolicy::Always => {
+                effects.add(Outcome::from_http_status(error.status).status, changes);
+            }
+            _ => {}
+        }
+        result
     }
 
     /// Parses a subject name. An unqualified name is placed in the path's context.

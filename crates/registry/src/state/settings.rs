@@ -218,6 +218,12 @@ impl Registry {
         Config { alias: None, ..found.map_or_else(|| self.defaults.clone(), leveled) }
     }
 
+    /// Returns the settings that are stored for exactly this scope, without any defaults.
+    #[must_use]
+    pub fn stored_config(&self, subject: Option<&Subject>) -> Option<&Config> {
+        self.configs.get(&subject.cloned())
+    }
+
     /// Returns the subject-level settings, or the global settings for `None`.
     ///
     /// # Errors

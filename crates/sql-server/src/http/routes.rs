@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::response::Response;
+use ottla_audit::Effects;
 use ottla_http_server::{parameters, read_json};
 use ottla_sql::json::Json;
 use percent_encoding::percent_decode_str;
@@ -45,7 +46,8 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
             let body = body(request).await?;
             let service = server.config.setting("ksql.service.id");
             let change = Change::new("terminate_cluster", "sql_service", service);
-            change.run(server, caller, status::terminate(server, &body), |_| false).await
+            let termination = status::terminate(server, &body, caller.clone());
+            change.run(server, caller, Effects::default(), termination, |_| false).await
         }
         (Method::POST, ["query"]) => {
             let server = app.server().await?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::response::Response;
+use ottla_audit::Caller;
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
 use regex::Regex;
@@ -94,7 +95,12 @@ pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Respons
 }
 
 /// Terminates all queries and drops all streams and tables. The body lists the topics to delete.
-pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Response, ApiError> {
+pub(super) async fn terminate(
+    server: &Arc<Server>,
+    body: &Json,
+    caller: Caller,
+) -> Result<Response, ApiError> {
+    let session = Session { caller, ..Session::default() };
     let patterns: Vec<Regex> = body
         .get("deleteTopicList")
         .map_or(&[][..], Json::elements)
@@ -107,7 +113,7 @@ pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Respo
         })
         .collect::<Result<_, _>>()?;
     if !server.queries().is_empty() {
-        statements::run(server, "TERMINATE ALL;", Session::default()).await?;
+        statements::run(server, "TERMINATE ALL;", session.clone()).await?;
     }
     let read_only = TopicFilter::read_only(&server.config.settings)
         .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
@@ -122,7 +128,7 @@ pub(super) async fn terminate(server: &Arc<Server>, body: &Json) -> Result<Respo
         let name = source.name.replace('`', "``");
         let statement =
             format!("DROP {} IF EXISTS `{name}`{delete};", source.kind.name().to_uppercase());
-        statements::run(server, &statement, Session::default()).await?;
+        statements::run(server, &statement, session.clone()).await?;
     }
     Ok(json_response(200, &object([("message", text("Cluster terminated"))])))
 }

@@ -68,7 +68,7 @@ impl Server {
             RecordEffect::Plan => return self.end.store(history.end, Ordering::SeqCst),
             RecordEffect::Stale => {
                 let message = "Another server changed something at the same time.".to_owned();
-                let outcome = CommandOutcome { status: VOID, message, query: None };
+                let outcome = CommandOutcome::new(VOID, message, None);
                 self.outcomes.lock().by_offset.insert(record.offset, (id, outcome));
                 return;
             }
@@ -262,7 +262,7 @@ impl Server {
             let is_setting = command.id == ALTER_SYSTEM;
             let statement = if is_setting { "ALTER SYSTEM" } else { &command.statement[..] };
             tracing::warn!(message, offset, statement, "statement failed");
-            CommandOutcome { status: "ERROR", message, query: None }
+            CommandOutcome::new("ERROR", message, None)
         });
         let mut outcomes = self.outcomes.lock();
         outcomes.by_id.insert(command.id.clone(), outcome.clone());

@@ -1,9 +1,9 @@
 //! Records statements that change the server's state in the cluster's audit log.
 //!
-//! Only the kind of statement and the name of its object are recorded. The statement's text and its
-//! error message can contain passwords and data.
+//! Only the kind of statement and the objects that it changes are recorded. The statement's text and
+//! its error message can contain passwords and data.
 
-use ottla_audit::{Action, Caller, Category, Outcome, Request as AuditRequest, Resource, Status};
+use ottla_audit::{Caller, Effects, Outcome, Report, Resource, Status};
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
 
@@ -63,34 +63,46 @@ impl Change {
         Some(change)
     }
 
-    /// Runs the change between its announcement and the record of its outcome. `is_queued` returns
+    /// Runs the change between its announcement and the record of its `effects`. `is_queued` returns
     /// true for a result that does not show yet whether the change will succeed.
     pub(crate) async fn run<T>(
         self,
         server: &Server,
         caller: Caller,
+        effects: Effects,
         change: impl Future<Output = Result<T, ApiError>>,
         is_queued: impl Fn(&T) -> bool,
     ) -> Result<T, ApiError> {
-        let outcome = |result: &Result<T, ApiError>| match result {
-            Ok(value) if is_queued(value) => {
-                Outcome::new(Status::Unknown, "The statement is queued.")
-            }
-            Ok(_) => Outcome::from_http_status(200),
-            Err(error) => Outcome::from_http_status(error.status()),
+        let report = |result: &Result<T, ApiError>| {
+            let outcome = match result {
+                Ok(value) if is_queued(value) => {
+                    Outcome::new(Status::Unknown, "The statement is queued.")
+                }
+                _ => outcome(result.as_ref().err()),
+            };
+            Report { outcome, effects }
         };
         let audit = &server.config.http.audit;
-        let recorded = audit.change(caller, &self.operation, vec![self.resource], change, outcome);
+        let recorded = audit.change(caller, &self.operation, vec![self.resource], change, report);
         recorded.await.map_err(|error| ApiError::new(NOT_AUDITED, error.to_string()))?
     }
 
-    /// Records that the change was not attempted, because its request failed validation.
-    pub(super) fn record_rejection(self, server: &Server, caller: Caller, error: &ApiError) {
-        let category = Some(Category::Management);
-        let request = AuditRequest::new(&self.operation, category, vec![self.resource]);
-        let outcome = Outcome::from_http_status(error.status());
-        server.config.http.audit.record(caller, Action::Request(request), outcome);
+    /// Records a change that failed validation, or that finished after it was reported as queued.
+    pub(super) fn record(
+        self,
+        server: &Server,
+        caller: &Caller,
+        effects: Effects,
+        error: Option<&ApiError>,
+    ) {
+        let report = Report { outcome: outcome(error), effects };
+        let audit = &server.config.http.audit;
+        audit.record_change(caller, &self.operation, vec![self.resource], report);
     }
+}
+
+fn outcome(error: Option<&ApiError>) -> Outcome {
+    Outcome::from_http_status(error.map_or(200, ApiError::status))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, Method, Request as HttpRequest, header};
 use bytes::Bytes;
+use ottla_audit::Status;
 use ottla_http_client::{HttpClient, escaped};
 use ottla_http_server::authorization_from_file;
 use ottla_settings::without_logins;
@@ -109,6 +110,7 @@ pub(super) async fn run(
             let body = object([("name", text(name)), ("config", Json::Object(config.collect()))]);
             let response = worker.request(Method::POST, "/connectors", Some(body)).await?;
             if response.0 == 409 && *if_not_exists {
+                session.effects.add(Status::Success, []);
                 return Ok(warning(format!("Connector {name} already exists")));
             }
             let info = check_response(response, &format!("create connector {name}"))?;
@@ -118,6 +120,7 @@ pub(super) async fn run(
             let path = format!("/connectors/{}", escaped(name));
             let response = worker.request(Method::DELETE, &path, None).await?;
             if response.0 == 404 && *if_exists {
+                session.effects.add(Status::Success, []);
                 return Ok(warning(format!("Connector '{name}' does not exist.")));
             }
             check_response(response, &format!("drop connector {name}"))?;

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_audit::{Effects, Outcome, Resource, Status};
 use ottla_client::admin::TopicRef;
 use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
@@ -16,6 +17,7 @@ use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Statement};
 use ottla_sql::schemas::DryRunSchemas;
 use tokio::task::JoinError;
 
+use super::audit::Change;
 use super::{Session, topics};
 use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
 use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
@@ -91,7 +93,9 @@ pub(super) async fn build_command(
         if let (Some(source), Some(properties)) =
             (&plan.source, topics::properties(&parsed.statement))
         {
-            topics = topics::ensure_topic(server, &engine, parsed, source, properties).await?;
+            let effects = &session.effects;
+            topics =
+                topics::ensure_topic(server, &engine, parsed, source, properties, effects).await?;
             // As in ksqlDB, create the topic before registering its schemas, because topic creation
             // can be rejected.
             let format = &source.format;
@@ -171,7 +175,7 @@ pub(super) async fn run(
         tokio::spawn(finish_later(
             Arc::clone(server),
             command.clone(),
-            session.clone(),
+            Session { effects: Effects::default(), ..session.clone() },
             dry_run_engine.clone(),
             offset,
             dropped.clone(),
@@ -182,9 +186,11 @@ pub(super) async fn run(
             return Err(ApiError::for_statement(outcome.message, command.text()));
         }
         Some(outcome) => {
+            session.effects.add(Status::Success, outcome.changes);
             if let Some(source) = dropped {
                 // Use a separate task so that the deletion continues if the client disconnects.
-                let deleting = tokio::spawn(delete_topic(Arc::clone(server), source));
+                let effects = session.effects.clone();
+                let deleting = tokio::spawn(delete_topic(Arc::clone(server), source, effects));
                 let ended =
                     |error| ApiError::new(SERVER_ERROR, format!("Topic not deleted: {error}"));
                 deleting.await.map_err(ended)??;
@@ -238,11 +244,27 @@ fn finish_later(
 ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(async move {
         let Some(outcome) = server.wait_until_applied(offset, Duration::MAX).await else { return };
-        let finished = match (outcome.status, dropped) {
-            (VOID, _) => run(&server, &command, &session, &dry_run_engine).await.map(drop),
-            ("ERROR", _) | (_, None) => Ok(()),
-            (_, Some(source)) => delete_topic(server, source).await,
+        let effects = &session.effects;
+        let finished = match outcome.status {
+            VOID => match run(&server, &command, &session, &dry_run_engine).await {
+                // Another call of this function records the outcome.
+                Ok(entity) if is_queued(&entity) => return,
+                result => result.map(drop),
+            },
+            "ERROR" => Err(ApiError::for_statement(outcome.message, command.text())),
+            _ => {
+                effects.add(Status::Success, outcome.changes);
+                match dropped {
+                    Some(source) => {
+                        delete_topic(Arc::clone(&server), source, effects.clone()).await
+                    }
+                    None => Ok(()),
+                }
+            }
         };
+        if let Some(change) = Change::from_statement(&command) {
+            change.record(&server, &session.caller, effects.clone(), finished.as_ref().err());
+        }
         if let Err(error) = finished {
             let statement = command.text();
             tracing::warn!(statement, message = error.message, "a queued statement was rejected");
@@ -252,10 +274,23 @@ fn finish_later(
 
 /// Deletes a dropped source's topic and schema registry subjects. Waits for its queries first,
 /// because they flush their output when they stop.
-async fn delete_topic(server: Arc<Server>, source: Arc<Source>) -> Result<(), ApiError> {
+async fn delete_topic(
+    server: Arc<Server>,
+    source: Arc<Source>,
+    effects: Effects,
+) -> Result<(), ApiError> {
     server.wait_for_writers(&source.format.topic).await;
     let topic = TopicRef::Name(source.format.topic.clone());
-    for (_, outcome) in server.admin.delete_topics(&[topic]).await? {
+    let record = |status, kind: &str, name: &str| {
+        effects.add(status, [Resource::new(kind, name).with_change("delete")]);
+    };
+    let record_topic = |status| record(status, Resource::TOPIC, &source.format.topic);
+    let deleted = server.admin.delete_topics(&[topic]).await;
+    for (_, outcome) in deleted.inspect_err(|_| record_topic(Status::Unknown))? {
+        record_topic(match &outcome {
+            Ok(_) => Status::Success,
+            Err(error) => Outcome::from_error_code(error.code).status,
+        });
         if let Err(error) = outcome {
             let message = format!(
                 "{} was dropped, but its topic {} could not be deleted: {error}",
@@ -271,8 +306,16 @@ async fn delete_topic(server: Arc<Server>, source: Arc<Source>) -> Result<(), Ap
         }
         let schemas = server.metastore().engine.schemas.clone();
         let subject = format!("{}-{part}", format.topic);
-        let deleted = tokio::task::spawn_blocking(move || schemas.delete(&subject)).await;
-        if let Err(reason) = deleted.unwrap_or_else(|error| Err(error.to_string())) {
+        let name = subject.clone();
+        let deleted = tokio::task::spawn_blocking(move || schemas.delete(&name)).await;
+        let deleted = deleted.unwrap_or_else(|error| Err(error.to_string()));
+        // The registry may have deleted the subject although its response was lost.
+        record(
+            if deleted.is_ok() { Status::Success } else { Status::Unknown },
+            "subject",
+            &subject,
+        );
+        if let Err(reason) = deleted {
             let message = format!(
                 "{} was dropped with its topic. Could not clean up the schema registry for topic: {}: {reason}",
                 source.name, format.topic

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
-use ottla_audit::Caller;
+use ottla_audit::{Caller, Effects};
 use ottla_sql::Engine;
 use ottla_sql::expression::{Settings, is_enabled};
 use ottla_sql::json::Json;
@@ -39,6 +39,8 @@ pub(crate) struct Session {
     pub authorization: Option<HeaderValue>,
     /// The sender of statements that may make changes, for the audit log.
     pub caller: Caller,
+    /// The effects of the statement that is running, for the audit log.
+    pub effects: Effects,
 }
 
 /// Rejects a setting that requests may not override.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_audit::{Effects, Resource, Status};
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Error, ErrorCode};
 use ottla_sql::Engine;
@@ -32,6 +33,7 @@ pub(super) async fn ensure_topic(
     parsed: &Parsed,
     source: &Source,
     properties: &Properties,
+    effects: &Effects,
 ) -> Result<BTreeMap<String, TopicSize>, ApiError> {
     let existing = server.topics().await?;
     let topic = &source.format.topic;
@@ -48,7 +50,7 @@ pub(super) async fn ensure_topic(
             let input = input
                 .map(|input| &input.format.topic[..])
                 .filter(|input| existing.contains_key(*input));
-            create_topic(server, &parsed.statement, source, input, properties).await
+            create_topic(server, &parsed.statement, source, input, properties, effects).await
         }
     };
     let size = size.map_err(|error| ApiError {
@@ -108,6 +110,7 @@ async fn create_topic(
     source: &Source,
     input: Option<&str>,
     properties: &Properties,
+    effects: &Effects,
 ) -> Result<TopicSize, ApiError> {
     let policy = match (source.kind, source.format.window) {
         (SourceKind::Stream, _) => "delete",
@@ -136,6 +139,10 @@ async fn create_topic(
     let created = server.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
     let mut size = TopicSize { partitions: source.partitions, replicas: source.replicas };
     for (name, outcome) in created {
+        if outcome.is_ok() {
+            let topic = Resource::new(Resource::TOPIC, &name).with_change("create");
+            effects.add(Status::Success, [topic]);
+        }
         match outcome {
             Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
                 let message = format!("Could not create topic {name}: {error}");
