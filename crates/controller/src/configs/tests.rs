@@ -43,7 +43,13 @@ fn alter(
 #[test]
 fn rejected_changes_have_kafkas_messages() {
     type Case<'a> = ((i8, &'a str), (&'a str, Option<&'a str>, i8), i16, &'a str);
-    let cases: [Case<'_>; 34] = [
+    let cases: [Case<'_>; 35] = [
+        (
+            (BROKER, ""),
+            ("confluent.value.schema.validation", Some("true"), 0),
+            40,
+            "confluent.value.schema.validation is a topic setting and has no effect on a broker. Set it on each topic.",
+        ),
         (
             (TOPIC, "ok.1"),
             ("retention.ms", Some("5"), 2),

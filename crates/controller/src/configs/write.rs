@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::{Layers, Values, group};
+use ottla_metadata::config::{Layers, Values, group, topic};
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
@@ -100,6 +100,11 @@ impl Controller {
         }
         if resource.kind != ResourceType::Broker {
             return Ok(());
+        }
+        if value.is_some() && topic::is_only_for_topics(name) {
+            return invalid(&format!(
+                "{name} is a topic setting and has no effect on a broker. Set it on each topic."
+            ));
         }
         if name == CORDONED && !self.metadata_version().cordons_directories() {
             return invalid(

@@ -40,6 +40,14 @@ pub fn described_keys(overrides: Option<&Values>) -> impl Iterator<Item = &'stat
     })
 }
 
+/// Returns true for a topic setting that Kafka lacks and that is not also a broker setting.
+#[must_use]
+pub fn is_only_for_topics(name: &str) -> bool {
+    let is_extension =
+        ["ottla.", "confluent.", "redpanda."].iter().any(|one| name.starts_with(one));
+    is_extension && find(name).is_some() && super::broker::find(name).is_none()
+}
+
 /// Returns true if a topic with these overrides is written to an Iceberg table.
 #[must_use]
 pub fn has_table(overrides: &Values) -> bool {
