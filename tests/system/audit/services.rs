@@ -77,7 +77,7 @@ fn embedded_services_record_changes_and_the_activity_page_survives_a_restart() {
     Browser::new(address(&setup))
         .await_text("/activity?whole=1", "latest events in the audit log")
         .assert_contains("Topic from-console")
-        .assert_contains("register_schema orders-value in registry")
+        .assert_contains("register_schema orders-value (register version 1 with ID 1) in registry")
         .assert_contains("failed with 404: delete_subject missing");
 }
 

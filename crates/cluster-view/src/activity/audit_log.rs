@@ -120,7 +120,8 @@ fn with_resource(event: Event, service: &str, resource: &Value) -> Event {
     let name = text(&resource["name"]);
     let change = text(&resource["data"]["change"]);
     if service != Service::Kafka.name() {
-        let words = [event.request.as_str(), name, change, "in", service];
+        let change = if change.is_empty() { String::new() } else { format!("({change})") };
+        let words = [event.request.as_str(), name, change.as_str(), "in", service];
         let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
         return Event { detail: words.join(" "), ..event };
     }
