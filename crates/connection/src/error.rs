@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ottla_wire::ErrorCode;
 
+use crate::peer::WrongPeer;
 use crate::security::AuthenticationError;
 
 /// An error from opening a connection or waiting for a response.
@@ -97,6 +98,11 @@ impl Error {
             Error::Closed { reason } => reason.downcast_ref(),
             _ => None,
         }
+    }
+
+    /// Returns true if a [`PeerConnection`](crate::PeerConnection) reached a different node.
+    pub fn is_wrong_peer(&self) -> bool {
+        matches!(self, Error::Closed { reason } if reason.is::<WrongPeer>())
     }
 }
 

@@ -7,6 +7,7 @@
 //!
 //! # Layout
 //! - `connection`: opening a connection and sending requests
+//! - `peer`: connections between nodes, which check the identity of the other node
 //! - `response`: awaiting and decoding responses
 //! - `dial`: resolving `host:port` and connecting, over TCP or in a simulation
 //! - [`security`]: TLS and SASL
@@ -23,6 +24,7 @@ mod error;
 mod exchange;
 mod frame;
 mod options;
+mod peer;
 mod response;
 pub mod security;
 mod throttle;
@@ -32,6 +34,7 @@ pub use connection::{Connection, REQUESTS_QUEUED_MAX};
 pub use dial::{Connecting, Dialer, Network, Resolving, Stream, Tcp};
 pub use error::Error;
 pub use options::{ConnectionOptions, ExpectedPeer};
+pub use peer::{ControllerIdentity, PeerConnection, UNCONFIRMED_LIFETIME};
 pub use response::PendingResponse;
 pub use security::{AuthenticationError, Security, SecurityError};
 pub use versions::{VersionRanges, newest_version};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::{
-    Connecting, Connection, ConnectionOptions, Dialer, Error, ExpectedPeer, Network, Resolving,
-    Stream,
+    Connecting, Connection, ConnectionOptions, Dialer, Error, ExpectedPeer, Network,
+    PeerConnection, Resolving, Stream, UNCONFIRMED_LIFETIME,
 };
 use ottla_wire::api::Request;
 use ottla_wire::header::{decode_request_header, encode_response_header};
@@ -196,4 +196,32 @@ async fn unexpected_node_rejects_the_connection() {
             Err(error) => panic!("{error}"),
         }
     }
+}
+
+fn node(node_id: i32) -> ExpectedPeer {
+    ExpectedPeer { cluster_id: "c".to_owned(), node_id }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_peer_is_reported_after_every_address_was_tried() {
+    let (network, mut attempted) = network(&["first", "second"]);
+    let options = ConnectionOptions::default();
+    let opened = PeerConnection::open(&*network, "name:9092", Some(node(2)), &options).await;
+    let error = opened.expect_err("both addresses belong to node 1");
+    assert!(error.is_wrong_peer());
+    assert_eq!(error.to_string(), "name:9092 is not node 2 of cluster c");
+    assert_eq!(drain(&mut attempted), ["first", "second"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn connection_to_a_peer_expires_unless_its_identity_is_confirmed() {
+    let (network, _attempted) = network(&["open"]);
+    let options = ConnectionOptions::default();
+    let opened = PeerConnection::open(&*network, "name:9092", Some(node(1)), &options).await;
+    let connection = opened.expect("the node matches");
+    assert!(connection.is_reusable_for("name:9092") && !connection.is_reusable_for("other:9092"));
+    tokio::time::advance(UNCONFIRMED_LIFETIME).await;
+    assert!(!connection.is_reusable_for("name:9092"));
+    connection.confirm();
+    assert!(connection.is_reusable_for("name:9092"));
 }

@@ -114,8 +114,10 @@ impl RunningAudit {
             return;
         };
         let writer = Arc::new(writer);
-        if node.membership.may_have_peers {
-            let collector = Collector::new(node, &self.audit, &writer, quorum, controller_security);
+        if let Some(broker) = broker.filter(|_| node.membership.may_have_peers) {
+            let cluster_id = broker.cluster_id().to_owned();
+            let collector =
+                Collector::new(node, &self.audit, &writer, quorum, controller_security, cluster_id);
             self.delivery.spawn(collector.run());
         }
         self.delivery.spawn(async move { writer.run().await });

@@ -131,6 +131,7 @@ impl MetadataSource {
             Arc::new(
                 ActiveControllerChannel::new(
                     node_id,
+                    storage.cluster_id.clone(),
                     Arc::clone(&quorum),
                     Arc::clone(&gate) as _,
                     network,

@@ -215,8 +215,10 @@ impl Node {
         let listener = BrokerListener {
             name: endpoints.inter_broker.clone(),
             security: peers.brokers.clone(),
+            cluster_id: storage.cluster_id.clone(),
         };
-        let balancer = Balancer::start(node, &metadata.quorum, &metadata.balancer, listener);
+        let balancer =
+            Balancer::start(node, &metadata.quorum, &metadata.balancer, listener.clone());
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);
         let controller = (!controller_bound.is_empty()).then(|| {
@@ -248,14 +250,8 @@ impl Node {
                     departure: &departure,
                     audit: audit.as_ref(),
                 };
-                let listeners = BrokerListeners {
-                    bound: broker_bound,
-                    advertised,
-                    inter_broker: BrokerListener {
-                        name: endpoints.inter_broker,
-                        security: peers.brokers,
-                    },
-                };
+                let listeners =
+                    BrokerListeners { bound: broker_bound, advertised, inter_broker: listener };
                 let started = RunningBroker::start(&parts, storage, listeners, tiering).await?;
                 Ok::<_, StartError>((Some(started), None))
             } else {

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_broker::{Broker, ControllerConfigs};
+use ottla_connection::ControllerIdentity;
 use ottla_metadata::version::{AUDIT_FEATURE, SUPPORTED_FEATURES};
 use ottla_wire::Uuid;
 use ottla_wire::messages::ControllerRegistrationRequest;
@@ -45,6 +46,9 @@ impl RunningController {
         let apis = Arc::new(ControllerApis {
             cluster_id: source.storage.cluster_id.clone(),
             node_id,
+            identity: ControllerIdentity {
+                directory_id: source.storage.metadata_directory_id(environment.disk.as_ref()),
+            },
             jobs: environment.jobs.clone(),
             quorum: Arc::clone(quorum),
             gate: Arc::clone(&metadata.gate),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ottla_audit::protocol::{AuditRequest, AuditResponse, BrokerCredential, CollectedEvents};
 use ottla_broker::audit::{Audit, TopicWriter, is_valid_credential};
-use ottla_connection::{Connection, ConnectionOptions, Network, Security};
+use ottla_connection::{ConnectionOptions, ExpectedPeer, Network, PeerConnection, Security};
 use ottla_http_client::authority;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
@@ -99,6 +99,7 @@ pub(super) struct Collector {
     quorum: Arc<QuorumHandle>,
     network: Arc<dyn Network>,
     options: ConnectionOptions,
+    cluster_id: String,
     /// The name of the controller listener.
     listener: String,
     job: Job,
@@ -107,7 +108,7 @@ pub(super) struct Collector {
 /// The state of the polls to one controller.
 struct Source {
     address: String,
-    connection: Option<Connection>,
+    connection: Option<PeerConnection>,
     /// The acknowledgment for the next poll.
     delivered: Option<u64>,
     next_poll_at: Instant,
@@ -120,6 +121,7 @@ impl Collector {
         writer: &Arc<TopicWriter>,
         quorum: &Arc<QuorumHandle>,
         security: Security,
+        cluster_id: String,
     ) -> Self {
         Self {
             credential: audit.credential().expect("only brokers collect events").clone(),
@@ -133,6 +135,7 @@ impl Collector {
                 request_timeout: REQUEST_TIMEOUT,
                 ..ConnectionOptions::default()
             },
+            cluster_id,
             listener: listener_name(node.config),
             job: node.environment.jobs.job(&COLLECTION),
         }
@@ -198,7 +201,9 @@ impl Collector {
     async fn poll(&self, id: NodeId, source: &mut Source) -> Option<AuditResponse> {
         // The acknowledgment is sent only on the connection that received the events, because a
         // restarted controller numbers its events differently.
-        let open = source.connection.take().filter(|connection| !connection.is_closed());
+        let open = source.connection.take().filter(|connection| {
+            !connection.is_closed() && (source.delivered.is_some() || !connection.is_expired())
+        });
         let delivered = source.delivered.take().filter(|_| open.is_some());
         let field = AuditRequest::Collect { credential: self.credential.clone(), delivered };
         let request =
@@ -206,7 +211,12 @@ impl Collector {
         let exchange = async {
             let connection = match open {
                 Some(connection) => connection,
-                None => Connection::open(&*self.network, &source.address, &self.options).await?,
+                None => {
+                    let expected =
+                        Some(ExpectedPeer { cluster_id: self.cluster_id.clone(), node_id: id.0 });
+                    PeerConnection::open(&*self.network, &source.address, expected, &self.options)
+                        .await?
+                }
             };
             let response = connection.call(&request, 0, REQUEST_TIMEOUT).await?;
             Ok::<_, ottla_connection::Error>((connection, response))

@@ -15,6 +15,7 @@ use ottla_broker::{
     AuthorizingController, Broker, Completion, Connection, ControllerChannel as _,
     ControllerConfigs, RequestOutcome, ResponseChunk, controller_api_versions, node_error,
 };
+use ottla_connection::ControllerIdentity;
 use ottla_ids::NodeId;
 use ottla_raft::SERVED_APIS;
 use ottla_supervision::JobMonitor;
@@ -44,6 +45,7 @@ pub(crate) const CONTROLLERS: i8 = 2;
 pub(crate) struct ControllerApis {
     pub cluster_id: String,
     pub node_id: NodeId,
+    pub identity: ControllerIdentity,
     pub jobs: JobMonitor,
     pub quorum: Arc<QuorumHandle>,
     /// Authorizes requests.
@@ -180,13 +182,22 @@ impl ControllerApis {
         if self.has_unstable_versions { api.versions() } else { api.stable_versions() }
     }
 
+    /// Unlike Apache Kafka's controllers, checks the IDs that the peer expects (KIP-1242).
     fn api_versions(&self, request: &ApiVersionsRequest, version: i16) -> ApiVersionsResponse {
-        let is_misrouted = request.cluster_id.as_ref().is_some_and(|id| *id != self.cluster_id);
+        let node_id = Some(NodeId(request.node_id)).filter(|id| id.is_valid());
+        let is_misrouted = request.cluster_id.as_ref().is_some_and(|id| *id != self.cluster_id)
+            || node_id.is_some_and(|id| id != self.node_id);
         if is_misrouted {
             let error_code = ErrorCode::RebootstrapRequired.code();
             return ApiVersionsResponse { error_code, ..ApiVersionsResponse::default() };
         }
-        controller_api_versions(&self.quorum.image(), version, self.has_unstable_versions)
+        let mut response =
+            controller_api_versions(&self.quorum.image(), version, self.has_unstable_versions);
+        if request.cluster_id.is_some() && node_id.is_some() {
+            // The field has no strings, so encoding cannot fail.
+            response.unknown_tagged_fields.extend(self.identity.field().ok());
+        }
+        response
     }
 
     /// Lists the registered controllers with their endpoints for the listener that received the

@@ -10,7 +10,9 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use ottla_broker::audit::Audit;
 use ottla_broker::{ControllerChannel, ControllerFuture, Requester};
-use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
+use ottla_connection::{
+    Connection, ConnectionOptions, Error, ExpectedPeer, Network, PeerConnection, Security,
+};
 use ottla_ids::NodeId;
 use ottla_wire::api::Request;
 use ottla_wire::messages::{ApiVersionsResponse, EnvelopeRequest, RequestBody, ResponseBody};
@@ -34,6 +36,7 @@ const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The channel to the active controller.
 pub struct ActiveControllerChannel {
     node_id: NodeId,
+    cluster_id: String,
     client_id: String,
     quorum: Arc<QuorumHandle>,
     /// The controller in this process.
@@ -59,7 +62,7 @@ struct Connections {
 }
 
 /// An open connection and the address of its controller.
-type Slot = Mutex<Option<(ControllerAddress, Connection)>>;
+type Slot = Mutex<Option<(ControllerAddress, PeerConnection)>>;
 
 /// A client request, prepared for both a local and a remote controller.
 struct ForwardedRequest {
@@ -93,6 +96,7 @@ impl ActiveControllerChannel {
     #[must_use]
     pub fn new(
         node_id: NodeId,
+        cluster_id: String,
         quorum: Arc<QuorumHandle>,
         local: Arc<dyn ControllerChannel>,
         network: Arc<dyn Network>,
@@ -104,6 +108,7 @@ impl ActiveControllerChannel {
         let versions = ArcSwapOption::empty();
         Self {
             node_id,
+            cluster_id,
             client_id,
             quorum,
             local,
@@ -261,11 +266,11 @@ impl ActiveControllerChannel {
         &self,
         slot: &Slot,
         controller: &ControllerAddress,
-    ) -> Result<Connection, Error> {
+    ) -> Result<PeerConnection, Error> {
         let mut open = slot.lock().await;
         if let Some((known, connection)) = open.as_ref()
             && known == controller
-            && !connection.is_closed()
+            && connection.is_reusable_for(&controller.address)
         {
             return Ok(connection.clone());
         }
@@ -274,8 +279,11 @@ impl ActiveControllerChannel {
             security: self.security.clone(),
             ..ConnectionOptions::default()
         };
+        let expected =
+            ExpectedPeer { cluster_id: self.cluster_id.clone(), node_id: controller.id.0 };
+        let network = self.network.as_ref();
         let connection =
-            Connection::open(self.network.as_ref(), &controller.address, &options).await?;
+            PeerConnection::open(network, &controller.address, Some(expected), &options).await?;
         let versions = connection.api_versions().clone();
         self.versions.store(Some(Arc::new((controller.clone(), versions))));
         *open = Some((controller.clone(), connection.clone()));
@@ -323,7 +331,7 @@ fn not_active(controller: &ControllerAddress) -> AttemptError {
 
 /// Sends one of this node's own requests, without an envelope.
 async fn send_direct(
-    connection: &Connection,
+    connection: &PeerConnection,
     request: &RequestBody,
     version: i16,
     time_left: Duration,
@@ -336,6 +344,11 @@ async fn send_direct(
         }
         RequestBody::BrokerHeartbeat(request) => {
             let response = call(connection, request.as_ref(), version, time_left).await?;
+            // Only the active controller accepts this broker's epoch. The connection must not
+            // expire, because the controller takes its closing as a sign that the broker has exited.
+            if response.error_code == ErrorCode::None.code() {
+                connection.confirm();
+            }
             (response.error_code, response.into())
         }
         RequestBody::AlterPartition(request) => {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_connection::{Connection, ConnectionOptions, Network, Security};
+use ottla_connection::{ConnectionOptions, Network, PeerConnection, Security};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_raft::{Address, ReplicaKey};
@@ -208,7 +208,7 @@ async fn poll_seed(
         ..DescribeClusterRequest::default()
     };
     let exchange = async {
-        let connection = Connection::open(network, &host_and_port(seed), options).await?;
+        let connection = PeerConnection::open(network, &host_and_port(seed), None, options).await?;
         let version = connection.newest_version::<DescribeClusterRequest>(&(1..=i16::MAX))?;
         connection.call(&request, version, REQUEST_TIMEOUT).await
     };

@@ -506,7 +506,7 @@ impl Replica {
                         // If the queue is full, the response is treated as lost.
                         let _ = inbox.send(Message::Response { correlation, outcome });
                     };
-                    self.channels.transport.send(&to.address, request, on_response);
+                    self.channels.transport.send(&to, request, on_response);
                 }
                 Effect::Respond { token, response, payload: chunk } => {
                     self.respond(token, response, chunk)

@@ -5,8 +5,11 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
-use ottla_raft::{Address, SendError};
+use ottla_connection::{
+    Connection, ConnectionOptions, Error, ExpectedPeer, Network, PeerConnection, Security,
+};
+use ottla_ids::NodeId;
+use ottla_raft::{Address, Destination, SendError};
 use ottla_wire::api::Request;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use parking_lot::Mutex;
@@ -16,7 +19,7 @@ use tokio::runtime::Handle;
 /// unlikely to succeed.
 const AUTH_FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Connections to controllers, by address.
+/// Connections to controllers.
 #[derive(Clone)]
 pub(super) struct QuorumRequests {
     pub runtime: Handle,
@@ -24,9 +27,11 @@ pub(super) struct QuorumRequests {
     /// TLS and SASL configuration for the controller listener.
     pub security: Security,
     pub client_id: String,
+    pub cluster_id: String,
     /// `controller.quorum.request.timeout.ms`.
     pub timeout: Duration,
-    pub open: Arc<Mutex<HashMap<String, Connection>>>,
+    /// Keyed by the destination's ID, which is negative for a bootstrap server.
+    pub open: Arc<Mutex<HashMap<NodeId, PeerConnection>>>,
     /// The last connection error for each failing address, and its number of consecutive
     /// occurrences.
     pub failures: Arc<Mutex<HashMap<String, (String, u32)>>>,
@@ -42,17 +47,18 @@ impl QuorumRequests {
     /// Sends a request. `on_response` receives the response or the failure.
     pub fn send(
         &self,
-        to: &Address,
+        to: &Destination,
         request: RequestBody,
         on_response: impl FnOnce(Result<ResponseBody, SendError>) + Send + 'static,
     ) {
         let requests = self.clone();
-        let address = host_and_port(to);
+        let id = to.id;
+        let address = host_and_port(&to.address);
         self.runtime.spawn(async move {
-            let outcome = requests.exchange(&address, request).await;
+            let outcome = requests.exchange(id, &address, request).await;
             if let Err(error) = &outcome {
                 tracing::debug!(address, %error, "request to a controller failed");
-                requests.open.lock().remove(&address);
+                requests.open.lock().remove(&id);
                 if error.authentication().is_some() {
                     tokio::time::sleep(AUTH_FAILURE_BACKOFF).await;
                 }
@@ -61,25 +67,19 @@ impl QuorumRequests {
         });
     }
 
-    async fn exchange(&self, address: &str, request: RequestBody) -> Result<ResponseBody, Error> {
-        let known = self.open.lock().get(address).filter(|known| !known.is_closed()).cloned();
-        let connection = match known {
-            Some(connection) => connection,
-            None => {
-                let options = ConnectionOptions {
-                    client_id: self.client_id.clone(),
-                    connect_timeout: self.timeout,
-                    request_timeout: self.timeout,
-                    security: self.security.clone(),
-                    ..ConnectionOptions::default()
-                };
-                let opened = Connection::open(self.network.as_ref(), address, &options).await;
-                let opened =
-                    opened.inspect_err(|error| self.warn_handshake_failure(address, error))?;
-                self.failures.lock().remove(address);
-                self.open.lock().insert(address.to_owned(), opened.clone());
-                opened
+    async fn exchange(
+        &self,
+        id: NodeId,
+        address: &str,
+        request: RequestBody,
+    ) -> Result<ResponseBody, Error> {
+        let connection = match self.connection(id, address).await {
+            // A fetch names its cluster and epoch, so any controller can answer it, if only to name
+            // the leader or to say that it belongs to another cluster. The connection is not kept.
+            Err(error) if error.is_wrong_peer() && matches!(request, RequestBody::Fetch(_)) => {
+                self.connect(address, None).await?
             }
+            opened => opened?,
         };
         Ok(match request {
             RequestBody::Fetch(request) => self.call(&connection, request.as_ref()).await?.into(),
@@ -108,6 +108,37 @@ impl QuorumRequests {
         })
     }
 
+    /// Returns the connection to the controller `id`, and opens it if necessary.
+    async fn connection(&self, id: NodeId, address: &str) -> Result<PeerConnection, Error> {
+        let known = self.open.lock().get(&id).cloned();
+        if let Some(known) = known.filter(|known| known.is_reusable_for(address)) {
+            return Ok(known);
+        }
+        let expected = id
+            .is_valid()
+            .then(|| ExpectedPeer { cluster_id: self.cluster_id.clone(), node_id: id.0 });
+        let opened = self.connect(address, expected).await;
+        let opened = opened.inspect_err(|error| self.warn_handshake_failure(address, error))?;
+        self.failures.lock().remove(address);
+        self.open.lock().insert(id, opened.clone());
+        Ok(opened)
+    }
+
+    async fn connect(
+        &self,
+        address: &str,
+        expected: Option<ExpectedPeer>,
+    ) -> Result<PeerConnection, Error> {
+        let options = ConnectionOptions {
+            client_id: self.client_id.clone(),
+            connect_timeout: self.timeout,
+            request_timeout: self.timeout,
+            security: self.security.clone(),
+            ..ConnectionOptions::default()
+        };
+        PeerConnection::open(self.network.as_ref(), address, expected, &options).await
+    }
+
     /// Warns once if a controller is running but the handshake fails. A controller that is down is
     /// not reported, because nodes start at different times. A disconnect is reported only the
     /// second time, because the process may just have exited.
@@ -128,11 +159,16 @@ impl QuorumRequests {
         }
         *count = count.saturating_add(1);
         if *count == due {
+            let hint = if error.is_wrong_peer() {
+                "if this persists, check the controller's address and the name service"
+            } else {
+                "compare the security protocol, the mechanism and the credentials of the \
+                 controllers' listener"
+            };
             tracing::warn!(
                 address,
                 reason,
-                "cannot communicate with a controller, will retry; hint: compare the security \
-                 protocol, the mechanism and the credentials of the controllers' listener"
+                "cannot communicate with a controller, will retry; hint: {hint}"
             );
         }
     }

@@ -48,6 +48,7 @@ pub fn start(
         network,
         security,
         client_id: format!("raft-client-{}", parts.quorum.replica.id),
+        cluster_id: parts.quorum.cluster_id.clone(),
         timeout: Duration::from_millis(parts.quorum.timeouts.request_ms.unsigned_abs()),
         open: Arc::default(),
         failures: Arc::default(),

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connection::{Connection, ConnectionOptions, Error, Network, Security};
+use ottla_connection::{ConnectionOptions, Error, ExpectedPeer, Network, PeerConnection, Security};
 use ottla_ids::NodeId;
 use ottla_wire::api::Request;
 use parking_lot::Mutex;
@@ -28,6 +28,8 @@ pub struct BrokerListener {
     pub name: String,
     /// The listener's TLS settings and credentials.
     pub security: Security,
+    /// The cluster that the other brokers must belong to.
+    pub cluster_id: String,
 }
 
 /// Opens connections to the other brokers.
@@ -35,8 +37,8 @@ pub struct BrokerConnections {
     cluster: Arc<Cluster>,
     listener: BrokerListener,
     network: Arc<dyn Network>,
-    /// Shared connections by broker and purpose, each with the address that it connects to.
-    shared: Mutex<HashMap<(NodeId, &'static str), (String, Connection)>>,
+    /// Shared connections by broker and purpose.
+    shared: Mutex<HashMap<(NodeId, &'static str), PeerConnection>>,
 }
 
 /// Why a broker is unreachable.
@@ -69,13 +71,13 @@ impl BrokerConnections {
     /// Opens a dedicated connection.
     ///
     /// # Errors
-    /// Fails if the broker has no address or is unreachable.
+    /// Fails if the broker has no address or is unreachable, or if another node is at its address.
     pub async fn open(
         &self,
         broker: NodeId,
         client_id: &str,
-    ) -> Result<Connection, BrokerConnectionError> {
-        self.open_to(&self.address_of(broker)?, client_id).await
+    ) -> Result<PeerConnection, BrokerConnectionError> {
+        self.open_to(broker, &self.address_of(broker)?, client_id).await
     }
 
     /// Sends a request on the shared connection for `purpose`, with the newest of `versions` that
@@ -117,7 +119,7 @@ impl BrokerConnections {
             }
         }
         let error = BrokerConnectionError::Fenced { broker };
-        if let Some((_, connection)) = self.shared.lock().remove(&(broker, purpose)) {
+        if let Some(connection) = self.shared.lock().remove(&(broker, purpose)) {
             connection.close(error.clone());
         }
         error
@@ -128,24 +130,25 @@ impl BrokerConnections {
         &self,
         broker: NodeId,
         purpose: &'static str,
-    ) -> Result<Connection, BrokerConnectionError> {
+    ) -> Result<PeerConnection, BrokerConnectionError> {
         let address = self.address_of(broker)?;
-        if let Some((known, connection)) = self.shared.lock().get(&(broker, purpose))
-            && *known == address
-            && !connection.is_closed()
+        if let Some(connection) = self.shared.lock().get(&(broker, purpose))
+            && connection.is_reusable_for(&address)
         {
             return Ok(connection.clone());
         }
-        let connection = self.open_to(&address, &self.cluster.broker_id.to_string()).await?;
-        self.shared.lock().insert((broker, purpose), (address, connection.clone()));
+        let connection =
+            self.open_to(broker, &address, &self.cluster.broker_id.to_string()).await?;
+        self.shared.lock().insert((broker, purpose), connection.clone());
         Ok(connection)
     }
 
     async fn open_to(
         &self,
+        broker: NodeId,
         address: &str,
         client_id: &str,
-    ) -> Result<Connection, BrokerConnectionError> {
+    ) -> Result<PeerConnection, BrokerConnectionError> {
         let options = ConnectionOptions {
             client_id: client_id.to_owned(),
             connect_timeout: CONNECT_TIMEOUT,
@@ -155,7 +158,9 @@ impl BrokerConnections {
             security: self.listener.security.clone(),
             ..ConnectionOptions::default()
         };
-        Ok(Connection::open(self.network.as_ref(), address, &options).await?)
+        let expected =
+            ExpectedPeer { cluster_id: self.listener.cluster_id.clone(), node_id: broker.0 };
+        Ok(PeerConnection::open(self.network.as_ref(), address, Some(expected), &options).await?)
     }
 
     fn address_of(&self, broker: NodeId) -> Result<String, BrokerConnectionError> {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_connection::Connection;
+use ottla_connection::PeerConnection;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::EpochEnd;
 use ottla_wire::messages::fetch_request::{
@@ -37,7 +37,7 @@ pub(super) struct Fetcher {
     client_id: String,
     followed: Arc<FollowedPartitions>,
     shared: Arc<Shared>,
-    connection: Option<Connection>,
+    connection: Option<PeerConnection>,
     session: FetchSession,
     is_failing: bool,
     failures: Failures,
@@ -139,7 +139,7 @@ impl Fetcher {
         &mut self,
         partitions: &RequestedPartitions,
     ) -> Result<FetchResponse, BrokerConnectionError> {
-        let connection = match &self.connection {
+        let connection = match self.connection.as_ref().filter(|open| !open.is_expired()) {
             Some(connection) => connection.clone(),
             None => {
                 let opened = self.shared.connections.open(self.leader, &self.client_id).await?;

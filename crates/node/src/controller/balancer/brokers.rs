@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use ottla_balancer::{Cluster, Directory, DirectoryMove};
-use ottla_connection::{Connection, ConnectionOptions, Network};
+use ottla_connection::{ConnectionOptions, ExpectedPeer, Network, PeerConnection};
 use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, Endpoint, MetadataImage};
 use ottla_raft::Address;
@@ -58,6 +58,7 @@ const NOTICES_MAX: usize = 10;
 pub(super) struct BrokerAccess {
     network: Arc<dyn Network>,
     options: ConnectionOptions,
+    cluster_id: String,
     /// The name of the inter-broker listener, or empty if it is unknown.
     listener: String,
     has_credentials: bool,
@@ -79,7 +80,7 @@ struct FencedPeer {
 
 #[derive(Default)]
 struct Peer {
-    connection: Option<Connection>,
+    connection: Option<PeerConnection>,
     /// The last successful measurement, which is better than none if the next one fails.
     directories: Arc<[Directory]>,
     /// Why the last measurement failed.
@@ -113,6 +114,7 @@ impl BrokerAccess {
                 security: listener.security,
                 ..ConnectionOptions::default()
             },
+            cluster_id: listener.cluster_id,
             listener: if has_credentials { listener.name } else { configured.to_ascii_uppercase() },
             has_credentials,
         }
@@ -136,12 +138,14 @@ impl BrokerAccess {
         Ok((addresses, has_all))
     }
 
-    /// Connects to the first of `addresses` that accepts.
-    async fn connect(&self, addresses: &[String]) -> Result<Connection, String> {
+    /// Connects to the first of the broker's `addresses` that accepts.
+    async fn connect(&self, id: NodeId, addresses: &[String]) -> Result<PeerConnection, String> {
         let mut failure =
             "a controller-only node has no credentials for the broker's listeners".to_owned();
         for address in addresses {
-            match Connection::open(self.network.as_ref(), address, &self.options).await {
+            let expected = ExpectedPeer { cluster_id: self.cluster_id.clone(), node_id: id.0 };
+            match PeerConnection::open(&*self.network, address, Some(expected), &self.options).await
+            {
                 Ok(connection) => return Ok(connection),
                 Err(error) => failure = error.to_string(),
             }
@@ -356,13 +360,14 @@ impl Peer {
         request: &R,
     ) -> Result<R::Response, String> {
         let (addresses, is_certain) = access.addresses(broker)?;
-        let known = self.connection.take().filter(|known| {
-            !known.is_closed() && addresses.iter().any(|address| known.address() == *address)
-        });
+        let known = self
+            .connection
+            .take()
+            .filter(|known| addresses.iter().any(|address| known.is_reusable_for(address)));
         let connection = match known {
             Some(connection) => connection,
             None => {
-                let opened = access.connect(&addresses).await;
+                let opened = access.connect(broker.id, &addresses).await;
                 self.is_unreachable = is_certain && opened.is_err();
                 opened?
             }
