@@ -22,6 +22,7 @@
 //! - `controller_only`: the tools against a node without a broker
 //! - `balancing`: the balancer, and `ottla cluster balance`
 //! - `membership`: nodes that form, join and leave a cluster by themselves
+//! - `cut_off`: leaders that lose contact with the cluster
 //! - `transactions`: several producers while a node hangs
 //! - `queues`: share groups with per-key ordering and a dead-letter queue, while the leader is
 //!   killed
@@ -77,6 +78,7 @@ mod console;
 mod controller_only;
 mod crash;
 mod credentials;
+mod cut_off;
 mod damage;
 mod decoding;
 mod deleted_records;

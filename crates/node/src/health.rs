@@ -16,6 +16,7 @@ use crate::authentication::{AuthCounters, ListenerAuthentication};
 use crate::catch_up;
 use crate::controller::balancer::BalancerLink;
 use crate::http::{HealthSource, MetricsFuture};
+use crate::membership::CUT_OFF;
 use crate::network::NodeLimits;
 use crate::process_metrics::ProcessMetrics;
 use crate::quorum::{QuorumHandle, metrics};
@@ -50,10 +51,13 @@ impl HealthSource for NodeHealth {
     }
 
     fn ready(&self) -> Result<(), String> {
-        if self.ready.load(Ordering::Acquire) {
-            Ok(())
-        } else {
-            Err("the broker is starting or stopping".to_owned())
+        if !self.ready.load(Ordering::Acquire) {
+            return Err("the broker is starting or stopping".to_owned());
+        }
+        let Some(broker) = &self.broker else { return Ok(()) };
+        match broker.replicas.stood_down().first() {
+            Some(partition) => Err(format!("{CUT_OFF} of {partition}")),
+            None => Ok(()),
         }
     }
 

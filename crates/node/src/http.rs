@@ -3,7 +3,7 @@
 //! - `/metrics`: metrics in the Prometheus text format.
 //! - `/healthz`: succeeds whenever the process is responsive.
 //! - `/readyz`: succeeds once the broker is registered and serving. Returns 503 with the reason
-//!   during startup and shutdown.
+//!   during startup and shutdown, and while a leader has stood down because the broker is cut off.
 //! - `/readyz?caught-up`: also returns 503 until the node has caught up since its start.
 //!
 //! The server starts before the rest of the node, so that a liveness probe does not fail while the

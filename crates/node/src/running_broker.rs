@@ -24,6 +24,7 @@ use ottla_replicas::{
 use ottla_wire::Uuid;
 use ottla_wire::messages::BrokerRegistrationRequest;
 use ottla_world::{Clock, Worker, worker};
+use tokio::task::JoinSet;
 
 use crate::authentication::NodeAuthentication;
 use crate::directories::DirectoryWatch;
@@ -32,7 +33,7 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
     BrokerRegistration, Departure, Heartbeats, InSyncChanges, LogStarts, Membership, RetryTimeouts,
-    check_cluster, report_lost_replicas, wait_for_matching_listeners,
+    check_cluster, report_lost_replicas, wait_for_matching_listeners, watch_isolation,
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
@@ -94,6 +95,7 @@ pub(crate) struct BrokerListeners {
 pub(crate) struct RunningBroker {
     network: Network,
     heartbeats: Heartbeats,
+    _isolation: JoinSet<()>,
     replication: Option<(InSyncChanges, LogStarts)>,
     tiering: Option<RunningTiering>,
     controlled_shutdown: bool,
@@ -264,6 +266,7 @@ impl RunningBroker {
         Ok(Self {
             network,
             heartbeats,
+            _isolation: watch_isolation(node, &broker),
             replication,
             tiering,
             controlled_shutdown: config.flag("controlled.shutdown.enable"),

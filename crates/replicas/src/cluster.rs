@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::handovers::Handovers;
+use crate::lease::Lease;
 use crate::object_storage::{Failovers, LogStoreManager};
 use crate::remote::RemoteLogManager;
 use crate::throttles::Throttles;
@@ -29,6 +30,7 @@ pub(crate) struct Cluster {
     pub throttles: Throttles,
     pub handovers: Handovers,
     pub failovers: Failovers,
+    pub lease: Lease,
     /// The tiered storage manager, if it is running.
     pub remote: ArcSwapOption<RemoteLogManager>,
     /// The manager for snapshots and the journal in object storage, if it is running.
@@ -63,6 +65,7 @@ impl Cluster {
             throttles: Throttles::default(),
             handovers: Handovers::default(),
             failovers: Failovers::default(),
+            lease: Lease::default(),
             remote: ArcSwapOption::empty(),
             log_store: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),
@@ -107,6 +110,13 @@ impl Cluster {
     /// Returns the monotonic time, for measuring replica lag.
     pub fn now(&self) -> MonotonicTime {
         self.clock.monotonic_time()
+    }
+
+    /// Returns the time one session timeout ago, if no controller has accepted a heartbeat since.
+    pub fn expired_lease(&self) -> Option<MonotonicTime> {
+        let timeout = self.lease.timeout()?;
+        let silent_since = self.now().saturating_sub(timeout);
+        (self.lease.renewed_at() < silent_since).then_some(silent_since)
     }
 
     /// Returns this broker's epoch, or -1 if its registration is not in the metadata yet.

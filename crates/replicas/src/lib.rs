@@ -12,6 +12,7 @@
 //! - [`fetchers`]: replication from other brokers
 //! - [`cluster`]: broker-wide state that partitions share
 //! - `handovers`: shorter fetch waits after a leader change
+//! - `lease`: the last contact with a controller, without which leaders may stand down
 //! - `remote`: tiered storage, which copies segments to object storage and reads them back
 //! - `object_storage`: partition snapshots in object storage, and the journal of diskless topics
 //! - `throttles`: replication quotas
@@ -26,6 +27,7 @@ pub mod fetch_session;
 mod fetchers;
 mod handovers;
 mod jobs;
+mod lease;
 mod object_storage;
 mod partition;
 mod remote;

@@ -320,8 +320,12 @@ impl BrokerRegistration {
             request.unknown_tagged_fields.push(field);
         }
         let request = RequestBody::from(request);
+        let sent_at = Instant::now();
         match self.controller.send(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
             ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => {
+                if !response.is_fenced {
+                    self.partitions.renew_lease(sent_at.elapsed());
+                }
                 // The report is informational, so a malformed one must not fail the heartbeat.
                 let failures = JobFailures::find(&response.unknown_tagged_fields).ok().flatten();
                 *self.controller_jobs.lock() = failures.unwrap_or_default().jobs;

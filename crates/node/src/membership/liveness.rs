@@ -29,6 +29,7 @@ use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+pub(super) use self::listeners::may_be_running;
 use self::listeners::{Probe, connection_to, passes_probe, wait_for_close};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;

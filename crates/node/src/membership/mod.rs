@@ -13,6 +13,7 @@
 //! - [`controller_channel`]: sends requests to the active controller
 //! - `envelope`, `envelope_groups`: wrap forwarded client requests
 //! - `liveness`: detects crashed or hung brokers
+//! - `isolation`: reports leaders that have stood down, and redirects their clients
 //! - `in_sync_changes`: sends ISR changes to the controller
 //! - `log_starts`: checkpoints log start offsets after DeleteRecords
 mod admission;
@@ -24,6 +25,7 @@ pub(crate) mod envelope;
 mod envelope_groups;
 mod forming;
 mod in_sync_changes;
+mod isolation;
 mod liveness;
 mod log_starts;
 mod lost_replicas;
@@ -39,6 +41,7 @@ pub(crate) use controller_registration::keep_registered;
 pub(crate) use departure::Departure;
 pub(crate) use forming::{FormingApis, FormingParts, SeedReport, format_if_empty};
 pub(crate) use in_sync_changes::InSyncChanges;
+pub(crate) use isolation::{CUT_OFF, watch_isolation};
 pub(crate) use liveness::Liveness;
 pub(crate) use log_starts::LogStarts;
 pub(crate) use lost_replicas::report_lost_replicas;

@@ -133,6 +133,10 @@ impl Partition {
         if leader_epoch.is_some_and(|epoch| epoch != state.leadership.leader_epoch()) {
             return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
         }
+        // Coordinators wait for the high watermark, so they cannot acknowledge anything either.
+        if append.origin == AppendOrigin::Client && state.has_stood_down(&self.cluster) {
+            return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
+        }
         let enough_replicas = state.isr_len() >= state.min_isr();
         // Object storage acts as a diskless partition's replica. Markers are still accepted so that
         // transactions can complete.

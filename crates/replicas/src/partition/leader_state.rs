@@ -92,6 +92,11 @@ impl LeaderState {
         self.followers.get(&replica)
     }
 
+    /// Returns the time of a follower's last fetch, or the start of the epoch if there was none.
+    pub(super) fn last_heard_from(&self, replica: NodeId) -> MonotonicTime {
+        self.followers.get(&replica).map_or(self.started_at, |follower| follower.fetched_at)
+    }
+
     /// Returns a follower's log start and end offsets and the time since it was last caught up.
     pub(super) fn progress(
         &self,

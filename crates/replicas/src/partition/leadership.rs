@@ -163,7 +163,7 @@ impl Leadership {
         }
     }
 
-    fn leader_state(&self) -> Option<&LeaderState> {
+    pub(super) fn leader_state(&self) -> Option<&LeaderState> {
         match &self.role {
             Role::Leader(leader_state) => Some(leader_state),
             Role::Recovering(_) | Role::Fenced | Role::Follower => None,

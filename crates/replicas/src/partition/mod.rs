@@ -14,6 +14,7 @@
 //! - [`diskless`]: applies those decisions to the partition
 //! - [`leadership`]: the replica's role and the high watermark
 //! - [`leader_state`]: follower progress and the ISR
+//! - `isolation`: leaders that stand down because they are cut off
 //! - [`with_follower_state`]: replication from the leader
 //! - [`future`]: the future log during a move to another directory
 //! - [`flush`]: the flush thread
@@ -31,6 +32,7 @@ mod flush;
 mod following;
 mod future;
 mod inspect;
+mod isolation;
 mod leader_state;
 mod leadership;
 mod offsets;

@@ -10,7 +10,7 @@ use super::ReplicaManager;
 use crate::partition::{IsrProposal, Partition};
 
 /// Total time to wait for locked partitions. Any that remain are checked on the next call.
-const BUSY_TIMEOUT: Duration = Duration::from_millis(100);
+pub(super) const BUSY_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl ReplicaManager {
     /// Proposes removing followers that have lagged for more than `replica.lag.time.max.ms`. Call
@@ -55,11 +55,14 @@ impl ReplicaManager {
         self.cluster.handovers.announced().await;
     }
 
-    /// Returns the maximum wait for follower fetches just after a leader change, when followers may
-    /// still have stale metadata.
+    /// Returns the maximum wait for follower fetches. It is short just after a leader change, when
+    /// followers may still have stale metadata. It is also well below the timeout of the lease, so
+    /// that the followers of an idle partition do not appear to be silent.
     #[must_use]
     pub fn follower_wait_max(&self) -> Option<Duration> {
-        self.cluster.handovers.wait_max(self.cluster.now())
+        let for_handovers = self.cluster.handovers.wait_max(self.cluster.now());
+        let for_lease = self.cluster.lease.timeout().map(|timeout| timeout / 3);
+        for_handovers.into_iter().chain(for_lease).min()
     }
 
     /// Requeues a proposal that the controller has neither accepted nor rejected.

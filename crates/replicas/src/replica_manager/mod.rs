@@ -15,6 +15,7 @@
 //! - `failed_logs`: logs on disk that cannot be used
 //! - `damaged_logs`: replaces damaged logs from the leader
 //! - `isr`: ISR changes for the controller
+//! - `lease`: leaders that stand down because the broker is cut off
 //! - `maintenance`: periodic retention, flushes and checkpoints
 //! - `storage_sizes`: the sizes of tiered and diskless logs
 //! - `shutdown`: closes all logs at shutdown
@@ -26,6 +27,7 @@ mod deletion;
 mod directories;
 mod failed_logs;
 mod isr;
+mod lease;
 mod loading;
 mod maintenance;
 mod manager;

@@ -89,9 +89,11 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
         return error_result(key, ErrorCode::CoordinatorNotAvailable);
     };
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+    let index = partition_for(&coordinator_key, count);
     let endpoint = topic
-        .partition(partition_for(&coordinator_key, count))
-        .and_then(|partition| image.broker(partition.leader))
+        .partition(index)
+        .map(|partition| broker.replicas.successor(name, index).unwrap_or(partition.leader))
+        .and_then(|leader| image.broker(leader))
         .filter(|leader| leader.is_active())
         // Recovery can outlast startup, and the coordinator does not exist until its log is open.
         .filter(|leader| {

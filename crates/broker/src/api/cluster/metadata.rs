@@ -11,6 +11,9 @@
 //! waits for the controller, so that the next request finds the topic. A topic that breaks a topic
 //! rule is reported with `POLICY_VIOLATION`.
 //!
+//! If this broker has stood down as a partition's leader, it names its probable successor. Clients
+//! prefer to ask a broker that they are connected to, so they would otherwise never leave.
+//!
 //! Topics that the client may not describe get an authorization error whether or not they exist,
 //! and are omitted when all topics are requested.
 
@@ -86,7 +89,7 @@ pub(crate) async fn metadata(
                     &topic.name,
                 )
             });
-            visible.map(|topic| describe(&image, context, topic)).collect()
+            visible.map(|topic| describe(broker, &image, context, topic)).collect()
         }
     };
     let image = broker.image();
@@ -197,7 +200,7 @@ fn describe_by_id(
         Some(topic) if !may_describe(broker, context, &topic.name) => {
             unauthorized(None, requested.topic_id)
         }
-        Some(topic) => describe(image, context, topic),
+        Some(topic) => describe(broker, image, context, topic),
         None => MetadataResponseTopic {
             error_code: ErrorCode::UnknownTopicId.code(),
             name: None,
@@ -218,7 +221,7 @@ fn describe_by_name(
         None => image.topics.by_id(requested.topic_id),
     };
     if let Some(topic) = found {
-        return describe(image, context, topic);
+        return describe(broker, image, context, topic);
     }
     let code = match &requested.name {
         None => ErrorCode::UnknownTopicId,
@@ -238,12 +241,14 @@ fn describe_by_name(
 }
 
 fn describe(
+    broker: &Broker,
     image: &MetadataImage,
     context: &RequestContext,
     topic: &TopicImage,
 ) -> MetadataResponseTopic {
     let partition = |(index, partition): (&i32, &Arc<PartitionImage>)| {
-        let leader = image.broker(partition.leader).filter(|broker| broker.is_active());
+        let leader_id = broker.replicas.successor(&topic.name, *index).unwrap_or(partition.leader);
+        let leader = image.broker(leader_id).filter(|broker| broker.is_active());
         let listed = leader.is_some_and(|leader| listener(leader, context).is_some());
         let code = match leader {
             None => ErrorCode::LeaderNotAvailable,
@@ -254,7 +259,7 @@ fn describe(
         MetadataResponsePartition {
             error_code: code.code(),
             partition_index: *index,
-            leader_id: if listed { partition.leader.0 } else { -1 },
+            leader_id: if listed { leader_id.0 } else { -1 },
             leader_epoch: partition.leader_epoch.0,
             replica_nodes: NodeId::to_wire(&partition.replicas),
             isr_nodes: NodeId::to_wire(&partition.isr),

@@ -39,6 +39,10 @@ impl<'a> LeaderHints<'a> {
     /// response that contains this field with leader −1 together with the endpoint of another
     /// partition's leader (librdkafka issue 5280).
     pub(super) fn leader(&mut self, topic: &str, index: i32) -> (NodeId, LeaderEpoch) {
+        // The epoch of the successor is unknown, so the client must refresh its metadata.
+        if self.partitions.successor(topic, index).is_some() {
+            return (NodeId::NONE, LeaderEpoch::NONE);
+        }
         let hosted = self.partitions.get(topic, index).map(|partition| partition.leader());
         let leader = hosted.or_else(|| {
             let partition = self.image.topics.by_name(topic)?.partition(index)?;

@@ -7,6 +7,9 @@ use super::{BrokerKey, UpdateMode, key};
 /// The setting that lets a node format its own directories.
 pub const AUTO_FORMAT: &str = "ottla.auto.format";
 
+/// The setting that makes leaders stand down when they are cut off from the cluster.
+pub const STAND_DOWN: &str = "ottla.leader.stand.down.enable";
+
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
     key(
@@ -37,6 +40,17 @@ pub(super) static KEYS: &[BrokerKey] = &[
         UpdateMode::PerBroker,
         Effect::Full,
         "Whether the cluster is removing this node. `ottla cluster decommission` sets it.",
+    ),
+    key(
+        STAND_DOWN,
+        Kind::Boolean,
+        Some("true"),
+        Rule::Any,
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "Whether a leader rejects writes once it has heard neither from a controller nor from its \
+         in-sync followers for broker.session.timeout.ms. If false, it keeps accepting them, as in \
+         Apache Kafka.",
     ),
     key(
         "ottla.retired.directories",

@@ -26,6 +26,14 @@ pub(super) enum Probe {
     Response(Duration),
 }
 
+/// Returns true unless all of the broker's listeners refuse connections.
+pub(in crate::membership) async fn may_be_running(
+    network: &dyn Network,
+    broker: &BrokerImage,
+) -> bool {
+    passes_probe(network, broker, Probe::Connection).await
+}
+
 /// Returns true if any of the broker's listeners passes the probe, or if the broker has no
 /// listeners.
 pub(super) async fn passes_probe(

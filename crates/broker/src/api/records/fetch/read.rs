@@ -79,6 +79,10 @@ fn read_one(
     {
         return Err(ErrorCode::InconsistentTopicId);
     }
+    // A leader that has stood down would never have new records for the consumer.
+    if fetch.replica.is_none() && partition.successor().is_some() {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
     if let Some(selection) = selection {
         let offset = request.fetch_offset;
         let epoch = request.current_leader_epoch;

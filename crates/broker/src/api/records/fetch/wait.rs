@@ -94,7 +94,7 @@ fn is_urgent(reads: &[PartitionRead]) -> bool {
 }
 
 /// Waits on behalf of a follower's fetch. Returns true if the follower should fetch again because
-/// this broker may now lead partitions that the request does not include.
+/// this broker may now lead partitions that the request does not include, or needs a sign of life.
 async fn has_more_to_fetch(broker: &Broker, waiter: &Waiter, deadline: Instant) -> bool {
     let soon = broker.replicas.follower_wait_max().map(|wait| Instant::now() + wait);
     let until = soon.filter(|soon| *soon < deadline);
