@@ -143,13 +143,15 @@ impl RunningBroker {
         }
         let session_expiry =
             2 * millis(config.long("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
-        if !membership.is_standalone {
-            let own = advertised
-                .iter()
-                .find(|endpoint| endpoint.name == inter_broker.name)
-                .expect("the inter-broker listener is advertised");
+        let own = advertised
+            .iter()
+            .find(|endpoint| endpoint.name == inter_broker.name)
+            .expect("the inter-broker listener is advertised");
+        if membership.may_have_peers {
             image =
-                wait_for_matching_listeners(&metadata.quorum, node_id, own, session_expiry).await?;
+                wait_for_matching_listeners(node, &metadata.quorum, own, session_expiry).await?;
+        }
+        if !membership.is_standalone {
             check_cluster(&image, has_authorizer(config))?;
         }
         if tiering.is_none() {

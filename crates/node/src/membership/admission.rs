@@ -7,6 +7,7 @@ use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER
 use crate::error::StartError;
 use crate::metadata_log::feature_check::first_unsupported;
 use crate::network::Endpoint;
+use crate::network::loopback::{ADVERTISE_HOST, is_loopback};
 
 const CANNOT_JOIN: &str = "cannot join the cluster";
 
@@ -61,6 +62,32 @@ pub(super) fn check_listeners(
                 "map the listener to the same protocol in listener.security.protocol.map on \
                      every broker",
             ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the inter-broker listener `own` is not a loopback address, unless all unfenced
+/// brokers are on this machine.
+///
+/// # Errors
+/// Returns the first broker that is on another machine, with a hint.
+pub(super) fn check_reachable(
+    image: &MetadataImage,
+    node_id: NodeId,
+    own: &Endpoint,
+    mut is_remote: impl FnMut(&str) -> bool,
+) -> Result<(), StartError> {
+    if !is_loopback(&own.host) {
+        return Ok(());
+    }
+    for broker in image.brokers.values().filter(|broker| broker.id != node_id && !broker.fenced) {
+        let Some(endpoint) = broker.endpoint(&own.name) else { continue };
+        // Two brokers on one machine cannot have the same address.
+        let is_same = endpoint.host == own.host && endpoint.port == own.port;
+        if is_same || is_remote(&endpoint.host) {
+            let detail = format!("broker {} is on another host, and cannot reach {own}", broker.id);
+            return Err(StartError::new(CANNOT_JOIN, detail).hint(ADVERTISE_HOST));
         }
     }
     Ok(())
@@ -122,6 +149,31 @@ mod tests {
                 (Some(detail), Some(reason)) => assert!(detail.contains(reason), "{detail}"),
                 (found, reason) => panic!("got {found:?}, expected {reason:?}"),
             }
+        }
+    }
+
+    fn image_with_broker_at(host: &str, port: u16) -> MetadataImage {
+        let name = own().name;
+        let endpoint = BrokerEndpoint { name, host: host.to_owned(), port, ..Default::default() };
+        let record = RegisterBrokerRecord {
+            broker_id: 2,
+            end_points: vec![endpoint],
+            fenced: false,
+            ..RegisterBrokerRecord::default()
+        };
+        let mut image = MetadataImage::empty();
+        image.apply(&MetadataRecord::RegisterBroker(record)).expect("the record applies cleanly");
+        image
+    }
+
+    #[test]
+    fn localhost_is_rejected_if_a_broker_is_on_another_host() {
+        for (host, port, is_valid) in
+            [("far", 2, false), ("near", 2, true), ("localhost", 2, true), ("localhost", 1, false)]
+        {
+            let image = image_with_broker_at(host, port);
+            let checked = check_reachable(&image, NodeId(1), &own(), |host| host == "far");
+            assert_eq!(checked.is_ok(), is_valid, "{host}:{port}");
         }
     }
 

@@ -1,11 +1,13 @@
 //! Parses `listeners`, `advertised.listeners` and the protocol map, and checks that they are
 //! consistent.
 
+use std::cell::LazyCell;
 use std::fmt;
 
 use ottla_metadata::config::ServerConfig;
 
 use super::host::HostNetwork;
+use super::loopback::Controllers;
 use crate::authentication::SecurityProtocol;
 use crate::authentication::protocol::ProtocolMap;
 use crate::error::StartError;
@@ -67,7 +69,11 @@ impl Endpoints {
         let is_controller = |endpoint: &Endpoint| controller_names.contains(&endpoint.name);
         let (controller, broker): (Vec<_>, Vec<_>) = all.into_iter().partition(is_controller);
         let mut advertised_controller = advertised_controller(config, &controller, &protocols)?;
-        fill_in_hostname(&mut advertised_controller, network);
+        let controllers = Controllers::from_config(config)?;
+        // The lookup can be slow, so it runs at most once and only when needed.
+        let listeners = controller.clone();
+        let own_name = LazyCell::new(|| controllers.name_to_advertise(&listeners, network));
+        fill_in_hostname(&mut advertised_controller, || (*own_name).clone());
         if !has_role(config, "broker") {
             if controller.is_empty() {
                 return Err(StartError::config("listeners", "has no listener for the controller")
@@ -75,6 +81,7 @@ impl Endpoints {
                         "add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 here",
                     ));
             }
+            controllers.check_advertised(advertised_controller.first(), None, network)?;
             let advertised = Vec::new();
             let inter_broker = String::new();
             return Ok(Self {
@@ -90,8 +97,10 @@ impl Endpoints {
                 .hint("add one, for example PLAINTEXT://:9092"));
         }
         let mut advertised = advertised(config, &broker, &controller_names, &protocols)?;
-        fill_in_hostname(&mut advertised, network);
+        fill_in_hostname(&mut advertised, || (*own_name).clone());
         let inter_broker = inter_broker(config, &advertised)?;
+        let for_brokers = advertised.iter().find(|endpoint| endpoint.name == inter_broker);
+        controllers.check_advertised(advertised_controller.first(), for_brokers, network)?;
         Ok(Self { broker, controller, advertised, advertised_controller, inter_broker })
     }
 }
@@ -138,13 +147,11 @@ fn advertised_controller(
     Ok(controller.iter().map(advertised).collect())
 }
 
-/// Fills in this machine's hostname for endpoints without a host, as Kafka does. The lookup can be
-/// slow, so it runs at most once and only when needed.
-fn fill_in_hostname(endpoints: &mut [Endpoint], network: &dyn HostNetwork) {
-    let mut own_name = None;
+/// Fills in this machine's hostname for endpoints without a host, as Kafka does.
+fn fill_in_hostname(endpoints: &mut [Endpoint], own_name: impl Fn() -> String) {
     for endpoint in endpoints {
         if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
-            endpoint.host = own_name.get_or_insert_with(|| network.host_name()).clone();
+            endpoint.host = own_name();
         }
     }
 }

@@ -24,8 +24,13 @@ pub trait HostNetwork: ottla_connection::Network + Debug {
     /// Returns true if one of this host's interfaces has the address.
     fn is_local(&self, address: IpAddr) -> bool;
 
-    /// Returns the name to advertise for listeners without a host. This may block.
+    /// Returns the machine's canonical name, or `localhost` if it has none. This may block.
     fn host_name(&self) -> String;
+
+    /// Returns the machine's name as it is configured, without any lookup.
+    fn unresolved_host_name(&self) -> String {
+        self.host_name()
+    }
 
     /// Returns the IP addresses of `host`, or an empty list if the lookup fails.
     fn addresses_of(&self, host: &str) -> Vec<IpAddr> {

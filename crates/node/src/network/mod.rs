@@ -5,6 +5,7 @@
 //! - `host`, `tcp`: the interface to the host's network, and its real implementation
 //! - `socket`, `simulated`: listening and accepted sockets, over TCP or in a simulation
 //! - `host_name`: the default advertised hostname
+//! - `loopback`: keeps `localhost` from being advertised to other hosts
 //! - `listener`: binds listeners and accepts connections
 //! - [`limits`]: connection count limits
 //! - `connection_rates`: connection creation rate limits
@@ -36,6 +37,7 @@ mod host;
 mod host_name;
 pub mod limits;
 mod listener;
+pub(crate) mod loopback;
 mod node_limits;
 mod pipeline;
 mod read_buffer;

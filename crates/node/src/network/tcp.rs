@@ -27,9 +27,12 @@ impl HostNetwork for Tcp {
     }
 
     fn host_name(&self) -> String {
-        let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let name_of = |address| dns_lookup::lookup_addr(&address).ok();
-        canonical(&name, |name| self.addresses_of(name), name_of)
+        canonical(&self.unresolved_host_name(), |name| self.addresses_of(name), name_of)
+    }
+
+    fn unresolved_host_name(&self) -> String {
+        rustix::system::uname().nodename().to_string_lossy().into_owned()
     }
 }
 
