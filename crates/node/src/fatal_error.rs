@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use ottla_ids::NodeId;
 use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
 use tokio::sync::mpsc;
 
+use crate::membership::USE_ANOTHER_ID;
 use crate::metadata_log::LogError;
 
 /// A failure that stops a running node.
@@ -26,6 +28,8 @@ pub enum FatalError {
     /// The bucket became reachable only after startup and turned out to belong to another cluster.
     #[error("{detail}")]
     ForeignStore { detail: String, hint: String },
+    #[error("node.id {node_id} is in use by the running node at {address}")]
+    DuplicateId { node_id: NodeId, address: String },
 }
 
 impl FatalError {
@@ -34,6 +38,7 @@ impl FatalError {
     pub fn hint(&self) -> String {
         match self {
             Self::ForeignStore { hint, .. } => hint.clone(),
+            Self::DuplicateId { .. } => USE_ANOTHER_ID.to_owned(),
             Self::AclsWithoutAuthorizer => format!(
                 "add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes, and restart \
                  the node"

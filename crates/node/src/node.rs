@@ -39,7 +39,7 @@ use crate::health::NodeHealth;
 use crate::http::MetricsServer;
 use crate::known_topics::KnownTopics;
 use crate::membership::{
-    Departure, FormingParts, Membership, format_if_empty, node_id, require_controllers,
+    Departure, FormingParts, IdGuard, Membership, format_if_empty, node_id, require_controllers,
 };
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{
@@ -219,6 +219,8 @@ impl Node {
         };
         let balancer =
             Balancer::start(node, &metadata.quorum, &metadata.balancer, listener.clone());
+        let id_guard =
+            IdGuard::new(&source, &metadata.quorum, listener.clone(), &advertised, stopper.clone());
         let quorum = Arc::clone(&metadata.quorum);
         authentication.watch(Arc::new(move || quorum.image()), peers.stores);
         let controller = (!controller_bound.is_empty()).then(|| {
@@ -228,6 +230,7 @@ impl Node {
                 controller_bound,
                 &limits.controller,
                 &network_options,
+                Arc::clone(&id_guard),
             )
         });
         let directories =
@@ -248,6 +251,7 @@ impl Node {
                     stopper: &stopper,
                     authentication: &authentication,
                     departure: &departure,
+                    id_guard: &id_guard,
                     audit: audit.as_ref(),
                 };
                 let listeners =

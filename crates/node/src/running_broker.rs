@@ -32,8 +32,9 @@ use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
-    BrokerRegistration, Departure, Heartbeats, InSyncChanges, LogStarts, Membership, RetryTimeouts,
-    check_cluster, report_lost_replicas, wait_for_matching_listeners, watch_isolation,
+    BrokerRegistration, Departure, Heartbeats, IdGuard, InSyncChanges, LogStarts, Membership,
+    RetryTimeouts, check_cluster, report_lost_replicas, wait_for_matching_listeners,
+    watch_isolation,
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
@@ -80,6 +81,7 @@ pub(crate) struct BrokerStart<'a> {
     pub stopper: &'a NodeStopper,
     pub authentication: &'a NodeAuthentication,
     pub departure: &'a Departure,
+    pub id_guard: &'a IdGuard,
     pub audit: Option<&'a Arc<Audit>>,
 }
 
@@ -141,6 +143,7 @@ impl RunningBroker {
         while start.departure.is_due() {
             tokio::time::sleep(LOGS_INTERVAL).await;
         }
+        start.id_guard.admit().await;
         let session_expiry =
             2 * millis(config.long("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
         let own = advertised
@@ -207,7 +210,7 @@ impl RunningBroker {
         let reserve = Arc::clone(&metadata.reserve);
         let registration =
             BrokerRegistration::register(channel, replicas, reserve, request, timeout);
-        let registration = Arc::new(registration.await?);
+        let registration = Arc::new(start.id_guard.while_registering(registration).await?);
         logs.epoch = registration.epoch();
         let registered = Arc::clone(&registration);
         let _ = broker.controller_jobs.set(Box::new(move || registered.controller_jobs()));

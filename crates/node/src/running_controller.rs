@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use crate::audit::CollectionLease;
 use crate::controller::apis::ControllerApis;
 use crate::membership::registration::registration_request;
-use crate::membership::{Departure, Liveness, keep_registered, upkeep};
+use crate::membership::{Departure, IdGuard, Liveness, keep_registered, upkeep};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Limits, Network, NetworkOptions, SecuredListeners};
 use crate::node::NodeContext;
@@ -39,6 +39,7 @@ impl RunningController {
         bound: SecuredListeners,
         limits: &Arc<Limits>,
         options: &NetworkOptions,
+        id_guard: Arc<IdGuard>,
     ) -> Self {
         let NodeContext { config, environment, node_id, .. } = source.node;
         let quorum = &metadata.quorum;
@@ -81,6 +82,7 @@ impl RunningController {
             Arc::clone(quorum),
             metadata.channel(),
             departure,
+            id_guard,
             &environment.jobs,
         );
         let upkeep = upkeep::start(source.node, Arc::clone(quorum));

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::fixture::{endpoints, property, wait_for_registrations, wait_for_voters, with_role};
+use super::fixture::{endpoints, property, wait_for_voters, with_role};
 use crate::harness::cluster::Cluster;
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
@@ -158,17 +158,4 @@ fn controller_does_not_start_without_the_log_that_it_voted_with() {
     fs::remove_dir_all(cluster.data(2).join("__cluster_metadata-0")).expect("the log exists");
     let output = cluster.setup(2).fail().output;
     assert!(output.contains("may have voted with it"), "{output}");
-}
-
-#[test]
-fn two_controllers_with_one_id_are_reported() {
-    let twins = |id, setup| match id {
-        1 => setup,
-        _ => with_role(setup, "controller").set("node.id", 2),
-    };
-    let mut cluster = Cluster::unformatted(3, 1, "", twins);
-    cluster.start_together(&[1, 2]);
-    wait_for_registrations(&cluster, &[1], &[1, 2]);
-    cluster.spawn(3);
-    cluster.wait_for_output(2, "another process has registered as controller 2");
 }

@@ -9,7 +9,7 @@ use crate::metadata_log::feature_check::first_unsupported;
 use crate::network::Endpoint;
 use crate::network::loopback::{ADVERTISE_HOST, is_loopback};
 
-const CANNOT_JOIN: &str = "cannot join the cluster";
+pub(super) const CANNOT_JOIN: &str = "cannot join the cluster";
 
 /// Rejects a cluster whose metadata requires something that this node does not support. For
 /// example, a broker that ignores ACLs would let any client read topics that the other brokers

@@ -14,7 +14,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::Departure;
+use super::{Departure, IdGuard};
 use crate::quorum::QuorumHandle;
 
 /// Initial and maximum retry backoff.
@@ -39,6 +39,7 @@ pub(crate) fn keep_registered(
     quorum: Arc<QuorumHandle>,
     controller: Arc<dyn ControllerChannel>,
     departure: Departure,
+    id_guard: Arc<IdGuard>,
     jobs: &JobMonitor,
 ) -> JoinHandle<()> {
     let job = jobs.job(&JOB);
@@ -52,6 +53,7 @@ pub(crate) fn keep_registered(
         if state.wait_for(|state| state.first_image.is_some()).await.is_err() {
             return;
         }
+        id_guard.admit().await;
         let mut was_settled = false;
         loop {
             state.mark_unchanged();

@@ -32,10 +32,12 @@ pub(crate) use self::apis::FormingApis;
 use self::decision::{Decision, Forming, SeedResponse};
 use self::report::Member;
 pub(crate) use self::report::SeedReport;
+use super::admission::CANNOT_JOIN;
 use super::roles::are_shared;
 use crate::controller::apis::CONTROLLERS;
 use crate::controller::bootstrap::{Voter, own_voter, scram};
 use crate::error::StartError;
+use crate::fatal_error::FatalError;
 use crate::network::{Endpoints, Limits, NetworkOptions, SecuredListeners, serve_while_forming};
 use crate::node::NodeContext;
 use crate::quorum::host_and_port;
@@ -96,7 +98,7 @@ pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), Start
         (decision::cluster_id(&voters), if is_static { Vec::new() } else { voters })
     } else {
         let names = users.iter().map(|user| (user.mechanism, user.name.as_str()));
-        wait_for_cluster(parts, Forming::new(key, seeds.clone(), names)).await
+        wait_for_cluster(parts, Forming::new(key, seeds.clone(), names)).await?
     };
     // Every node behind a shared name would take itself for the only seed.
     let network = environment.network.as_ref();
@@ -162,7 +164,13 @@ fn seeds(node: NodeContext<'_>) -> Result<Vec<Address>, StartError> {
 
 /// Polls the seeds, and responds to their polls, until this node knows its cluster. Returns the
 /// cluster ID, and the first voters if this node is one of them.
-async fn wait_for_cluster(parts: FormingParts<'_>, mut forming: Forming) -> (String, Vec<Voter>) {
+///
+/// # Errors
+/// A seed that belongs to a cluster has this node's ID.
+async fn wait_for_cluster(
+    parts: FormingParts<'_>,
+    mut forming: Forming,
+) -> Result<(String, Vec<Voter>), StartError> {
     let FormingParts { node, listeners, limits, options, security, .. } = parts;
     let network: &dyn Network = node.environment.network.as_ref();
     let connection = ConnectionOptions {
@@ -181,7 +189,11 @@ async fn wait_for_cluster(parts: FormingParts<'_>, mut forming: Forming) -> (Str
             let polls = forming.seeds().iter().map(|seed| poll_seed(network, seed, &connection));
             let responses = join_all(polls).await;
             match forming.finish_round(&responses) {
-                Decision::Format { cluster_id, voters } => return (cluster_id, voters),
+                Decision::Format { cluster_id, voters } => return Ok((cluster_id, voters)),
+                Decision::DuplicateId(address) => {
+                    let error = FatalError::DuplicateId { node_id: node.node_id, address };
+                    return Err(StartError::new(CANNOT_JOIN, &error).hint(error.hint()));
+                }
                 Decision::Wait(reason) => *missing.lock() = reason,
             }
             if apis.publish(forming.report()) {

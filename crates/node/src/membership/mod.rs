@@ -6,6 +6,7 @@
 //! - `upkeep`: maintains the voters and completes decommissions, on the active controller
 //! - `departure`: makes a decommissioned node exit
 //! - `admission`: rejects clusters that this node is incompatible with
+//! - `id_guard`: stops a starting node whose ID belongs to a running node
 //! - `peer_listeners`, `lost_replicas`: startup steps before and after broker registration
 //! - `registration`: endpoints and features, shared by broker and controller registration
 //! - `broker_registration`: broker registration, heartbeats and controlled shutdown
@@ -24,6 +25,7 @@ mod departure;
 pub(crate) mod envelope;
 mod envelope_groups;
 mod forming;
+mod id_guard;
 mod in_sync_changes;
 mod isolation;
 mod liveness;
@@ -40,6 +42,7 @@ pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
 pub(crate) use departure::Departure;
 pub(crate) use forming::{FormingApis, FormingParts, SeedReport, format_if_empty};
+pub(crate) use id_guard::{IdGuard, USE_ANOTHER_ID};
 pub(crate) use in_sync_changes::InSyncChanges;
 pub(crate) use isolation::{CUT_OFF, watch_isolation};
 pub(crate) use liveness::Liveness;

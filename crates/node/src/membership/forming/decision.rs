@@ -49,6 +49,8 @@ pub(super) enum Decision {
     Format { cluster_id: String, voters: Vec<Voter> },
     /// Start another round. The string completes the phrase "waiting for".
     Wait(String),
+    /// Exit, because the seed at this address has the node's ID.
+    DuplicateId(String),
 }
 
 /// A node with empty directories.
@@ -175,7 +177,7 @@ impl Forming {
         }
         let ReplicaKey { id, directory_id } = self.own.key;
         if let Some((twin, _)) = members.iter().find(|(_, member)| member.node_id == Some(id)) {
-            return Decision::Wait(format!("a unique node ID: {twin} also has node.id={id}"));
+            return Decision::DuplicateId((*twin).to_owned());
         }
         let is_own = |voter: &Voter| voter.id == id && voter.directory == directory_id;
         let mut voter_sets = members.iter().map(|(_, member)| &member.first_voters);

@@ -36,7 +36,6 @@ fn conflicts_between_seeds_are_named_and_nothing_is_proposed() {
         (Ok(node(key(0, 1), 2).report()), "both have node.id=0"),
         (Ok(own.report()), "are the same node"),
         (Ok(with_user.report()), "different users"),
-        (member(0, "a", true), "host-1:9093 also has node.id=0"),
         (member(1, "a", false), "to elect its first controller"),
     ] {
         let mut forming = own.clone();
@@ -44,6 +43,13 @@ fn conflicts_between_seeds_are_named_and_nothing_is_proposed() {
         assert!(matches!(&decision, Decision::Wait(why) if why.contains(expected)), "{decision:?}");
         assert_eq!(forming.report(), own.report());
     }
+}
+
+#[test]
+fn node_with_the_id_of_a_running_seed_exits() {
+    let mut forming = node(key(0, 0), 2);
+    let decision = forming.finish_round(&[Ok(forming.report()), member(0, "a", true)]);
+    assert_eq!(decision, Decision::DuplicateId("host-1:9093".to_owned()));
 }
 
 #[test]
