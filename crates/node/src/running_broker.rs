@@ -33,8 +33,8 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
     BrokerRegistration, Departure, Heartbeats, IdGuard, InSyncChanges, LogStarts, Membership,
-    RetryTimeouts, check_cluster, report_lost_replicas, wait_for_matching_listeners,
-    watch_isolation,
+    RetryTimeouts, check_cluster, check_takeover, report_lost_replicas,
+    wait_for_matching_listeners, watch_isolation,
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
@@ -192,6 +192,9 @@ impl RunningBroker {
         request.log_dirs = partitions.online_directory_ids();
         let last_epoch = partitions.clean_shutdown_epoch();
         let mut logs = StartingLogs::new(&broker, &environment.clock, last_epoch);
+        if !membership.is_standalone {
+            check_takeover(&image, node_id, own, &partitions.sole_replicas_left_behind(&image))?;
+        }
         broker.load_logs(&image).map_err(|error| cannot_load(&error))?;
         request.previous_broker_epoch = partitions.previous_epoch(&image).0;
         broker.log_levels.install(Arc::clone(&environment.log_levels));

@@ -28,3 +28,29 @@ fn node_exits_if_a_running_node_has_its_id() {
     }
     wait_for_registrations(&cluster, &[1, 2], &[1, 3]);
 }
+
+#[test]
+fn new_host_takes_the_id_of_a_sole_replica_only_after_it_is_unregistered() {
+    let twin = |number, setup| match number {
+        1 => setup,
+        2 => with_role(setup, "broker"),
+        _ => with_role(setup, "broker").set("node.id", 2),
+    };
+    let mut cluster = Cluster::unformatted(3, 1, "", twin);
+    cluster.start_together(&[1, 2]);
+    cluster.retry_tool(1, "topics", &["--create", "--topic", "sole", "--replica-assignment", "2"]);
+
+    // A replaced disk on the same host needs no confirmation.
+    cluster.kill(2);
+    cluster.erase(2);
+    cluster.restart(2);
+
+    // A supervisor starts the node again after it has exited.
+    cluster.stop(2);
+    for _ in 0..2 {
+        let output = cluster.setup(3).fail().output;
+        assert!(output.contains("has the only replica of sole-0"), "{output}");
+    }
+    cluster.tool("cluster", &["unregister", "--id", "2"]);
+    cluster.restart(3);
+}

@@ -3,6 +3,7 @@
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
+use ottla_wire::TopicPartition;
 
 use crate::error::StartError;
 use crate::metadata_log::feature_check::first_unsupported;
@@ -91,6 +92,33 @@ pub(super) fn check_reachable(
         }
     }
     Ok(())
+}
+
+/// Checks that a broker with new directories does not displace the only replicas of `left_behind`.
+/// On the host that is registered for its ID, the disk has been replaced and those records are gone.
+/// On another host, the ID may be a mistake, and the records may still exist.
+///
+/// # Errors
+/// Returns the partitions at risk, with a hint.
+pub(crate) fn check_takeover(
+    image: &MetadataImage,
+    node_id: NodeId,
+    own: &Endpoint,
+    left_behind: &[TopicPartition],
+) -> Result<(), StartError> {
+    let previous = image.broker(node_id).and_then(|known| known.endpoint(&own.name));
+    let elsewhere = previous.filter(|known| !known.host.eq_ignore_ascii_case(&own.host));
+    let (Some(previous), [first, others @ ..]) = (elsewhere, left_behind) else { return Ok(()) };
+    let more =
+        if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    let detail = format!(
+        "node.id {node_id} belongs to a broker on {}, which has the only replica of {first}{more}",
+        previous.host
+    );
+    Err(StartError::new(CANNOT_JOIN, detail).hint(format!(
+        "start this node with an unused node.id and empty directories; if that broker is gone \
+         permanently, run `ottla cluster unregister --id {node_id}` to start those partitions empty"
+    )))
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(crate) mod registration;
 mod roles;
 pub(crate) mod upkeep;
 
-pub(crate) use admission::check_cluster;
+pub(crate) use admission::{check_cluster, check_takeover};
 pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeouts};
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;

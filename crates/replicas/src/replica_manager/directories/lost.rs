@@ -22,6 +22,8 @@
 //! out-of-sync replica that never received a record has nothing to protect either, so it is reported
 //! as lost once the in-sync replicas are.
 
+use std::collections::BTreeSet;
+
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage, TopicImage, directory};
 use ottla_wire::messages::assign_replicas_to_dirs_request::DirectoryData;
@@ -58,6 +60,31 @@ impl ReplicaManager {
             return BrokerEpoch::NONE;
         }
         self.clean_shutdown_epoch()
+    }
+
+    /// Returns the partitions that would start empty, because their only replica was in this
+    /// broker's previous directories and none of those is present. Call this at the same stage as
+    /// [`lost_replicas`](Self::lost_replicas).
+    #[must_use]
+    pub fn sole_replicas_left_behind(&self, image: &MetadataImage) -> Vec<TopicPartition> {
+        let previous = &self.previous_directories;
+        if previous.is_empty() || self.directories.iter().any(|open| previous.contains(&open.id)) {
+            return Vec::new();
+        }
+        // A diskless partition is recovered from object storage.
+        let diskless: BTreeSet<Uuid> = image.diskless_topics().map(|topic| topic.id).collect();
+        let mut missing = Vec::new();
+        for topic in image.topics.iter().filter(|topic| !diskless.contains(&topic.id)) {
+            for (index, partition) in &topic.partitions {
+                let name = TopicPartition::new(&*topic.name, *index);
+                if partition.replicas == [self.settings.broker_id]
+                    && !self.has_log(&name, topic.id, None)
+                {
+                    missing.push(name);
+                }
+            }
+        }
+        missing
     }
 
     /// Returns true if this broker is in the ISR, the ELR or the last known ELR.
