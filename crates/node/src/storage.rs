@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use ottla_ids::NodeId;
 use ottla_log::{DescriptorCache, LogDirectory, parse_directory_name};
+use ottla_metadata::config::broker::membership::AUTO_FORMAT;
 use ottla_metadata::config::{ServerConfig, cordoned};
 use ottla_replicas::OpenDirectory;
 use ottla_wire::Uuid;
@@ -120,6 +121,12 @@ impl Storage {
                 "set ottla.auto.format=true, or format them with the cluster's id: `ottla storage format --config FILE --cluster-id ID \
                  --no-initial-controllers`; `kafka-cluster.sh cluster-id --bootstrap-server HOST:PORT` prints it. The \
                  first controllers of a new cluster are named by --initial-controllers",
+            ));
+        }
+        if agreed.is_none() && config.is_configured(AUTO_FORMAT) && !config.flag(AUTO_FORMAT) {
+            let detail = format!("No `meta.properties` found, and {AUTO_FORMAT} is false");
+            return Err(StartError::new("cannot open the log directories", detail).hint(
+                "check that the volume is mounted; for a new cluster, run `ottla storage format`",
             ));
         }
         let cluster_id = agreed.unwrap_or_else(|| Uuid::from_bytes(random_id(random)).to_string());

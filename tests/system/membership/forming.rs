@@ -92,6 +92,7 @@ fn configurations_that_cannot_form_a_cluster_are_rejected() {
     for (key, value, expected) in [
         ("ottla.bootstrap.scram", "SCRAM-SHA-256=[name=a,password=top,hidden]", "entry 1"),
         ("controller.quorum.bootstrap.servers", "127.0.0.1:1", "no controller listener"),
+        ("ottla.auto.format", "false", "check that the volume is mounted"),
         ("ottla.decommission", "true", "cannot be set in a configuration file"),
     ] {
         let setup = Setup::new().set("ottla.auto.format", true).set(key, value);

@@ -20,7 +20,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         UpdateMode::ReadOnly,
         Effect::Full,
         "Whether a node with empty directories formats them itself, by forming or joining a \
-         cluster with the seeds in controller.quorum.bootstrap.servers.",
+         cluster with the seeds in controller.quorum.bootstrap.servers. If not set, only a \
+         combined node that lists no other controller does so.",
     ),
     key(
         "ottla.bootstrap.scram",
