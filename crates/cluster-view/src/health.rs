@@ -7,6 +7,7 @@
 //! # Layout
 //! - `facts`: the input of the rules
 //! - `gather`: collects the facts
+//! - `views`: finds brokers with stale metadata, which are not used as a source
 //! - `servers`: collects facts from the HTTP services
 //! - `finding`: the output of a rule
 //! - `rules`: the rules
@@ -16,6 +17,7 @@ mod finding;
 mod gather;
 mod rules;
 mod servers;
+mod views;
 
 use ottla_client::{Admin, Error};
 

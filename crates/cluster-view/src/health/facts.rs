@@ -59,7 +59,20 @@ pub struct Facts {
     pub(super) events: Vec<Event>,
     /// Background jobs that keep failing, by name and node.
     pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,
+    /// Brokers whose metadata is out of date. The other facts do not come from these brokers.
+    pub(super) stale_views: Vec<StaleView>,
     pub gaps: Vec<Gap>,
+}
+
+/// How a broker's metadata differs from the newest metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct StaleView {
+    pub(super) broker: i32,
+    pub(super) newest_broker: i32,
+    /// The number of brokers that are active in only one of the two.
+    pub(super) brokers: usize,
+    /// The number of partitions with a different leader epoch or ISR.
+    pub(super) partitions: usize,
 }
 
 /// A broker, a controller, or both.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join_all, join3, join4};
+use futures_util::future::{join_all, join3, join4, try_join};
 use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, DescribeClusterOptions, DescribeConfigsOptions, QuorumInfo,
 };
@@ -14,7 +14,7 @@ use ottla_client::{Admin, Cluster, Error, TopicPartition};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::facts::{Deletion, Facts, Gap, NodeFacts};
-use super::{Sources, servers};
+use super::{Sources, servers, views};
 use crate::format::pluralize;
 use crate::groups::{self, Group};
 use crate::moves::status;
@@ -30,9 +30,22 @@ const METADATA_BACKOFF: Duration = Duration::from_millis(250);
 const RETENTION_DIVISOR: i64 = 4;
 const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
-/// Gathers facts about a cluster and its services.
+/// Gathers facts about a cluster and its services. If the brokers disagree, starts over with those
+/// that have the newest metadata.
 pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts, Error> {
     let image = metadata(admin.cluster()).await?;
+    let gathering = async { Ok(Box::pin(facts_from(admin, Arc::clone(&image), sources)).await) };
+    let agreeing = async { views::compare(admin, &image).await.map_or(Ok(()), Err) };
+    let views::Disagreement { stale, current } = match try_join(gathering, agreeing).await {
+        Ok((facts, ())) => return Ok(facts),
+        Err(disagreement) => disagreement,
+    };
+    let admin = views::client_for(admin, current).map_or_else(|| admin.clone(), Admin::new);
+    let image = metadata(admin.cluster()).await?;
+    Ok(Facts { stale_views: stale, ..Box::pin(facts_from(&admin, image, sources)).await })
+}
+
+async fn facts_from(admin: &Admin, image: Arc<MetadataImage>, sources: &Sources<'_>) -> Facts {
     let blank = || Facts {
         now_ms: admin.cluster().now_ms(),
         image: Arc::clone(&image),
@@ -77,7 +90,7 @@ pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts,
     }
     servers::report_unchecked_workers(&mut facts, has_workers);
     facts.gaps.dedup();
-    Ok(facts)
+    facts
 }
 
 /// Fetches metadata for all topics. On failure, returns the error from the last attempt, which is

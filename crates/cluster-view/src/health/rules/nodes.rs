@@ -2,10 +2,31 @@
 
 use super::format_names;
 use crate::format::{bytes, duration, pluralize};
+use crate::health::facts::StaleView;
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
 use crate::traffic::{DAY_MS, time_until_full_ms};
 
 const CERTIFICATE_NOTICE_MS: i64 = 14 * DAY_MS;
+
+pub(super) fn stale_views(facts: &Facts) -> Vec<Finding> {
+    let finding = |view: &StaleView| Finding {
+        urgency: Urgency::Now,
+        rule: "stale-metadata",
+        subject: Subject::Broker(view.broker),
+        summary: format!(
+            "disagrees with broker {} about {} and {}",
+            view.newest_broker,
+            pluralize(view.brokers, "broker"),
+            pluralize(view.partitions, "partition")
+        ),
+        cause: "it is running, but its metadata is out of date and is not catching up".to_owned(),
+        impact: "its clients may use the wrong leaders; this report uses the newest metadata"
+            .to_owned(),
+        next_step: "check the network between it and the controllers, and read its log".to_owned(),
+        record: None,
+    };
+    facts.stale_views.iter().map(finding).collect()
+}
 
 pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
     let no_majority = |cause: String| Finding {
@@ -17,7 +38,9 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
         impact: "topics and settings cannot be changed, and partitions cannot fail over if a \
              broker fails"
             .to_owned(),
-        next_step: "start the controllers that are down".to_owned(),
+        next_step: "start the controllers that are down; if they are running, check the network \
+                    between the nodes"
+            .to_owned(),
         record: None,
     };
     let (voters, absent) = match &facts.quorum {
@@ -49,6 +72,7 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
 pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (id, node) in facts.nodes.iter().filter(|(_, node)| node.is_down()) {
+        let is_running = facts.stale_views.iter().any(|view| view.broker == *id);
         let hosted =
             facts.partitions().filter(|(_, partition)| partition.replicas.contains(id)).count();
         let last_contact = facts
@@ -70,6 +94,7 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
                 hosted => format!("a replica is missing in {}", pluralize(hosted, "partition")),
             },
             next_step: match hosted {
+                _ if is_running => "restore its connection to the controllers".to_owned(),
                 0 => format!(
                     "start it; if it was removed permanently, run ottla cluster unregister \
                      --id {id}"

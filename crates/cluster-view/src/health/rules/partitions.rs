@@ -70,6 +70,16 @@ pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
         }
         let full: Vec<i32> =
             missing.iter().copied().filter(|id| has_full_disk(facts, *id)).collect();
+        let is_down = |id: &&i32| facts.nodes.get(*id).is_none_or(|node| node.is_down());
+        let down: Vec<&i32> = missing.iter().filter(is_down).collect();
+        let next_step = if !full.is_empty() {
+            format!("free disk space on broker {}", format_names(&full))
+        } else if down.is_empty() {
+            "those brokers are running: check their logs for why they cannot fetch from the leader"
+                .to_owned()
+        } else {
+            format!("bring back broker {}", format_names(down))
+        };
         Finding {
             urgency: Urgency::Now,
             rule: "under-min-in-sync",
@@ -81,11 +91,7 @@ pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
             cause: format!("broker {} is not in sync", format_names(&missing)),
             impact: "writes with acks=all are rejected, and consumers see no new records"
                 .to_owned(),
-            next_step: if full.is_empty() {
-                format!("bring back broker {}", format_names(&missing))
-            } else {
-                format!("free disk space on broker {}", format_names(&full))
-            },
+            next_step,
             record: None,
         }
     };
@@ -183,6 +189,16 @@ mod tests {
             "{lines:?}"
         );
         assert_eq!(facts.summary()[2], "3 of 3 partitions not in sync");
+    }
+
+    #[test]
+    fn only_brokers_that_are_down_need_to_be_brought_back() {
+        let mut facts = cluster(3);
+        topic(&mut facts, "t", &[1, 2, 3], &[1]);
+        facts.min_in_sync = [("t".to_owned(), 2)].into();
+        assert!(super::under_min_isr(&facts)[0].next_step.contains("are running"));
+        node(&mut facts, 3).is_fenced = true;
+        assert_eq!(super::under_min_isr(&facts)[0].next_step, "bring back broker 3");
     }
 
     #[test]
