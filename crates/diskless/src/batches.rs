@@ -63,9 +63,11 @@ impl BatchReader {
             for batch in BatchViews::new(&bytes) {
                 let batch = batch.map_err(|error| damaged(next, error))?;
                 batch.check_crc().map_err(|error| damaged(next, error))?;
-                // The checksum does not cover the base offset.
-                if batch.next_offset() <= next {
-                    return Err(damaged(next, "the offsets of its batches do not ascend"));
+                // The checksum does not cover the base offset. A range can start within a batch.
+                let overlaps = taken + whole > 0 && batch.base_offset < next;
+                if overlaps || batch.next_offset() <= next || batch.next_offset() > self.offsets.end
+                {
+                    return Err(damaged(next, "the offsets of a batch are out of order"));
                 }
                 if i64::from(batch.count) < batch.next_offset() - batch.base_offset {
                     compacted_to = batch.next_offset();
