@@ -33,6 +33,8 @@ struct State {
     /// Files that have had a failed sync since the last restart and have not been rewritten.
     failed_syncs: BTreeSet<PathBuf>,
     faults: FaultMap,
+    /// The number of bytes that the files in each of these directories may use.
+    volumes: BTreeMap<PathBuf, u64>,
     countdown: Countdown,
     random: SeededRandom,
 }
@@ -48,6 +50,7 @@ impl MemoryDisk {
             locks: BTreeMap::new(),
             failed_syncs: BTreeSet::new(),
             faults: FaultMap::default(),
+            volumes: BTreeMap::new(),
             countdown: Countdown::default(),
             random: SeededRandom::new(seed),
         })))
@@ -71,6 +74,16 @@ impl MemoryDisk {
         self.state().faults.set_under(path, faults);
     }
 
+    /// Makes `path` a volume that has `free_bytes` left, or lifts its limit. Unlike a fault, the
+    /// limit survives a restart, and only removing or shrinking files in `path` frees space.
+    pub fn limit_volume(&self, path: &Path, free_bytes: Option<u64>) {
+        let state = &mut *self.state();
+        match free_bytes {
+            Some(free) => state.volumes.insert(path.to_owned(), state.bytes_under(path) + free),
+            None => state.volumes.remove(path),
+        };
+    }
+
     /// Returns the number of mutating operations so far, as counted by [`MemoryDisk::stop_after`].
     pub fn operations(&self) -> u64 {
         self.state().countdown.operations
@@ -81,6 +94,12 @@ impl MemoryDisk {
     /// [`MemoryDisk::crash`] or [`MemoryDisk::kill`] restarts the machine.
     pub fn stop_after(&self, operations: u64) {
         self.state().countdown.stop_after(operations);
+    }
+
+    /// Like [`MemoryDisk::stop_after`], but starts counting when a matching path is next created,
+    /// renamed or removed.
+    pub fn stop_after_change(&self, matches: fn(&Path) -> bool, operations: u64) {
+        self.state().countdown.stop_after_change(matches, operations);
     }
 
     /// Halts the machine immediately.
@@ -133,6 +152,7 @@ impl MemoryDisk {
         change: impl FnOnce(&mut State) -> io::Result<T>,
     ) -> io::Result<T> {
         self.change(|state, _| {
+            state.countdown.observe_change(path);
             fail(&state.random, state.faults.at(path).directory_error_one_in)?;
             change(state)
         })
@@ -184,15 +204,28 @@ impl State {
         self.files.values().map(|contents| contents.bytes.len() as u64).sum()
     }
 
+    fn bytes_under(&self, path: &Path) -> u64 {
+        self.names.files_under(path).map(|id| self.files[&id].bytes.len() as u64).sum()
+    }
+
+    /// Returns the space that is left for `path`, or `None` if it is unlimited.
+    fn free_bytes(&self, path: &Path) -> Option<u64> {
+        let capacity = self.faults.at(path).capacity_bytes;
+        let on_disk = (capacity > 0).then(|| capacity.saturating_sub(self.used_bytes()));
+        let volumes = self.volumes.iter().filter(|(root, _)| path.starts_with(root));
+        let on_volumes = volumes.map(|(root, limit)| limit.saturating_sub(self.bytes_under(root)));
+        on_volumes.chain(on_disk).min()
+    }
+
     /// Returns the size that the file can grow to, up to `requested`.
-    fn allowed_size(&self, id: u64, requested: usize, faults: &Faults) -> io::Result<usize> {
-        let len = self.files[&id].bytes.len();
-        if faults.capacity_bytes == 0 || requested <= len {
-            return Ok(requested);
+    fn allowed_size(&self, file: &MemoryFile, requested: usize) -> usize {
+        let len = self.files[&file.id].bytes.len();
+        if requested <= len {
+            return requested;
         }
-        let free = faults.capacity_bytes.saturating_sub(self.used_bytes());
+        let Some(free) = self.free_bytes(&file.path) else { return requested };
         let limit = len.saturating_add(usize::try_from(free).unwrap_or(usize::MAX));
-        Ok(requested.min(limit))
+        requested.min(limit)
     }
 
     fn open(&mut self, path: &Path, mode: OpenMode) -> io::Result<u64> {
@@ -205,9 +238,7 @@ impl State {
             (None, OpenMode::Read | OpenMode::Write) => return Err(ErrorKind::NotFound.into()),
             (None, _) => {
                 self.names.require_parent(path)?;
-                let capacity_bytes = self.faults.at(path).capacity_bytes;
-                let is_full = capacity_bytes > 0 && self.used_bytes() >= capacity_bytes;
-                if is_full && self.random.below(2) == 0 {
+                if self.free_bytes(path) == Some(0) && self.random.below(2) == 0 {
                     return Err(ErrorKind::StorageFull.into());
                 }
                 let id = self.next_id;
@@ -355,7 +386,8 @@ impl Disk for MemoryDisk {
             0 => 1 << 40,
             capacity => capacity,
         };
-        Ok(Space { total_bytes, free_bytes: total_bytes.saturating_sub(state.used_bytes()) })
+        let free_bytes = state.free_bytes(path).unwrap_or_else(|| total_bytes - state.used_bytes());
+        Ok(Space { total_bytes, free_bytes })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
@@ -456,7 +488,7 @@ impl File for MemoryFile {
                 bytes.truncate(state.random.below(bytes.len() as u64 + 1) as usize);
             }
             bytes.truncate(state.part_of(bytes.len(), &faults));
-            let end = state.allowed_size(self.id, offset + bytes.len(), &faults)?;
+            let end = state.allowed_size(self, offset + bytes.len());
             if end <= offset && !bytes.is_empty() {
                 return Err(ErrorKind::StorageFull.into());
             }
@@ -481,8 +513,8 @@ impl File for MemoryFile {
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         let len = usize::try_from(len).map_err(|_| ErrorKind::FileTooLarge)?;
-        self.change(|state, faults, _| {
-            if state.allowed_size(self.id, len, &faults)? < len {
+        self.change(|state, _, _| {
+            if state.allowed_size(self, len) < len {
                 return Err(ErrorKind::StorageFull.into());
             }
             if state.files[&self.id].bytes.len() < len {

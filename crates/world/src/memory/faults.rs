@@ -59,7 +59,15 @@ impl FaultMap {
 pub(super) struct Countdown {
     pub(super) operations: u64,
     left: Option<u64>,
+    trigger: Option<Trigger>,
     pub(super) is_stopped: bool,
+}
+
+/// Starts a countdown when a matching path changes.
+#[derive(Debug)]
+struct Trigger {
+    matches: fn(&Path) -> bool,
+    operations: u64,
 }
 
 /// Whether an operation runs to completion.
@@ -78,6 +86,17 @@ impl Countdown {
         self.left = Some(operations);
     }
 
+    /// Halts the machine this many operations after the next change to a matching path.
+    pub(super) fn stop_after_change(&mut self, matches: fn(&Path) -> bool, operations: u64) {
+        self.trigger = Some(Trigger { matches, operations });
+    }
+
+    pub(super) fn observe_change(&mut self, path: &Path) {
+        if let Some(trigger) = self.trigger.take_if(|trigger| (trigger.matches)(path)) {
+            self.stop_after(trigger.operations);
+        }
+    }
+
     /// Halts the machine immediately.
     pub(super) fn stop(&mut self) {
         self.is_stopped = true;
@@ -86,6 +105,7 @@ impl Countdown {
     /// Restarts the machine.
     pub(super) fn restart(&mut self) {
         self.left = None;
+        self.trigger = None;
         self.is_stopped = false;
     }
 

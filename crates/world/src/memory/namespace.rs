@@ -103,6 +103,16 @@ impl Namespace {
             .collect()
     }
 
+    /// Returns the files that are linked anywhere below `path`.
+    pub(super) fn files_under(&self, path: &Path) -> impl Iterator<Item = u64> {
+        let below = self.current.range(path.to_owned()..);
+        below.take_while(move |(name, _)| name.starts_with(path)).filter_map(|(_, node)| match node
+        {
+            Node::File(id) => Some(*id),
+            Node::Directory(_) => None,
+        })
+    }
+
     pub(super) fn change(&mut self, change: NamespaceChange) {
         let (removed, added) = match &change {
             NamespaceChange::Add(path, node) => (None, self.entry(path).zip(Some(*node))),

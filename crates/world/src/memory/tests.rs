@@ -310,3 +310,31 @@ fn memory_and_real_agree() {
         assert!(disk.space(root).unwrap().free_bytes > 0);
     }
 }
+
+#[test]
+fn volume_stays_full_after_a_restart_until_its_own_files_are_removed() {
+    let disk = MemoryDisk::new(1);
+    let volume = Path::new("/one");
+    disk.create_dir_all(volume).unwrap();
+    write(&disk, "/one/old", b"old", false);
+    disk.limit_volume(volume, Some(2));
+    write(&disk, "/elsewhere", b"not counted", false);
+    disk.kill();
+    let file = disk.open(Path::new("/one/new"), OpenMode::Create).unwrap();
+    let error = write_all_at(file.as_ref(), &mut [IoSlice::new(b"new")], 0).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::StorageFull);
+    assert_eq!(disk.space(volume).unwrap().free_bytes, 0);
+    disk.remove_file(Path::new("/one/old")).unwrap();
+    assert_eq!(disk.space(volume).unwrap().free_bytes, 3);
+}
+
+#[test]
+fn countdown_starts_when_a_matching_path_changes() {
+    let disk = MemoryDisk::new(1);
+    disk.stop_after_change(|path| path.ends_with("trigger"), 1);
+    write(&disk, "/other", b"other", true);
+    write(&disk, "/trigger", b"one operation", false);
+    assert!(!disk.is_stopped());
+    disk.sync_dir(Path::new("/")).unwrap_err();
+    assert!(disk.is_stopped());
+}
