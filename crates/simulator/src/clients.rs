@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use futures_util::FutureExt as _;
 use ottla_world::memory::SeededRandom;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -12,7 +13,7 @@ use crate::scenario::{AdminOperation, CLIENT_ADDRESSES, Scenario};
 use crate::workloads::{ClientEnvironment, Workloads};
 use crate::world::{Host, HostClock, HostId, Interface, Network};
 
-/// Each method starts a task. [`Clients::is_idle`] reports when all tasks have finished.
+/// Runs tasks that use the workloads. [`Clients::is_idle`] reports when all tasks have finished.
 pub(crate) struct Clients {
     host: Host,
     pub history: History,
@@ -51,46 +52,24 @@ impl Clients {
         });
     }
 
+    /// Starts a task that cannot find a violation by itself.
+    pub fn run<F>(&mut self, task: impl FnOnce(Arc<Workloads>) -> F) -> AbortHandle
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.spawn(task(self.workloads()).map(Ok))
+    }
+
+    /// Starts a task whose error ends the run.
+    pub fn check<F>(&mut self, task: impl FnOnce(Arc<Workloads>) -> F)
+    where
+        F: Future<Output = Result<(), Violation>> + Send + 'static,
+    {
+        self.spawn(task(self.workloads()));
+    }
+
     pub fn execute(&mut self, operation: AdminOperation) -> AbortHandle {
-        let workloads = self.workloads();
-        self.spawn(async move {
-            workloads.execute(operation).await;
-            Ok(())
-        })
-    }
-
-    pub fn remove_throttle(&mut self) {
-        let workloads = self.workloads();
-        self.spawn(async move {
-            workloads.remove_throttle().await;
-            Ok(())
-        });
-    }
-
-    pub fn await_voters(&mut self, controllers: Vec<i32>, count: usize) {
-        let workloads = self.workloads();
-        self.spawn(async move {
-            workloads.await_voters(&controllers, count).await;
-            Ok(())
-        });
-    }
-
-    pub fn stop(&mut self) {
-        let workloads = self.workloads();
-        self.spawn(async move {
-            workloads.stop().await;
-            Ok(())
-        });
-    }
-
-    pub fn finish(&mut self) {
-        let workloads = self.workloads();
-        self.spawn(async move { workloads.finish().await });
-    }
-
-    pub fn verify_restored(&mut self) {
-        let workloads = self.workloads();
-        self.spawn(async move { workloads.verify_restored().await });
+        self.run(|workloads| async move { workloads.execute(operation).await })
     }
 
     /// Checks the events since the last periodic check of the history.
@@ -113,7 +92,7 @@ impl Clients {
         self.history.violation().map_or(Ok(()), Err)
     }
 
-    fn workloads(&self) -> Arc<Workloads> {
+    pub fn workloads(&self) -> Arc<Workloads> {
         Arc::clone(self.workloads.get().expect("the workloads have started"))
     }
 

@@ -42,6 +42,12 @@ const OBSERVED: &[&str] = &[
     "transaction timeout",
     "retention",
     "restore",
+    "crash during a disk operation",
+    "full volume",
+    "cut-off leader probed",
+    "bit flipped",
+    "tombstone expired",
+    "compaction under load",
 ];
 
 /// Operations that may fail in any one run, but must succeed in some run.
@@ -54,6 +60,10 @@ const OPERATIONS: &[&str] = &[
     "MoveToDirectory",
     "ElectPreferredLeaders",
     "SetTopicConfig",
+    "SetCleanupPolicy",
+    "LimitInternalBatches",
+    "SetQuota",
+    "LowerRetention",
     "SetBrokerConfig",
     "SetTiering",
     "SetDiskless",

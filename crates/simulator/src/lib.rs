@@ -9,6 +9,7 @@
 //! - [`workloads`], [`history`]: the clients, and checks of what they observe
 //! - `clients`: the host on which the workloads run
 //! - [`invariants`]: checks of the nodes' internal state
+//! - `exemptions`: the behaviors that the checks excuse, and why
 //! - `simulation`: the phases of a run
 //! - [`trace`], [`coverage`], `logging`: the hash, events, counters and logs of a run
 //! - [`runner`]: runs each seed in a child process, and shrinks and reports failures
@@ -16,6 +17,7 @@
 mod clients;
 mod cluster;
 pub mod coverage;
+mod exemptions;
 mod faults;
 pub mod history;
 pub mod invariants;

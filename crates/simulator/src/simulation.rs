@@ -1,23 +1,25 @@
 //! The phases of a run: start the cluster, apply the steps, heal, and demand a full recovery.
 
+mod compaction;
+mod cut_off;
+mod damage;
+mod full_volumes;
 mod self_managed;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ottla_ids::NodeId;
 use ottla_metadata::directory;
-use ottla_wire::TopicIdPartition;
 use ottla_world::Random as _;
 use ottla_world::memory::SeededRandom;
 
+use self::cut_off::Contacts;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Machine, Presence};
+use crate::exemptions::Exemption;
 use crate::faults::FaultInjector;
-use crate::invariants::{
-    ExpiryBound, Invariants, Retention, SelfManagementHistory, check_compacted_replicas,
-};
+use crate::invariants::{ExpiryBound, Invariants, Retention, SelfManagementHistory};
 use crate::scenario::{Action, AdminOperation, Scenario, Step};
 use crate::world::TICK;
 use crate::{Violation, coverage, trace};
@@ -43,6 +45,9 @@ pub(crate) struct Simulation {
     invariants: Invariants,
     expiry: ExpiryBound,
     retention: Retention,
+    contacts: Contacts,
+    /// The broker whose files have flipped bits.
+    damaged_node: Option<i32>,
     /// Whether the cluster has recovered. Until then, a node that is starting or stopping may have
     /// deleted records unobserved.
     has_recovered: bool,
@@ -68,6 +73,8 @@ impl Simulation {
             invariants,
             expiry: ExpiryBound::new(&scenario),
             retention: Retention::new(&scenario),
+            contacts: Contacts::default(),
+            damaged_node: None,
             has_recovered: false,
             self_management: scenario
                 .self_management
@@ -94,6 +101,7 @@ impl Simulation {
         if scenario.self_management.is_some() {
             self.await_voters()?;
         }
+        self.limit_volumes(scenario.volume_free_bytes);
         self.apply_steps(&scenario.steps, scenario.duration)?;
         self.recover()?;
         self.cluster.machines.iter().for_each(Machine::hash_files);
@@ -129,6 +137,7 @@ impl Simulation {
                         duration,
                     );
                 }
+                Action::PauseWrites { duration } => self.clients.workloads().pause_writes(duration),
                 Action::Bucket { fault, duration } => {
                     trace::event(format_args!("bucket: {fault:?} for {duration:?}"));
                     self.cluster.bucket.inject(fault, duration.min(remaining));
@@ -151,27 +160,32 @@ impl Simulation {
         {
             self.clients.execute(AdminOperation::AddVoter { node });
         }
-        self.clients.remove_throttle();
-        if self.scenario.permits_loss || self.faults.has_lost_disk {
+        self.clients.run(|workloads| async move { workloads.remove_throttle().await });
+        if scenario.permits_loss {
             self.elect_unclean_leaders();
+        }
+        if scenario.volume_free_bytes.is_some() {
+            self.free_volumes()?;
         }
         self.wait_for("operations complete", Self::clients_idle)?;
         if let Some(plan) = &scenario.self_management {
             self.settle_members(plan)?;
         }
         self.wait_for("replicas recover", Self::replicated)?;
-        self.clients.stop();
+        self.await_compaction_under_load()?;
+        self.clients.run(|workloads| async move { workloads.stop().await });
         self.wait_for("clients stop", Self::clients_idle)?;
         // The final writes would repair a replica that is stuck only while its partition is idle.
         self.wait_for("idle cluster recovers", Self::recovered)?;
-        self.has_recovered = true;
-        if !self.scenario.permits_loss {
-            check_compacted_replicas(&self.cluster.running())?;
+        if scenario.damages_files {
+            self.damage_files()?;
         }
+        self.has_recovered = true;
         for topic in self.invariants.topics_with_epoch_bumps() {
             self.clients.history.check_epoch_bump(topic)?;
         }
-        self.clients.finish();
+        self.compact_fully()?;
+        self.clients.check(|workloads| async move { workloads.finish().await });
         self.wait_for("clients finish", Self::clients_idle)?;
         self.wait_for("cluster recovers", Self::recovered)?;
         if let Some(plan) = &scenario.self_management {
@@ -180,21 +194,14 @@ impl Simulation {
         self.check_all()
     }
 
-    /// An operator has to act if the last in-sync replica lost its disk or died (`docs/cluster.md`). This
-    /// can happen to internal topics that disable automatic unclean elections, and to an empty
-    /// partition that was created while its other replicas were down.
+    /// An operator has to act if an internal topic's last in-sync replica lost its disk
+    /// (`docs/cluster.md`).
     fn elect_unclean_leaders(&mut self) {
         let image = self.cluster.image().expect("all nodes are running");
-        for topic in image.topics.iter() {
-            let may_lose_records = self.scenario.permits_loss && topic.name.starts_with("__");
+        for topic in image.topics.iter().filter(|topic| topic.name.starts_with("__")) {
             for (&partition, state) in &topic.partitions {
-                let is_empty =
-                    self.invariants.has_no_commits(TopicIdPartition::new(topic.id, partition));
-                let is_dead = |id: &NodeId| !self.cluster.present().any(|node| node.id == id.0);
-                let is_lost = !state.has_leader()
-                    && (state.directories.contains(&directory::LOST)
-                        || state.replicas.iter().any(is_dead));
-                if is_lost && (may_lose_records || is_empty) {
+                let is_lost = !state.has_leader() && state.directories.contains(&directory::LOST);
+                if Exemption::ManualElectionAfterLoss.applies_if(is_lost) {
                     let topic = topic.name.to_string();
                     self.clients.execute(AdminOperation::ElectUncleanLeader { topic, partition });
                 }
@@ -210,7 +217,7 @@ impl Simulation {
         self.expiry = ExpiryBound::default();
         self.retention = Retention::default();
         self.wait_for("restored cluster starts", Self::recovered)?;
-        self.clients.verify_restored();
+        self.clients.check(|workloads| async move { workloads.verify_restored().await });
         self.wait_for("restored cluster serves clients", Self::clients_idle)?;
         coverage::hit("restore");
         self.check_all()
@@ -220,7 +227,7 @@ impl Simulation {
     fn wait_for(
         &mut self,
         property: &'static str,
-        condition: fn(&Self) -> Result<(), String>,
+        condition: impl Fn(&Self) -> Result<(), String>,
     ) -> Result<(), Violation> {
         let deadline = trace::now() + RECOVERY_TIMEOUT;
         while let Err(missing) = condition(self) {
@@ -239,8 +246,7 @@ impl Simulation {
     fn run_until(&mut self, time: Duration) -> Result<(), Violation> {
         while trace::now() < time {
             self.cluster.tick()?;
-            let nodes = self.cluster.running();
-            self.retention.sample(&nodes)?;
+            self.retention.sample(&self.cluster.running())?;
             if self.has_recovered {
                 self.clients.history.limit_expiry(&self.retention.highest_starts);
             }
@@ -248,21 +254,31 @@ impl Simulation {
             self.clients.tick(brokers.map(|node| node.id).collect())?;
             trace::advance(TICK);
             if TICKS.fetch_add(1, Ordering::Relaxed).is_multiple_of(CHECK_TICKS) {
-                if let Some(history) = &mut self.self_management {
-                    history.check(&nodes)?;
-                }
-                self.invariants.check(&nodes)?;
-                if !self.has_recovered {
-                    for (partition, offset) in self.invariants.log_starts() {
-                        self.clients.history.observe_log_start(partition, offset);
-                    }
-                }
-                if let Some(image) = self.cluster.image() {
-                    self.expiry.check(&image, &nodes)?;
-                }
+                self.check_nodes()?;
+                self.probe_cut_off_leaders();
             }
         }
         Ok(())
+    }
+
+    fn check_nodes(&mut self) -> Result<(), Violation> {
+        let mut nodes = self.cluster.running();
+        nodes.retain(|node| {
+            !Exemption::DamagedBroker.applies_if(self.damaged_node == Some(node.id))
+        });
+        if let Some(history) = &mut self.self_management {
+            history.check(&nodes)?;
+        }
+        self.invariants.check(&nodes)?;
+        if !self.has_recovered {
+            for (partition, offset) in self.invariants.log_starts() {
+                self.clients.history.observe_log_start(partition, offset);
+            }
+            for (partition, offset) in self.invariants.leader_starts() {
+                self.clients.history.check_leader_start(&partition, offset)?;
+            }
+        }
+        self.cluster.image().map_or(Ok(()), |image| self.expiry.check(&image, &nodes))
     }
 
     fn check_all(&mut self) -> Result<(), Violation> {

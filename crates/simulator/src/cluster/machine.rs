@@ -9,18 +9,21 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_node::{Environment, FixedLogLevels};
 use ottla_object_store::ObjectStore;
+use ottla_sim::SimRng;
 use ottla_supervision::JobMonitor;
 use ottla_wire::ErrorCode;
-use ottla_world::Random as _;
 use ottla_world::memory::{Faults, MemoryDisk, SeededRandom};
+use ottla_world::{Disk as _, Random as _};
 use tokio::task::AbortHandle;
 
 use super::config::server_config;
+use super::damage::{self, FlippedBit};
 use super::process::{Process, Program, Started};
 use super::storage;
 use crate::coverage::{self, OFFLINE_AT_STARTUP};
+use crate::exemptions::Exemption;
 use crate::invariants::RunningNode;
-use crate::scenario::{NodeSpec, Scenario};
+use crate::scenario::{CrashPoint, NodeSpec, Scenario};
 use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network};
 use crate::{Violation, trace};
 
@@ -28,7 +31,9 @@ use crate::{Violation, trace};
 const RESTART_DELAY: Duration = Duration::from_millis(700);
 
 /// A node that is to crash during a disk operation crashes after this time even if it is idle.
-const CRASH_DELAY_MAX: Duration = Duration::from_secs(1);
+const CRASH_DELAY_MAX: Duration = Duration::from_secs(2);
+
+const NO_FAULTS: &str = "the disk of a stopped node has no faults";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Crash {
@@ -81,6 +86,8 @@ pub(crate) struct Machine {
     incarnation: u32,
     /// Whether the next process restores the cluster from the bucket before it starts.
     restores: bool,
+    /// Whether the indexes are deleted before the next process starts.
+    loses_indexes: bool,
     /// How long the node stays down after its next exit, if that exit has been requested.
     downtime: Option<Duration>,
     down_until: Duration,
@@ -122,6 +129,7 @@ impl Machine {
             process: None,
             incarnation: 0,
             restores: false,
+            loses_indexes: false,
             downtime: None,
             down_until: Duration::ZERO,
             unregistrations: Vec::new(),
@@ -146,6 +154,14 @@ impl Machine {
     /// Returns true if the node is running, its disk works, and no exit is pending.
     pub fn is_healthy(&self) -> bool {
         self.running().is_some() && self.downtime.is_none() && self.disk_fault.is_none()
+    }
+
+    pub fn is_down(&self) -> bool {
+        self.process.is_none()
+    }
+
+    pub fn is_frozen(&self) -> bool {
+        trace::now() < self.frozen_until
     }
 
     /// Returns true if the machine is present, and nobody has asked to decommission its node.
@@ -185,15 +201,18 @@ impl Machine {
         }
     }
 
-    pub fn crash(&mut self, crash: Crash, after_operations: Option<u64>, downtime: Duration) {
+    pub fn crash(&mut self, crash: Crash, point: CrashPoint, downtime: Duration) {
         self.downtime = Some(downtime);
-        match after_operations {
-            Some(operations) if self.process.is_some() => {
+        match point {
+            CrashPoint::AfterOperations(operations) if !self.is_down() => {
                 self.disk.stop_after(operations);
-                self.pending_crash = Some((crash, trace::now() + CRASH_DELAY_MAX));
             }
-            _ => self.end_process(crash),
+            CrashPoint::AfterEvent(event, operations) if !self.is_down() => {
+                self.disk.stop_after_change(storage::paths_of(event), operations);
+            }
+            _ => return self.end_process(crash),
         }
+        self.pending_crash = Some((crash, trace::now() + CRASH_DELAY_MAX));
     }
 
     /// The delay lets the old cluster's last uploads finish, which would look like a running cluster.
@@ -218,6 +237,35 @@ impl Machine {
         if directory == self.spec.metadata_directory() && !self.config.flag("ottla.auto.format") {
             storage::format_replacement(&self.disk, &self.spec);
         }
+    }
+
+    pub fn lose_indexes(&mut self, downtime: Duration) {
+        self.loses_indexes = true;
+        self.stop(downtime);
+    }
+
+    pub fn flip_bits(&self, rng: &SimRng) -> Vec<FlippedBit> {
+        assert!(self.is_down(), "files are damaged only while the node is down");
+        let flip = |path: &String| damage::flip_bits(&self.disk, path.as_ref(), rng);
+        self.spec.log_directories().iter().flat_map(|path| flip(path).expect(NO_FAULTS)).collect()
+    }
+
+    pub fn restore_files(&self, flipped: &[FlippedBit]) {
+        assert!(self.is_down(), "files are restored only while the node is down");
+        flipped.iter().try_for_each(|bit| bit.restore(&self.disk)).expect(NO_FAULTS);
+    }
+
+    /// Leaves `free_bytes` in each log directory, or lifts the limits.
+    pub fn limit_volumes(&self, free_bytes: Option<u64>) {
+        for directory in self.spec.log_directories() {
+            self.disk.limit_volume(directory.as_ref(), free_bytes);
+        }
+    }
+
+    /// Returns the free space in each log directory.
+    pub fn free_bytes(&self) -> Vec<u64> {
+        let free = |path: &String| self.disk.space(path.as_ref()).map_or(0, |it| it.free_bytes);
+        self.spec.log_directories().iter().map(free).collect()
     }
 
     /// Does nothing if the machine already has a faulty disk.
@@ -260,7 +308,8 @@ impl Machine {
         let offline_before = coverage::count(OFFLINE_AT_STARTUP);
         let exit = process.tick();
         self.has_joined |= process.started().is_some();
-        if self.may_fail && coverage::count(OFFLINE_AT_STARTUP) > offline_before {
+        let has_offline_log = coverage::count(OFFLINE_AT_STARTUP) > offline_before;
+        if Exemption::RestartAfterFaultyDisk.applies_if(self.may_fail && has_offline_log) {
             self.restart_after_repair();
         }
         self.hash_operations();
@@ -268,6 +317,9 @@ impl Machine {
             && (self.disk.is_stopped() || deadline <= now)
         {
             trace::event(format_args!("{} crashes: {crash:?}", self.host()));
+            if self.disk.is_stopped() {
+                coverage::hit("crash during a disk operation");
+            }
             self.end_process(crash);
         } else if let Some(result) = exit {
             self.handle_exit(result)?;
@@ -275,7 +327,6 @@ impl Machine {
         Ok(())
     }
 
-    /// Log recovery can need space, so even a full disk may require a restart (`docs/disks.md`).
     fn restart_after_repair(&mut self) {
         match &mut self.disk_fault {
             Some(fault) => fault.needs_restart = true,
@@ -283,8 +334,6 @@ impl Machine {
         }
     }
 
-    /// Restarts a broker that a delayed request has unregistered. As in Kafka, a broker registers
-    /// only at startup.
     fn restart_if_unregistered(&mut self) {
         let is_unregistered =
             |node: RunningNode| node.inspector.image().broker(NodeId(node.id)).is_none();
@@ -292,6 +341,7 @@ impl Machine {
             && self.has_unregistration_request()
             && self.running().is_some_and(is_unregistered)
         {
+            Exemption::RestartAfterUnregistration.record();
             self.stop(Duration::ZERO);
         }
     }
@@ -300,6 +350,9 @@ impl Machine {
         trace::event(format_args!("{} starts", self.host()));
         self.incarnation += 1;
         self.may_fail = false;
+        if std::mem::take(&mut self.loses_indexes) {
+            self.remove_indexes();
+        }
         self.apply_disk_fault();
         self.interface.network.power_on(self.host());
         let host = Host::new(self.host());
@@ -320,6 +373,16 @@ impl Machine {
         self.process = Some(Process::start(host, program));
     }
 
+    fn remove_indexes(&self) {
+        for directory in self.spec.log_directories() {
+            let path = Path::new(&directory);
+            // A node that has never been formatted may lack the directory.
+            if self.disk.exists(path).expect(NO_FAULTS) {
+                damage::remove_indexes(&self.disk, path).expect(NO_FAULTS);
+            }
+        }
+    }
+
     fn handle_exit(&mut self, result: Result<(), String>) -> Result<(), Violation> {
         let host = self.host();
         let was_stopped = self.process.as_ref().is_some_and(Process::is_stop_requested);
@@ -337,7 +400,7 @@ impl Machine {
                 let detail = format!("{host} exits successfully without a request");
                 return Err(Violation::new("no unexplained exit", detail));
             }
-            Err(error) if self.may_fail || self.was_unregistered_during_startup(&error) => {
+            Err(error) if self.is_exit_excused(&error) => {
                 trace::event(format_args!("{host} exits: {error}"))
             }
             Err(error) => {
@@ -348,12 +411,14 @@ impl Machine {
         Ok(())
     }
 
-    /// A request to unregister the broker can still take effect after its client has timed out.
-    fn was_unregistered_during_startup(&self, error: &str) -> bool {
-        self.has_unregistration_request()
+    fn is_exit_excused(&self, error: &str) -> bool {
+        // A request to unregister the broker can still take effect after its client has timed out.
+        let was_unregistered = self.has_unregistration_request()
             && [ErrorCode::StaleBrokerEpoch, ErrorCode::BrokerIdNotRegistered]
                 .iter()
-                .any(|code| error.contains(code.name()))
+                .any(|code| error.contains(code.name()));
+        Exemption::ExitWithFaultyDisk.applies_if(self.may_fail)
+            || Exemption::RestartAfterUnregistration.applies_if(was_unregistered)
     }
 
     fn end_process(&mut self, crash: Crash) {

@@ -1,6 +1,7 @@
 //! The machines of a cluster, and the network and bucket that they share.
 
 mod config;
+mod damage;
 mod machine;
 mod process;
 mod storage;
@@ -14,7 +15,7 @@ use ottla_world::Random;
 
 use crate::Violation;
 use crate::invariants::RunningNode;
-use crate::scenario::{NodeSpec, Scenario};
+use crate::scenario::{CrashPoint, NodeSpec, Scenario};
 use crate::world::{Bucket, Network, WorkerDelays};
 
 pub(crate) struct Cluster {
@@ -37,6 +38,8 @@ impl Cluster {
                 machine.presence = Presence::Pending;
             } else {
                 storage::format_new(&machine.disk, &scenario.cluster, node);
+                // A machine may lose power before its node has ever run.
+                machine.disk.crash();
             }
             machines.push(machine);
         }
@@ -75,7 +78,7 @@ impl Cluster {
     /// Returns the scenario with the new shape of the cluster.
     pub fn restore(&mut self, scenario: &Scenario, seeds: &dyn Random) -> Scenario {
         for mut machine in self.machines.drain(..) {
-            machine.crash(Crash::Kill, None, Duration::ZERO);
+            machine.crash(Crash::Kill, CrashPoint::Now, Duration::ZERO);
         }
         let broker = scenario.cluster.brokers().next().expect("a cluster has a broker");
         let node = NodeSpec { is_controller: true, is_initial_voter: true, ..broker.clone() };

@@ -10,7 +10,7 @@ use ottla_world::Disk as _;
 use ottla_world::disk::read_file;
 use ottla_world::memory::MemoryDisk;
 
-use crate::scenario::{CONTROLLER_PORT, ClusterSpec, NodeSpec, host_name};
+use crate::scenario::{CONTROLLER_PORT, ClusterSpec, DiskEvent, NodeSpec, host_name};
 use crate::trace;
 use crate::world::START_MS;
 
@@ -45,6 +45,24 @@ pub(super) fn erase(disk: &MemoryDisk, directory: &str) {
 /// Formats an empty metadata directory. The node itself formats new log directories.
 pub(super) fn format_replacement(disk: &MemoryDisk, node: &NodeSpec) {
     format(disk, node, 0, Path::new(&node.metadata_directory()), &[]);
+}
+
+/// Returns a predicate for the paths whose change is the event.
+pub(super) fn paths_of(event: DiskEvent) -> fn(&Path) -> bool {
+    fn name(path: &Path) -> &str {
+        path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+    fn is_replica(path: &Path) -> bool {
+        name(path).starts_with("topic")
+    }
+    match event {
+        DiskEvent::Replica => is_replica,
+        DiskEvent::Segment => |path| {
+            path.extension().is_some_and(|it| it == "log") && path.parent().is_some_and(is_replica)
+        },
+        DiskEvent::Compaction => |path| path.extension().is_some_and(|it| it == "swap"),
+        DiskEvent::Checkpoint => |path| name(path).contains("-checkpoint"),
+    }
 }
 
 /// Adds all names and contents below `path` to the hash of the run.

@@ -16,6 +16,7 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 
 use crate::cluster::{Cluster, Machine, Presence};
+use crate::exemptions::Exemption;
 use crate::scenario::{Action, AdminOperation, NodeSpec, Scenario};
 use crate::trace;
 
@@ -34,8 +35,6 @@ pub(super) struct Budget {
     permits_loss: bool,
     has_redundant_records: bool,
     has_redundant_voter: bool,
-    /// Whether partitions with a single replica are created during the faults.
-    creates_unreplicated_partitions: bool,
     /// The brokers that have not caught up since an unclean shutdown.
     unclean: BTreeSet<i32>,
     /// The unclean broker that may have lost records.
@@ -60,13 +59,6 @@ impl Budget {
         let cluster = &scenario.cluster;
         let removes_voter = scenario
             .has_operation(|operation| matches!(operation, AdminOperation::RemoveVoter { .. }));
-        let creates_unreplicated_partitions = scenario.has_operation(|operation| {
-            matches!(
-                *operation,
-                AdminOperation::RecreateTopic { topic } | AdminOperation::AddPartition { topic }
-                    if scenario.topics[topic].replication_factor == 1
-            )
-        });
         let has_redundant_topics = scenario.topics.iter().all(|topic| {
             topic.guaranteed_copies() > 1
                 || scenario.always_diskless_topics().any(|diskless| diskless.name == topic.name)
@@ -82,7 +74,6 @@ impl Budget {
             permits_loss: scenario.permits_loss,
             has_redundant_records: has_redundant_topics && cluster.internal_min_insync_replicas > 1,
             has_redundant_voter: cluster.has_dynamic_quorum && voters >= 3 && !removes_voter,
-            creates_unreplicated_partitions,
             unclean: BTreeSet::new(),
             incomplete: None,
             converted_topics: converted_topics.collect(),
@@ -152,17 +143,15 @@ impl Budget {
         if !node.is_broker {
             return true;
         }
-        // Even a diskless partition cannot fail over before its leader has written a snapshot.
-        let Some(image) = cluster.image().filter(|_| !self.creates_unreplicated_partitions) else {
-            return false;
-        };
+        let Some(image) = cluster.image() else { return false };
         // A partition that was created while its other replicas were down has only one candidate.
         let survives = |id: &NodeId| id.0 != node.id && cluster.present().any(|it| it.id == id.0);
         let diskless: BTreeSet<_> = image.diskless_topics().map(|topic| topic.id).collect();
         let topics = image.topics.iter().filter(|topic| !diskless.contains(&topic.id));
-        topics
+        let is_only_candidate = topics
             .flat_map(|topic| topic.partitions.values())
-            .all(|partition| partition.isr.iter().chain(&partition.elr).any(survives))
+            .any(|partition| !partition.isr.iter().chain(&partition.elr).any(survives));
+        !Exemption::OnlyCandidateSurvives.applies_if(is_only_candidate)
     }
 
     /// Returns false if the cluster could remove the node in reliance on a voter that is lost.

@@ -67,7 +67,6 @@ impl FaultInjector {
             trace::event(format_args!("node{} dies permanently: {crash:?}", node.id));
             coverage::hit(if is_voter(cluster, node.id) { "voter dies" } else { "non-voter dies" });
             cluster.machine(node.id).die(crash);
-            self.has_lost_disk = true;
             self.previous = node.id;
         }
     }

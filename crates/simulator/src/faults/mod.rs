@@ -15,8 +15,8 @@ pub(crate) use self::membership::decommission;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Crash, DiskFault, Presence};
 use crate::scenario::{
-    AdminOperation, CLIENT_ADDRESSES, NodeFault, NodeSpec, PartitionKind, Scenario, Target,
-    log_directory,
+    AdminOperation, CLIENT_ADDRESSES, CrashPoint, NodeFault, NodeSpec, PartitionKind, Scenario,
+    Target, log_directory,
 };
 use crate::world::{HostId, Network};
 use crate::{coverage, trace};
@@ -28,7 +28,6 @@ pub(crate) struct FaultInjector {
     previous: i32,
     /// The brokers in the operator's reassignments, which could not finish if such a broker died.
     reassigned_to: BTreeSet<i32>,
-    pub has_lost_disk: bool,
 }
 
 impl FaultInjector {
@@ -39,7 +38,6 @@ impl FaultInjector {
             rng: SimRng::new(seed),
             previous: 1,
             reassigned_to: BTreeSet::new(),
-            has_lost_disk: false,
         }
     }
 
@@ -78,7 +76,7 @@ impl FaultInjector {
             if self.budget.is_forming && !is_running {
                 coverage::hit("fault during formation");
             }
-            let candidates = [fault, NodeFault::Kill { after_operations: None }, NodeFault::Stop];
+            let candidates = [fault, NodeFault::Kill(CrashPoint::Now), NodeFault::Stop];
             let affordable = candidates
                 .into_iter()
                 .find(|fault| self.budget.spend(&node, self.harm(*fault, is_running)));
@@ -124,8 +122,13 @@ impl FaultInjector {
         match fault {
             // A broker that stops before its registration is answered does not know its new epoch,
             // so it cannot prove to the controller that the shutdown was clean (KIP-966).
-            NodeFault::Stop if !is_running => Harm::UncleanShutdown,
-            NodeFault::PowerLoss { .. } | NodeFault::FailDisk { fails_syncs: true, .. }
+            // On a full volume, it cannot record the clean shutdown.
+            NodeFault::Stop | NodeFault::LoseIndexes
+                if !is_running || self.scenario.volume_free_bytes.is_some() =>
+            {
+                Harm::UncleanShutdown
+            }
+            NodeFault::PowerLoss(_) | NodeFault::FailDisk { fails_syncs: true, .. }
                 if !self.scenario.cluster.uses_fsync =>
             {
                 Harm::LostRecords
@@ -133,17 +136,20 @@ impl FaultInjector {
             NodeFault::LoseDisk { .. } | NodeFault::Unregister { loses_disk: true } => {
                 Harm::LostRecords
             }
-            NodeFault::Kill { .. }
-            | NodeFault::PowerLoss { .. }
+            NodeFault::Kill(_)
+            | NodeFault::PowerLoss(_)
             | NodeFault::Unregister { .. }
             | NodeFault::FillDisk { .. }
-            | NodeFault::FailDisk { .. } => Harm::UncleanShutdown,
+            | NodeFault::FailDisk { .. }
+            | NodeFault::FailMetadataDisk => Harm::UncleanShutdown,
             NodeFault::Stop
+            | NodeFault::LoseIndexes
             | NodeFault::SlowDisk
             | NodeFault::Freeze
             | NodeFault::StepClock { .. }
             | NodeFault::Partition(_)
-            | NodeFault::ResetConnections => Harm::None,
+            | NodeFault::ResetConnections
+            | NodeFault::SwapAddresses { .. } => Harm::None,
         }
     }
 
@@ -159,44 +165,51 @@ impl FaultInjector {
         let machine = cluster.machine(node.id);
         let host = machine.host();
         let path = |directory| log_directory(directory % node.directories);
-        let disk_fault = |directory, faults, needs_restart| DiskFault {
-            directory: path(directory).into(),
+        let disk_fault = |directory: String, faults, needs_restart| DiskFault {
+            directory: directory.into(),
             faults,
             until: trace::now() + duration,
             needs_restart,
         };
         match fault {
             NodeFault::Stop => machine.stop(duration),
-            NodeFault::Kill { after_operations } => {
-                machine.crash(Crash::Kill, after_operations, duration)
-            }
-            NodeFault::PowerLoss { after_operations } => {
-                machine.crash(Crash::PowerLoss, after_operations, duration)
-            }
-            NodeFault::LoseDisk { .. } => machine.crash(Crash::Kill, None, duration),
+            NodeFault::LoseIndexes => machine.lose_indexes(duration),
+            NodeFault::Kill(point) => machine.crash(Crash::Kill, point, duration),
+            NodeFault::PowerLoss(point) => machine.crash(Crash::PowerLoss, point, duration),
+            NodeFault::LoseDisk { .. } => machine.crash(Crash::Kill, CrashPoint::Now, duration),
             NodeFault::Unregister { .. } => {
-                machine.crash(Crash::Kill, None, duration);
+                machine.crash(Crash::Kill, CrashPoint::Now, duration);
                 machine.await_unregistration(
                     clients.execute(AdminOperation::UnregisterBroker { node: node.id }),
                 );
             }
             NodeFault::FillDisk { directory } => {
                 let faults = Faults { capacity_bytes: 1, ..Faults::default() };
-                machine.break_disk(disk_fault(directory, faults, false));
+                machine.break_disk(disk_fault(path(directory), faults, false));
             }
             NodeFault::FailDisk { directory, fails_syncs } => {
-                machine.break_disk(disk_fault(directory, self.disk_errors(fails_syncs), true));
+                machine.break_disk(disk_fault(
+                    path(directory),
+                    self.disk_errors(fails_syncs),
+                    true,
+                ));
+            }
+            NodeFault::FailMetadataDisk => {
+                let faults = Faults { write_error_one_in: 1, ..Faults::default() };
+                machine.break_disk(disk_fault(node.metadata_directory(), faults, true));
             }
             NodeFault::SlowDisk => cluster.delays.slow_down(host, duration),
             NodeFault::Freeze => machine.freeze(duration),
             NodeFault::StepClock { offset_ms } => machine.set_clock_offset(offset_ms),
             NodeFault::Partition(kind) => self.partition(&cluster.network, host, kind, duration),
             NodeFault::ResetConnections => cluster.network.reset_connections(host),
+            NodeFault::SwapAddresses { with } => {
+                cluster.network.swap_addresses(host, HostId::Node(with), duration);
+            }
         }
         for directory in erased {
             trace::event(format_args!("{host} loses {directory}"));
             cluster.machine(node.id).erase(&directory);
-            self.has_lost_disk = true;
         }
     }
 
@@ -255,6 +268,7 @@ impl FaultInjector {
         let peers: Vec<_> = match kind {
             PartitionKind::FromNodes => nodes.collect(),
             PartitionKind::FromNode(id) => vec![HostId::Node(id)],
+            PartitionKind::FromBrokers => cluster.brokers().map(node_host).collect(),
             PartitionKind::FromControllers => cluster.controllers().map(node_host).collect(),
             PartitionKind::FromClients => clients.collect(),
             PartitionKind::FromBucket => vec![HostId::Bucket],

@@ -16,6 +16,11 @@ impl Value {
     pub fn key(self) -> u64 {
         if self.0.is_multiple_of(3) { self.0 } else { self.0 / 40 * 40 + self.0 % 5 }
     }
+
+    /// Returns true if the record deletes its key. Only shared keys are deleted.
+    pub fn is_tombstone(self) -> bool {
+        !self.0.is_multiple_of(3) && self.0 % 4 == 1
+    }
 }
 
 /// A consumer group or share group, identified by the index of its workload.
@@ -145,6 +150,10 @@ pub enum Event {
     ExpiryPermitted {
         topic: String,
     },
+    /// Compaction may remove the topic's tombstones from now on.
+    TombstonesExpire {
+        topic: String,
+    },
     RecreationStarted {
         topic: String,
     },
@@ -166,6 +175,7 @@ impl Event {
             self,
             Self::DeletionRequested { .. }
                 | Self::ExpiryPermitted { .. }
+                | Self::TombstonesExpire { .. }
                 | Self::RecreationStarted { .. }
                 | Self::LossPermitted
                 | Self::Restored { .. }

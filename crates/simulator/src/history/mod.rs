@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 pub use event::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Source, Value, Write};
 
-use crate::scenario::{Action, AdminOperation, Scenario};
+use crate::scenario::Scenario;
 use crate::{Violation, trace};
 use model::Model;
 
@@ -39,10 +39,8 @@ impl History {
         for topic in scenario.always_diskless_topics() {
             model.topic_mut(&topic.name).is_always_diskless = true;
         }
-        for step in &scenario.steps {
-            if let Action::Admin(AdminOperation::SetTiering { topic, .. }) = step.action {
-                model.topic_mut(&scenario.topics[topic].name).is_ever_tiered = true;
-            }
+        for topic in scenario.compacted_topics() {
+            model.topic_mut(&topic).is_compacted = true;
         }
         let state = State { model, violation: None };
         Self { state: Arc::new(Mutex::new(state)) }
@@ -69,6 +67,15 @@ impl History {
         let now = trace::now();
         let session = Session { id: u64::MAX, started_at: now };
         self.state.lock().model.apply(now, Event::LogStartObserved { session, partition, offset });
+    }
+
+    /// Checks the log start offset of the current leader, whether or not a client asks for it.
+    pub fn check_leader_start(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<(), Violation> {
+        properties::no_lost_deletion(&self.state.lock().model, partition, offset)
     }
 
     /// Sets the offsets below which records may have expired, which clients cannot observe.

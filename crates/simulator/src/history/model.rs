@@ -29,10 +29,11 @@ pub(super) struct Model {
 }
 
 pub(super) struct Topic {
+    /// Whether the topic is compacted at any time.
     pub is_compacted: bool,
     pub is_recreated: bool,
     pub is_always_diskless: bool,
-    pub is_ever_tiered: bool,
+    has_expiring_tombstones: bool,
     may_expire: bool,
     /// Since when every broker has known the current incarnation.
     known_since: Option<Duration>,
@@ -83,7 +84,7 @@ impl Model {
                 is_compacted: spec.is_compacted,
                 is_recreated: false,
                 is_always_diskless: false,
-                is_ever_tiered: spec.enables("remote.storage.enable"),
+                has_expiring_tombstones: false,
                 may_expire: spec.has_retention,
                 known_since: Some(Duration::ZERO),
             };
@@ -137,6 +138,9 @@ impl Model {
                 self.observe_log_start(session, &partition, offset);
             }
             Event::ExpiryPermitted { topic } => self.topic_mut(&topic).may_expire = true,
+            Event::TombstonesExpire { topic } => {
+                self.topic_mut(&topic).has_expiring_tombstones = true
+            }
             Event::RecreationStarted { topic } => self.forget_incarnation(&topic),
             Event::RecreationFinished { topic } => self.topic_mut(&topic).known_since = Some(now),
             Event::LossPermitted => self.is_loss_permitted = true,
@@ -159,13 +163,8 @@ impl Model {
         } else {
             0
         };
-        expired.max(self.deletion_requested_before(partition))
-    }
-
-    /// Returns the highest offset of any DeleteRecords request, whether or not it succeeded.
-    pub fn deletion_requested_before(&self, partition: &TopicPartition) -> i64 {
         let deletions = self.deletions.values().filter(|deletion| deletion.partition == *partition);
-        deletions.map(|deletion| deletion.offset).fold(0, i64::max)
+        deletions.map(|deletion| deletion.offset).fold(expired, i64::max)
     }
 
     /// Returns a predicate for the records that compaction may remove, because the latest scan
@@ -175,6 +174,22 @@ impl Model {
         let latest: BTreeMap<_, _> =
             self.logs[partition].scanned().map(|read| (read.value.key(), read.offset)).collect();
         move |offset, value| is_compacted && latest.get(&value.key()) > Some(&offset)
+    }
+
+    /// Returns true if compaction may remove the record together with a tombstone of its key, which
+    /// may be the record itself. No client need ever have seen that tombstone.
+    pub fn may_be_deleted(&self, partition: &TopicPartition, offset: i64, value: Value) -> bool {
+        let may_delete = |(other, write): (&Value, &Write)| {
+            let acknowledged = || self.logs[partition].acknowledged.get(other);
+            other.is_tombstone()
+                && other.key() == value.key()
+                && write.partition == *partition
+                && !self.failed_sends.contains(other)
+                && self.transaction_of(*other).is_none_or(|it| it.outcome != Outcome::Failed)
+                // Without idempotence, a retry may follow the acknowledged copy.
+                && !(write.is_idempotent && acknowledged().is_some_and(|at| *at < offset))
+        };
+        self.topic(partition).has_expiring_tombstones && self.writes.iter().any(may_delete)
     }
 
     pub fn transaction_of(&self, value: Value) -> Option<&Transaction> {

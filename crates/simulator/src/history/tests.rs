@@ -319,11 +319,20 @@ fn consumer_may_skip_only_expired_records() {
 }
 
 #[test]
-fn unconfirmed_deletion_may_remove_only_records_in_its_range() {
+fn unconfirmed_deletion_leaves_no_gap() {
     let mut history = Fixture::new();
     history.produce(0, 1).produce(1, 2).produce(2, 3).request_deletion(2);
+    history.scan(2, &[(2, 3)]).passes();
     history.scan(0, &[(0, 1), (2, 3)]).violates("no unseen write");
-    history.model.topic_mut(TOPIC).is_ever_tiered = true;
-    history.scan(0, &[(0, 1), (2, 3)]).passes();
-    history.scan(0, &[(0, 1), (1, 2)]).violates("no unseen write");
+}
+
+#[test]
+fn tombstone_vanishes_only_with_the_earlier_values_of_its_key() {
+    assert!(Value(17).is_tombstone() && Value(17).key() == Value(2).key());
+    let mut history = Fixture::new();
+    history.model.topic_mut(TOPIC).is_compacted = true;
+    history.produce(0, 2).produce(1, 17).scan(0, &[]).violates("latest value per key");
+    history.apply(Event::TombstonesExpire { topic: TOPIC.into() }).passes();
+    history.scan(0, &[(0, 2)]).violates("deleted key stays deleted");
+    history.produce(2, 22).scan(0, &[]).violates("latest value per key");
 }

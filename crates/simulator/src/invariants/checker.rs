@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_ids::{LeaderEpoch, NodeId};
+use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_node::inspect::Inspector;
-use ottla_replicas::{Partition, ReplicaStatus};
+use ottla_replicas::{Partition, ReplicaRole, ReplicaStatus};
 use ottla_wire::{TopicIdPartition, TopicPartition};
 
 use super::partition::PartitionHistory;
@@ -26,7 +26,8 @@ pub struct RunningNode<'a> {
 }
 
 impl RunningNode<'_> {
-    pub(super) fn online_replicas(
+    /// Returns the replicas whose logs are open and have not failed.
+    pub fn online_replicas(
         &self,
     ) -> impl Iterator<Item = (TopicIdPartition, Arc<Partition>, ReplicaStatus)> {
         self.inspector.replicas().into_iter().filter_map(|replica| {
@@ -43,6 +44,7 @@ pub struct Invariants {
     /// The topics whose followers may advance their log start offsets on their own.
     expiring_topics: BTreeSet<String>,
     always_diskless_topics: BTreeSet<String>,
+    compacted_topics: BTreeSet<String>,
     may_lose_records: bool,
     /// The incarnation and image of each node in its last sample.
     processes: BTreeMap<NodeId, (u32, Arc<MetadataImage>)>,
@@ -70,6 +72,7 @@ impl Invariants {
                 .always_diskless_topics()
                 .map(|topic| topic.name.clone())
                 .collect(),
+            compacted_topics: scenario.compacted_topics(),
             ..Self::default()
         }
     }
@@ -105,6 +108,8 @@ impl Invariants {
             let Some(metadata) = topic.partition(key.partition) else { continue };
             tracked.history.may_lose_records =
                 self.may_lose_records && !self.always_diskless_topics.contains(&*topic.name);
+            tracked.history.is_diskless = image.diskless_topics().any(|it| it.id == topic.id);
+            tracked.history.ledger.is_compacted |= self.compacted_topics.contains(&*topic.name);
             tracked.history.ledger.is_internal = topic.name.starts_with("__");
             tracked.history.check(metadata, &mut tracked.replicas).map_err(|violation| {
                 let detail = format!("{}-{}: {}", topic.name, key.partition, violation.detail);
@@ -157,10 +162,45 @@ impl Invariants {
         nodes.iter().try_for_each(recovery::check_background_work)
     }
 
-    /// Returns true if no leader of the partition was seen to commit a record.
-    pub fn has_no_commits(&self, key: TopicIdPartition) -> bool {
-        let tracked = self.partitions.get(&key);
-        tracked.is_none_or(|tracked| tracked.history.committed_end(LeaderEpoch(i32::MAX)) == 0)
+    /// Succeeds if only the replicas in directories for which `is_full` holds are out of service.
+    pub fn unaffected_replicas_serve(
+        &self,
+        nodes: &[RunningNode],
+        is_full: impl Fn(i32, usize) -> bool,
+    ) -> Result<(), String> {
+        let image = self.quorum.newest().ok_or("no node is running")?;
+        for node in self.nodes.iter().filter(|node| node.is_broker) {
+            let has_space = (0..node.directories).any(|index| !is_full(node.id, index));
+            if has_space && !image.broker(NodeId(node.id)).is_some_and(|broker| broker.is_active())
+            {
+                return Err(format!(
+                    "broker {} is fenced, although a directory has space",
+                    node.id
+                ));
+            }
+        }
+        recovery::check_partitions(image, nodes, |_, metadata, replicas| {
+            let is_affected =
+                |id: &NodeId| replicas.get(id).is_none_or(|status| is_full(id.0, status.directory));
+            if metadata.replicas.iter().any(is_affected) {
+                return Ok(());
+            }
+            recovery::check_in_sync(metadata, replicas).map(drop)
+        })
+    }
+
+    /// Returns the log start offset of each partition's current leader in the last sample.
+    pub fn leader_starts(&self) -> impl Iterator<Item = (TopicPartition, i64)> {
+        self.partitions.iter().filter_map(|(key, tracked)| {
+            let topic = self.quorum.newest()?.topics.by_id(key.topic_id)?;
+            let metadata = topic.partition(key.partition)?;
+            let status = tracked.replicas.get(&metadata.leader)?.status;
+            let serves =
+                status.role == ReplicaRole::Leader && status.leader_epoch == metadata.leader_epoch;
+            (serves && !tracked.history.ledger.is_internal).then(|| {
+                (TopicPartition::new(&*topic.name, key.partition), status.offsets.log_start)
+            })
+        })
     }
 
     /// Returns the highest log start offset among the replicas of each partition in the last sample.
@@ -215,8 +255,7 @@ impl Invariants {
         Ok(())
     }
 
-    /// Returns the highest log start offset that a follower may have. It can exceed the leader's,
-    /// because a former leader may have applied a DeleteRecords request that never completed.
+    /// Returns the highest log start offset that a follower may have, which can exceed the leader's.
     fn log_start_max(&self, image: &MetadataImage, key: TopicIdPartition) -> i64 {
         let topic = image.topics.by_id(key.topic_id);
         if topic.is_some_and(|topic| self.expiring_topics.contains(&*topic.name)) {

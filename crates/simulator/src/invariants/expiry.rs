@@ -12,6 +12,7 @@ use ottla_wire::TopicIdPartition;
 
 use super::recovery::{self, Statuses};
 use super::{RunningNode, require};
+use crate::exemptions::Exemption;
 use crate::scenario::{Action, AdminOperation, MembershipChange, NodeFault, Scenario};
 use crate::{Violation, trace};
 
@@ -41,18 +42,19 @@ impl ExpiryBound {
         Self { topics: topics.map(|(_, spec)| spec.name.clone()).collect(), ..Self::default() }
     }
 
-    /// Suspends the check for any fault except a clean shutdown. A leader that fails before its next
-    /// snapshot loses the records that were in remote segments (`docs/diskless.md`).
+    /// Suspends the check for any fault except a clean shutdown.
     pub fn observe(&mut self, action: &Action) {
         let duration = match *action {
             Action::Membership(MembershipChange::Die { .. }) => Duration::ZERO,
             Action::Admin(_)
             | Action::Membership(_)
+            | Action::PauseWrites { .. }
             | Action::Node { fault: NodeFault::Stop, .. } => return,
             Action::Node { duration, .. } | Action::Bucket { duration, .. } => duration,
         };
         let until = trace::now() + duration + FAILOVER_DELAY_MAX;
         self.suspended_until = self.suspended_until.max(until);
+        Exemption::FaultWhileTieringEnds.applies_if(!self.limits.is_empty());
         self.limits.clear();
     }
 

@@ -10,6 +10,7 @@ use ottla_wire::records::BatchHeader;
 use super::require;
 use super::snapshot::ReplicaSnapshot;
 use crate::Violation;
+use crate::exemptions::Exemption;
 
 #[derive(Default)]
 pub(super) struct Ledger {
@@ -117,10 +118,11 @@ impl Ledger {
             return Ok(());
         }
         let last = self.producers.insert((batch.producer_id, batch.producer_epoch), *batch);
-        // A leader may forget a producer whose batches were deleted.
-        if let Some(last) = last.filter(|last| last.base_offset >= self.deleted_before) {
+        if let Some(last) = last {
             require!(
-                batch.base_sequence == last.last_sequence() + 1,
+                batch.base_sequence == last.last_sequence() + 1
+                    || Exemption::SequenceGapAfterDeletion
+                        .applies_if(last.base_offset < self.deleted_before),
                 "consecutive sequences",
                 "{batch:?} follows {last:?}"
             );

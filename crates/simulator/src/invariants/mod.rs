@@ -11,7 +11,7 @@
 //! - `partition`: properties of a partition's leaders and replica sets
 //! - `ledger`: properties of a partition's batches
 //! - `watermark`: rules for moving a replica's high watermark
-//! - `compaction`: agreement between replicas that compact separately
+//! - `compaction`: the progress of compaction, and agreement between replicas that compact separately
 //! - `retention`: a bound on the records that retention deletes
 //! - `expiry`: a bound on the records that disabling tiering deletes
 //! - `recovery`: the state that the cluster must reach after the faults stop
@@ -36,7 +36,9 @@ mod tests;
 mod watermark;
 
 pub use checker::{Invariants, RunningNode};
-pub use compaction::check_compacted_replicas;
+pub use compaction::{
+    PendingCompactions, check_compacted_replicas, check_fully_compacted, has_expired_tombstones,
+};
 pub use expiry::ExpiryBound;
 pub use placement::Racks;
 pub use retention::Retention;

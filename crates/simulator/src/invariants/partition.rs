@@ -14,6 +14,7 @@ use ottla_replicas::{ReplicaRole, ReplicaStatus};
 use super::ledger::Ledger;
 use super::snapshot::ReplicaSnapshot;
 use super::{require, watermark};
+use crate::exemptions::Exemption;
 use crate::{Violation, coverage};
 
 #[derive(Default)]
@@ -21,6 +22,8 @@ pub(super) struct PartitionHistory {
     pub ledger: Ledger,
     /// True if the faults exceed what the partition is configured to survive.
     pub may_lose_records: bool,
+    /// True if the topic is diskless in the newest metadata.
+    pub is_diskless: bool,
     leaders: BTreeMap<LeaderEpoch, NodeId>,
     /// The highest high watermark of each epoch's leader.
     committed_ends: BTreeMap<LeaderEpoch, i64>,
@@ -100,7 +103,10 @@ impl PartitionHistory {
             self.ledger.check_committed(replica, end.max(replica.status.offsets.high_watermark))?;
         }
         let Some(previous) = &replica.previous else { return Ok(()) };
-        watermark::check_move(previous, &replica.status, self.may_lose_records || self.was_diskless)
+        let has_fallen = replica.status.offsets.high_watermark < previous.offsets.high_watermark;
+        let may_truncate = self.may_lose_records
+            || Exemption::DisklessTruncation.applies_if(self.was_diskless && has_fallen);
+        watermark::check_move(previous, &replica.status, may_truncate)
     }
 
     /// Checks that the log is long enough, and returns the offset up to which it must be complete.
@@ -120,29 +126,32 @@ impl PartitionHistory {
                 "the leader lacks the committed offsets {log_end}..{end}"
             );
         }
-        if self.is_candidate(node, metadata) {
-            end = self.committed_end(metadata.leader_epoch);
-            require!(
-                log_end >= end,
-                "candidate completeness",
-                "an electable replica lacks the committed offsets {log_end}..{end}"
-            );
+        if !self.is_candidate(node, metadata) {
+            return Ok(end);
         }
-        Ok(end)
+        let committed_end = self.committed_end(metadata.leader_epoch);
+        if self.is_diskless {
+            Exemption::IncompleteDisklessCandidate.applies_if(log_end < committed_end);
+            return Ok(end);
+        }
+        require!(
+            log_end >= committed_end,
+            "candidate completeness",
+            "an electable replica lacks the committed offsets {log_end}..{committed_end}"
+        );
+        Ok(committed_end)
     }
 
     /// Returns the end of the records that were committed in `epoch` or earlier.
-    pub fn committed_end(&self, epoch: LeaderEpoch) -> i64 {
+    fn committed_end(&self, epoch: LeaderEpoch) -> i64 {
         self.committed_ends.range(..=epoch).map(|(_, end)| *end).max().unwrap_or(0)
     }
 
-    /// Returns true if the replica could be elected and would then serve its log as it is. A
-    /// diskless leader first recovers from object storage.
+    /// Returns true if the replica could be elected.
     fn is_candidate(&self, node: NodeId, metadata: &PartitionImage) -> bool {
         // An AlterPartition response can reach the leader before any sampled image has the change.
         let is_current = metadata.partition_epoch >= self.newest_partition_epoch;
         is_current
-            && !self.was_diskless
             && (metadata.isr.contains(&node) || metadata.elr.contains(&node))
             && metadata.directory_of(node) != Some(directory::LOST)
     }

@@ -10,6 +10,7 @@ use ottla_wire::TopicIdPartition;
 
 use super::RunningNode;
 use super::quorum::have_same_contents;
+use crate::exemptions::Exemption;
 use crate::scenario::NodeSpec;
 
 /// The open replicas of one partition.
@@ -113,6 +114,7 @@ pub(super) fn check_settled(
         } else if offsets.last_stable != offsets.log_end {
             "has an open transaction"
         } else {
+            Exemption::FollowerStartsLater.applies_if(offsets.log_start > leader.log_start);
             continue;
         };
         return Err(format!("replica {node} {reason}: {offsets:?}; the leader has {leader:?}"));

@@ -25,15 +25,17 @@ pub struct Retention {
 
 impl Retention {
     pub fn new(scenario: &Scenario) -> Self {
+        let compacted_topics = scenario.compacted_topics();
         let retained_bytes = scenario.topics.iter().enumerate().filter_map(|(index, spec)| {
             let bytes = spec.setting("retention.bytes")?.parse().expect("a valid size");
-            let is_exempt = spec.enables("remote.storage.enable")
+            let has_other_deletions = spec.enables("remote.storage.enable")
+                || compacted_topics.contains(&spec.name)
                 || scenario.has_operation(|operation| match *operation {
                     AdminOperation::DeleteRecords { topic, .. }
                     | AdminOperation::SetTiering { topic, .. } => topic == index,
                     _ => false,
                 });
-            (!is_exempt).then(|| (spec.name.clone(), bytes))
+            (!has_other_deletions).then(|| (spec.name.clone(), bytes))
         });
         Self {
             expiring_topics: scenario.expiring_topics(),

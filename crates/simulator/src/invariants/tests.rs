@@ -57,6 +57,7 @@ struct Fixture {
     first: ReplicaSnapshot,
     second: ReplicaSnapshot,
     may_lose_records: bool,
+    is_diskless: bool,
 }
 
 impl Fixture {
@@ -71,7 +72,7 @@ impl Fixture {
         });
         let first = replica(ReplicaRole::Leader, 3);
         let second = replica(ReplicaRole::Follower, 3);
-        Self { metadata, first, second, may_lose_records: false }
+        Self { metadata, first, second, may_lose_records: false, is_diskless: false }
     }
 
     fn elect_second(&mut self, log_end: i64) {
@@ -85,6 +86,7 @@ impl Fixture {
     fn violated(&self) -> Option<&'static str> {
         let mut history = PartitionHistory::default();
         history.may_lose_records = self.may_lose_records;
+        history.is_diskless = self.is_diskless;
         let mut replicas =
             BTreeMap::from([(NodeId(1), self.first.clone()), (NodeId(2), self.second.clone())]);
         violated(history.check(&self.metadata, &mut replicas))
@@ -125,6 +127,12 @@ fn isr_and_elr_must_be_complete_unless_diskless() {
     fixture.metadata.elr = vec![NodeId(2)];
     assert_eq!(fixture.violated(), Some("candidate completeness"));
     fixture.first.status.is_diskless = true;
+    assert_eq!(
+        fixture.violated(),
+        Some("candidate completeness"),
+        "the topic is no longer diskless"
+    );
+    fixture.is_diskless = true;
     assert_eq!(fixture.violated(), None);
 }
 

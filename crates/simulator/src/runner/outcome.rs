@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Violation, coverage, trace};
+use crate::{Violation, coverage, exemptions, trace};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outcome {
@@ -13,6 +13,7 @@ pub(super) struct Outcome {
     pub simulated_time: Duration,
     pub cpu_time: Duration,
     pub branches: BTreeMap<String, u64>,
+    pub exemptions: Vec<String>,
     pub failure: Option<Failure>,
 }
 
@@ -32,6 +33,7 @@ impl Outcome {
             simulated_time: trace::now(),
             cpu_time: thread_cpu_time().unwrap_or_default(),
             branches: coverage::counts(),
+            exemptions: exemptions::used(),
             failure: violation
                 .map(|violation| Failure { events: trace::recent_events(), ..violation.into() }),
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::case::Case;
 use super::outcome::{Failure, Outcome};
 use crate::coverage::self_managed_branches;
+use crate::exemptions::REASONS;
 
 /// A run of this many seeds must reach every required branch.
 const LONG_RUN_SEEDS: u64 = 2000;
@@ -49,6 +50,8 @@ pub(super) struct Summary {
     simulated_time: Duration,
     cpu_time: Duration,
     branches: BTreeMap<String, u64>,
+    /// The number of seeds that used each exemption.
+    exemptions: BTreeMap<String, u64>,
 }
 
 impl Summary {
@@ -61,6 +64,9 @@ impl Summary {
         self.cpu_time += outcome.cpu_time;
         for (branch, count) in &outcome.branches {
             *self.branches.entry(branch.clone()).or_default() += count;
+        }
+        for name in &outcome.exemptions {
+            *self.exemptions.entry(name.clone()).or_default() += 1;
         }
     }
 
@@ -82,6 +88,11 @@ impl Summary {
                     if is_missed { " FAILED: never reached" } else { "" }
                 );
                 self.failed += u64::from(is_missed);
+            }
+            println!("Seeds that needed an exemption:");
+            for (exemption, reason) in REASONS {
+                let name = exemption.name();
+                println!("{:9} {name}: {reason}", self.exemptions.get(&name).unwrap_or(&0));
             }
         }
         if !self.cpu_time.is_zero() {

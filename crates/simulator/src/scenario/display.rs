@@ -13,6 +13,12 @@ impl Display for Scenario {
             "duration={duration:?} restores={restores} permits_loss={permits_loss} \
              throttle_rate={throttle_rate:?}"
         )?;
+        let Self { write_pause_max_ms, volume_free_bytes, damages_files, .. } = self;
+        writeln!(
+            formatter,
+            "write_pause_max_ms={write_pause_max_ms} volume_free_bytes={volume_free_bytes:?} \
+             damages_files={damages_files}"
+        )?;
         writeln!(formatter, "{cluster}")?;
         for node in &cluster.nodes {
             writeln!(formatter, "{node}")?;
@@ -71,6 +77,7 @@ impl Display for Step {
         match &self.action {
             Action::Admin(operation) => write!(formatter, "{operation:?}"),
             Action::Membership(change) => write!(formatter, "{change:?}"),
+            Action::PauseWrites { duration } => write!(formatter, "no writes for {duration:?}"),
             Action::Node { target, fault, duration } => {
                 write!(formatter, "{fault:?} on {target:?} for {duration:?}")
             }

@@ -14,7 +14,10 @@ use std::time::Duration;
 pub use self_management::{
     BalancerMode, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
 };
-pub use step::{Action, AdminOperation, BucketFault, NodeFault, PartitionKind, Step, Target};
+pub use step::{
+    Action, AdminOperation, BucketFault, CrashPoint, DiskEvent, NodeFault, PartitionKind, Step,
+    Target,
+};
 
 /// The port of every broker's `PLAINTEXT` listener.
 pub const BROKER_PORT: u16 = 9092;
@@ -24,6 +27,10 @@ pub const CONTROLLER_PORT: u16 = 9093;
 
 /// The number of network addresses that clients use. Partitions affect each address separately.
 pub const CLIENT_ADDRESSES: usize = 2;
+
+/// The name of the topic with large records, which fills volumes and exceeds limits. If a scenario
+/// has this topic, it is the last one, and no step refers to it.
+pub const BULK_TOPIC: &str = "bulk";
 
 /// Everything that a seed decides before the run starts.
 #[derive(Clone, Debug)]
@@ -42,6 +49,14 @@ pub struct Scenario {
     pub permits_loss: bool,
     /// The bytes per second at which replicas catch up and move until the faults are healed.
     pub throttle_rate: Option<i64>,
+    /// The longest time between two bursts of an application's writes.
+    pub write_pause_max_ms: u64,
+    /// The space that is left in each log directory when the workloads start. [`BULK_TOPIC`] uses
+    /// it up, and an operator frees it after the faults.
+    pub volume_free_bytes: Option<u64>,
+    /// Whether one broker runs with flipped bits in its segments after the faults, until an operator
+    /// restores those files.
+    pub damages_files: bool,
     /// `None` if the nodes are formatted in advance and the balancer is off.
     pub self_management: Option<SelfManagement>,
 }
@@ -64,6 +79,23 @@ impl Scenario {
             _ => None,
         });
         with_retention.chain(untiered).map(|topic| topic.name.clone()).collect()
+    }
+
+    /// Returns the topics that are compacted at any time.
+    pub fn compacted_topics(&self) -> BTreeSet<String> {
+        let compacted = self.topics.iter().enumerate().filter(|&(index, spec)| {
+            spec.is_compacted
+                || self.has_operation(|operation| {
+                    matches!(*operation, AdminOperation::SetCleanupPolicy { topic, policy }
+                        if topic == index && policy != "delete")
+                })
+        });
+        compacted.map(|(_, spec)| spec.name.clone()).collect()
+    }
+
+    /// Returns the index of [`BULK_TOPIC`].
+    pub fn bulk_topic(&self) -> Option<usize> {
+        self.topics.iter().position(|topic| topic.name == BULK_TOPIC)
     }
 
     /// Returns the topics that must keep their records even if every broker loses its disks.
@@ -104,6 +136,11 @@ impl ClusterSpec {
 
     pub fn initial_voters(&self) -> impl Iterator<Item = &NodeSpec> {
         self.nodes.iter().filter(|node| node.is_initial_voter)
+    }
+
+    /// Returns the value of one of the settings that vary between seeds.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.iter().find(|(key, _)| *key == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of `bootstrap.servers`.
@@ -162,7 +199,7 @@ pub struct TopicSpec {
     pub partitions: i32,
     pub replication_factor: i16,
     pub min_insync_replicas: i16,
-    /// Constant during the run.
+    /// See also [`Scenario::compacted_topics`].
     pub is_compacted: bool,
     /// Whether retention may advance the log start offset. Constant during the run.
     pub has_retention: bool,
@@ -190,10 +227,13 @@ impl TopicSpec {
 /// A client, or a group of clients. Topics are indexes into [`Scenario::topics`].
 #[derive(Clone, Debug)]
 pub enum WorkloadSpec {
-    /// Produces with `acks=all`.
     Producer {
         topic: usize,
-        is_idempotent: bool,
+        mode: ProducerMode,
+    },
+    /// Many producers that begin a transaction at the same time, and then die.
+    FailingJob {
+        topic: usize,
     },
     /// Commits, aborts and abandons transactions that span the topics.
     Transactions {
@@ -220,6 +260,15 @@ pub enum WorkloadSpec {
         to: usize,
         protocol: GroupProtocol,
     },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProducerMode {
+    Idempotent,
+    /// `acks=all` without idempotence.
+    Plain,
+    /// `acks=1`. The records may be lost, and they let the logs of successive leaders diverge.
+    LeaderOnly,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

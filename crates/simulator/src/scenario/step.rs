@@ -25,6 +25,10 @@ pub enum Action {
         duration: Duration,
     },
     Membership(MembershipChange),
+    /// The applications send no new records, which exposes bugs that the next append would hide.
+    PauseWrites {
+        duration: Duration,
+    },
 }
 
 /// The nodes that a fault affects. Roles are resolved when the step runs.
@@ -49,14 +53,11 @@ pub enum Target {
 pub enum NodeFault {
     /// Shuts the node down cleanly.
     Stop,
-    /// Kills the process immediately, or in the middle of a later disk operation.
-    Kill {
-        after_operations: Option<u64>,
-    },
+    /// Shuts the node down cleanly, and deletes its offset and time indexes.
+    LoseIndexes,
+    Kill(CrashPoint),
     /// Like a kill, but unsynced data may be lost, and peers are not notified.
-    PowerLoss {
-        after_operations: Option<u64>,
-    },
+    PowerLoss(CrashPoint),
     /// Kills the process and replaces one log directory, or all directories, with an empty disk.
     LoseDisk {
         directory: Option<usize>,
@@ -74,6 +75,8 @@ pub enum NodeFault {
         /// A failed sync may lose the data that was not yet synced.
         fails_syncs: bool,
     },
+    /// Fails writes in the metadata directory. The node is restarted after the repair.
+    FailMetadataDisk,
     /// Delays the node's background workers.
     SlowDisk,
     Freeze,
@@ -82,6 +85,33 @@ pub enum NodeFault {
     },
     Partition(PartitionKind),
     ResetConnections,
+    /// Exchanges the addresses of two nodes, which resets their connections. For the duration of the
+    /// fault, the other nodes still resolve both names to the former addresses.
+    SwapAddresses {
+        with: i32,
+    },
+}
+
+/// The moment at which a process crashes.
+#[derive(Clone, Copy, Debug)]
+pub enum CrashPoint {
+    Now,
+    /// In the middle of a later disk operation.
+    AfterOperations(u64),
+    /// Like `AfterOperations`, but counted from an event that a random moment would rarely hit.
+    AfterEvent(DiskEvent, u64),
+}
+
+/// A rare change to a node's files.
+#[derive(Clone, Copy, Debug)]
+pub enum DiskEvent {
+    /// The directory of a replica of one of the scenario's topics is created, renamed or removed.
+    Replica,
+    /// A segment of one of the scenario's topics is created, renamed or removed.
+    Segment,
+    /// The result of a compaction replaces a segment.
+    Compaction,
+    Checkpoint,
 }
 
 /// The traffic of a node that a network partition holds back.
@@ -92,6 +122,7 @@ pub enum PartitionKind {
     /// Clients and the bucket remain reachable.
     FromNodes,
     FromNode(i32),
+    FromBrokers,
     FromControllers,
     FromClients,
     FromBucket,
@@ -142,8 +173,7 @@ pub enum AdminOperation {
         directory: usize,
     },
     ElectPreferredLeaders,
-    /// Repeats an unclean election until the partition has a leader. If all of its replicas are
-    /// dead, first reassigns it to a live broker.
+    /// Repeats an unclean election until the partition has a leader.
     ElectUncleanLeader {
         topic: String,
         partition: i32,
@@ -153,6 +183,22 @@ pub enum AdminOperation {
         topic: usize,
         key: &'static str,
         value: &'static str,
+    },
+    SetCleanupPolicy {
+        topic: usize,
+        policy: &'static str,
+    },
+    /// Lowers `max.message.bytes` of the internal topics, so that a batch holds only a few records.
+    LimitInternalBatches,
+    /// Sets a quota for the first client of a workload, until the faults are healed.
+    SetQuota {
+        workload: usize,
+        key: &'static str,
+        rate: f64,
+    },
+    /// Repeats the request until the cluster accepts it.
+    LowerRetention {
+        topic: usize,
     },
     /// Changes the default for all brokers.
     SetBrokerConfig {

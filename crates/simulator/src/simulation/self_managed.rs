@@ -8,6 +8,7 @@ use ottla_metadata::decommission::{Decommission, Stage};
 
 use super::Simulation;
 use crate::cluster::{Decommissioning, Presence};
+use crate::exemptions::Exemption;
 use crate::faults::decommission;
 use crate::invariants::{Racks, SelfManagementHistory};
 use crate::scenario::{BalancerMode, SelfManagement};
@@ -34,7 +35,8 @@ impl Simulation {
     pub(super) fn await_voters(&mut self) -> Result<(), Violation> {
         let controllers = self.controllers();
         let count = self.scenario.cluster.initial_voters().count().min(controllers.len());
-        self.clients.await_voters(controllers, count);
+        self.clients
+            .run(|workloads| async move { workloads.await_voters(&controllers, count).await });
         self.wait_for("voters are replaced", Self::clients_idle)
     }
 
@@ -149,7 +151,8 @@ impl Simulation {
     fn healed(&self) -> Result<(), String> {
         let image = self.cluster.image().ok_or("no node is running")?;
         let is_dead = |id: &NodeId| !self.cluster.present().any(|node| node.id == id.0);
-        if image.brokers.keys().filter(|id| is_dead(id)).count() * 100 > image.brokers.len() * 40 {
+        let dead = image.brokers.keys().filter(|id| is_dead(id)).count();
+        if Exemption::TooManyDeadBrokers.applies_if(dead * 100 > image.brokers.len() * 40) {
             return Ok(());
         }
         for topic in image.topics.iter() {
@@ -179,8 +182,7 @@ impl Simulation {
 
     /// Requires that `auto.leader.rebalance.enable` has finished, if it runs within a simulation.
     fn preferred_leaders_elected(&self) -> Result<(), String> {
-        let frequent = ("leader.imbalance.check.interval.seconds", "2".to_owned());
-        if !self.scenario.cluster.settings.contains(&frequent) {
+        if self.scenario.cluster.setting("leader.imbalance.check.interval.seconds") != Some("2") {
             return Ok(());
         }
         let image = self.cluster.image().ok_or("no node is running")?;

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use ottla_client::{Admin, ClientConfig, Cluster};
 use ottla_sim::SimRng;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use twox_hash::XxHash3_64;
 
 use super::ClientEnvironment;
 use crate::history::{History, Session};
-use crate::scenario::Scenario;
+use crate::scenario::{BROKER_PORT, Scenario, host_name};
 use crate::trace;
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,7 +31,7 @@ pub(super) struct Context {
     next_id: AtomicU64,
     is_stopping: watch::Sender<bool>,
     /// A period without writes, which exposes bugs that the next append would hide.
-    idle_period: Range<Duration>,
+    idle_period: Mutex<Range<Duration>>,
 }
 
 impl Context {
@@ -46,8 +47,12 @@ impl Context {
             history,
             next_id: AtomicU64::new(0),
             is_stopping,
-            idle_period,
+            idle_period: Mutex::new(idle_period),
         }
+    }
+
+    pub fn pause_writes(&self, duration: Duration) {
+        *self.idle_period.lock() = trace::now()..trace::now() + duration;
     }
 
     pub fn stop(&self) {
@@ -66,6 +71,11 @@ impl Actor {
     pub fn new(context: &Arc<Context>, name: impl Into<String>) -> Self {
         let name = name.into();
         Self { rng: named_rng(&context.scenario, &name), name, context: Arc::clone(context) }
+    }
+
+    /// Returns another actor in the same run.
+    pub fn with_name(&self, name: &str) -> Self {
+        Self::new(&self.context, name)
     }
 
     pub fn scenario(&self) -> &Scenario {
@@ -117,10 +127,9 @@ impl Actor {
 
     /// Waits until the next burst of writes is due.
     pub async fn pause_writes(&self) {
-        self.sleep(self.millis(10..600)).await;
-        let idle_period = &self.context.idle_period;
-        if idle_period.contains(&trace::now()) {
-            self.sleep(idle_period.end - trace::now()).await;
+        self.sleep(self.millis(10..self.scenario().write_pause_max_ms)).await;
+        while self.context.idle_period.lock().contains(&trace::now()) && !self.is_stopping() {
+            self.sleep(self.millis(100..500)).await;
         }
     }
 
@@ -148,6 +157,12 @@ impl Actor {
         let cluster = Cluster::in_world(config.clone(), clock, random, network)
             .expect("every scenario has a broker");
         (Session { id: self.next_id(), started_at: trace::now() }, cluster)
+    }
+
+    /// Starts a session that knows only one broker at first.
+    pub fn connect_to(&self, broker: i32) -> (Session, Cluster) {
+        let bootstrap_servers = vec![format!("{}:{BROKER_PORT}", host_name(broker))];
+        self.connect(&ClientConfig { bootstrap_servers, ..self.client_config() })
     }
 
     pub fn admin(&self) -> Admin {

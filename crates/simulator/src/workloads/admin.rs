@@ -3,17 +3,25 @@
 use anyhow::{Context, Result, ensure};
 use ottla_client::admin::{
     AlterConfigOp, ConfigAlteration, ConfigResource, ConfigResourceKind, ElectionKind,
-    IsolationLevel, NewPartitions, OffsetSpec, QuorumEndpoint, ReplicaMove,
+    IsolationLevel, NewPartitions, OffsetSpec, QuorumEndpoint, QuotaAlteration, ReplicaMove,
 };
 use ottla_client::{Admin, ClientConfig, ErrorCode, TopicPartition};
 use ottla_metadata::config::broker::QUOTAS;
 
 use super::actor::Actor;
-use super::membership;
 use super::retry::{single, until_ok};
 use super::topics::{Topics, describe, describe_partition, tolerate};
+use super::{client_name, membership};
+use crate::exemptions::Exemption;
 use crate::history::{Event, Session};
 use crate::scenario::{AdminOperation, CONTROLLER_PORT, OPERATOR_RATE, host_name, log_directory};
+
+/// Values of `max.message.bytes` that leave room for the largest single decision of the workloads.
+const INTERNAL_BATCH_LIMITS: [(&str, &str); 3] = [
+    ("__transaction_state", "512"),
+    ("__consumer_offsets", "4096"),
+    ("__share_group_state", "4096"),
+];
 
 pub(super) async fn execute(
     actor: &Actor,
@@ -49,6 +57,16 @@ pub(super) async fn execute(
         AdminOperation::SetTopicConfig { topic, key, value } => {
             set_configs(actor, Topic, actor.topic(topic), &[(key, value)]).await
         }
+        AdminOperation::SetCleanupPolicy { topic, policy } => {
+            set_configs(actor, Topic, actor.topic(topic), &[("cleanup.policy", policy)]).await
+        }
+        AdminOperation::LimitInternalBatches => limit_internal_batches(actor).await,
+        AdminOperation::SetQuota { workload, key, rate } => {
+            set_quota(actor, &client_name(workload, 0), key, Some(rate)).await
+        }
+        AdminOperation::LowerRetention { topic } => {
+            lower_retention(actor, actor.topic(topic)).await
+        }
         AdminOperation::SetBrokerConfig { key, value } => {
             set_configs(actor, Broker, "", &[(key, value)]).await
         }
@@ -66,12 +84,7 @@ pub(super) async fn execute(
             let (_, admin) = admin_without_retries(actor).await?;
             Ok(admin.unregister_broker(node).await?)
         }
-        AdminOperation::ThrottleBroker { node } => {
-            let rates =
-                ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-            set_configs(actor, Broker, &node.to_string(), &rates.map(|key| (key, OPERATOR_RATE)))
-                .await
-        }
+        AdminOperation::ThrottleBroker { node } => throttle_broker(actor, node).await,
         AdminOperation::Decommission { node, cancel_after } => {
             membership::decommission(actor, node, cancel_after).await;
             Ok(())
@@ -103,6 +116,47 @@ pub(super) async fn set_throttle(actor: &Actor, rate: i64) {
         .await;
 }
 
+async fn throttle_broker(actor: &Actor, node: i32) -> Result<()> {
+    let configs = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"]
+        .map(|key| (key, OPERATOR_RATE));
+    set_configs(actor, ConfigResourceKind::Broker, &node.to_string(), &configs).await
+}
+
+/// Sets or removes a quota of one client ID.
+pub(super) async fn set_quota(
+    actor: &Actor,
+    client: &str,
+    key: &str,
+    rate: Option<f64>,
+) -> Result<()> {
+    let alteration = QuotaAlteration {
+        entity: vec![("client-id".to_owned(), Some(client.to_owned()))],
+        changes: vec![(key.to_owned(), rate)],
+    };
+    single(actor.admin().alter_client_quotas(&[alteration], false).await?)
+}
+
+/// Succeeds if any of the internal topics exists.
+async fn limit_internal_batches(actor: &Actor) -> Result<()> {
+    let mut has_succeeded = false;
+    for (topic, bytes) in INTERNAL_BATCH_LIMITS {
+        let configs = [("max.message.bytes", bytes)];
+        has_succeeded |=
+            set_configs(actor, ConfigResourceKind::Topic, topic, &configs).await.is_ok();
+    }
+    ensure!(has_succeeded, "no internal topic was changed");
+    Ok(())
+}
+
+async fn lower_retention(actor: &Actor, topic: &str) -> Result<()> {
+    let configs = [("retention.bytes", "1")];
+    until_ok("lower the retention", || {
+        set_configs(actor, ConfigResourceKind::Topic, topic, &configs)
+    })
+    .await;
+    Ok(())
+}
+
 /// Once the request is acknowledged, waits until the partition appears in committed metadata.
 async fn add_partition(actor: &Actor, topic: &str) -> Result<()> {
     let before = describe(actor, topic).await?;
@@ -128,12 +182,11 @@ async fn delete_records(actor: &Actor, partition: TopicPartition, percent: i64) 
     let (session, admin) = admin_without_retries(actor).await?;
     history.record(Event::DeletionRequested { session, partition: partition.clone(), offset });
     let result = single(admin.delete_records(&[(partition.clone(), offset)]).await?);
-    // The leader waits only for live replicas. Any other replica may later be elected with its
-    // old log start offset.
     let is_on_all_replicas = result.is_ok()
         && describe_partition(actor, &partition)
             .await
             .is_ok_and(|state| state.in_sync.len() == state.replicas.len());
+    Exemption::DeletionWithOfflineReplica.applies_if(result.is_ok() && !is_on_all_replicas);
     history.record(Event::DeletionAnswered { session, is_on_all_replicas });
     history.record(Event::LogStartObserved { session, partition, offset: result? });
     Ok(())
@@ -169,29 +222,8 @@ async fn move_to_directory(actor: &Actor, partition: TopicPartition, index: usiz
 }
 
 async fn elect_unclean_leader(actor: &Actor, partition: TopicPartition) -> Result<()> {
-    ensure_live_replica(actor, &partition).await?;
     let results = actor.admin().elect_leaders(ElectionKind::Unclean, Some(&[partition])).await?;
     tolerate(results, ErrorCode::ElectionNotNeeded)
-}
-
-/// Reassigns the partition if the brokers of all its replicas are dead (`docs/diskless.md`).
-async fn ensure_live_replica(actor: &Actor, partition: &TopicPartition) -> Result<()> {
-    let brokers = actor.brokers();
-    let replicas = describe_partition(actor, partition).await?.replicas;
-    if replicas.iter().any(|replica| brokers.contains(&replica.id)) {
-        return Ok(());
-    }
-    // A broker that is being decommissioned rejects new replicas.
-    let mut result = Ok(());
-    for broker in brokers {
-        let kept = replicas.iter().skip(1).map(|replica| replica.id);
-        let target = std::iter::once(broker).chain(kept).collect();
-        result = reassign(actor, partition.clone(), Some(target)).await;
-        if result.is_ok() {
-            break;
-        }
-    }
-    result
 }
 
 async fn set_tiering(actor: &Actor, topic: &str, is_enabled: bool) -> Result<()> {

@@ -11,6 +11,7 @@ mod consumer;
 mod copier;
 mod membership;
 mod payload;
+mod probes;
 mod producer;
 mod reader;
 mod recovery;
@@ -25,14 +26,15 @@ use std::time::Duration;
 
 use ottla_client::admin::ConfigResourceKind;
 use ottla_client::connection::Network;
+use ottla_client::{TopicPartition, Uuid};
 use ottla_metadata::config::broker::balancer::THROTTLE;
 use ottla_world::{Clock, Random};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::history::{GroupId, History};
-use crate::scenario::{AdminOperation, Scenario, WorkloadSpec};
+use crate::history::{Event, GroupId, History};
+use crate::scenario::{Action, AdminOperation, ProducerMode, Scenario, WorkloadSpec};
 use crate::{Violation, coverage, trace};
 use actor::{Actor, Context};
 use topics::Topics;
@@ -85,7 +87,7 @@ impl Workloads {
                 _ => 1,
             };
             for member in 0..members {
-                let actor = Actor::new(&context, format!("client-{index}-{member}"));
+                let actor = Actor::new(&context, client_name(index, member));
                 tasks.spawn(run_sessions(actor, index));
             }
         }
@@ -110,8 +112,21 @@ impl Workloads {
         }
     }
 
-    /// Lets replicas catch up and move at full speed.
+    /// Keeps the applications from sending new records for `duration`, or ends an earlier pause.
+    pub fn pause_writes(&self, duration: Duration) {
+        self.context.pause_writes(duration);
+    }
+
+    /// Lets clients and replicas run at full speed.
     pub async fn remove_throttle(&self) {
+        let actor = Actor::new(&self.context, "quotas");
+        for step in &self.context.scenario.steps {
+            if let Action::Admin(AdminOperation::SetQuota { workload, key, .. }) = step.action {
+                let client = client_name(workload, 0);
+                retry::until_ok("remove a quota", || admin::set_quota(&actor, &client, key, None))
+                    .await;
+            }
+        }
         if self.context.scenario.throttle_rate.is_some() {
             admin::set_throttle(&Actor::new(&self.context, "throttle"), i64::MAX).await;
         }
@@ -126,6 +141,52 @@ impl Workloads {
     /// Waits until the voters are `count` of the `controllers`. The caller must limit the time.
     pub async fn await_voters(&self, controllers: &[i32], count: usize) {
         membership::await_voters(&Actor::new(&self.context, "voters"), controllers, count).await;
+    }
+
+    /// Returns true if this broker acknowledges a record with `acks=1`.
+    pub async fn is_write_acknowledged(
+        &self,
+        broker: i32,
+        topic_id: Uuid,
+        partition: &TopicPartition,
+    ) -> bool {
+        let actor = Actor::new(&self.context, "probe");
+        probes::write_to_broker(&actor, broker, topic_id, partition).await.unwrap_or(false)
+    }
+
+    /// Reads all topics for `duration`, and ignores errors and wrong records.
+    pub async fn read_unchecked(&self, duration: Duration) {
+        let actor = Actor::new(&self.context, "unchecked");
+        let read = async {
+            let partitions = recovery::partitions_by_topic(&actor).await.concat();
+            retry::until_ok("read", || probes::read_unchecked(&actor, &partitions)).await;
+        };
+        let _ = tokio::time::timeout(duration, read).await;
+    }
+
+    /// Makes each write to a compacted topic start a compaction that also removes tombstones.
+    pub async fn compact_eagerly(&self) {
+        let actor = Actor::new(&self.context, "compaction");
+        let configs = [
+            ("delete.retention.ms", "0"),
+            ("flush.messages", "1"),
+            ("min.cleanable.dirty.ratio", "0"),
+            ("segment.ms", "1"),
+        ];
+        for topic in self.context.scenario.compacted_topics() {
+            actor.history().record(Event::TombstonesExpire { topic: topic.clone() });
+            let configure =
+                || admin::set_configs(&actor, ConfigResourceKind::Topic, &topic, &configs);
+            retry::until_ok("configure compaction", configure).await;
+        }
+    }
+
+    /// Writes one record to every partition. The caller must limit the time.
+    pub async fn write_to_all(&self) {
+        let actor = Actor::new(&self.context, "writer");
+        let partitions = recovery::partitions_by_topic(&actor).await.concat();
+        retry::until_ok("write to every partition", || recovery::write_to_all(&actor, &partitions))
+            .await;
     }
 
     /// Stops the applications.
@@ -154,14 +215,29 @@ impl Workloads {
     }
 }
 
+/// Returns the client ID of one member of a workload.
+fn client_name(workload: usize, member: usize) -> String {
+    format!("client-{workload}-{member}")
+}
+
 async fn run_sessions(actor: Actor, index: usize) {
     let group = GroupId(index);
+    // A broker treats the first batches of an idempotent producer differently from later ones.
+    let is_brief = matches!(
+        actor.scenario().workloads[index],
+        WorkloadSpec::Producer { mode: ProducerMode::Idempotent, .. }
+    ) && actor.rng.one_in(3);
+    let (lifetimes_ms, pauses_ms) =
+        if is_brief { (200..1_000, 0..50) } else { (2_000..15_000, 100..1_000) };
     while !actor.is_stopping() {
-        let ends_at = Instant::now() + actor.millis(2_000..15_000);
+        let ends_at = Instant::now() + actor.millis(lifetimes_ms.clone());
         let is_done = || actor.is_stopping() || Instant::now() >= ends_at;
         let result = match actor.scenario().workloads[index] {
-            WorkloadSpec::Producer { topic, is_idempotent } => {
-                producer::run(&actor, actor.topic(topic), is_idempotent, &is_done).await
+            WorkloadSpec::Producer { topic, mode } => {
+                producer::run(&actor, actor.topic(topic), mode, &is_done).await
+            }
+            WorkloadSpec::FailingJob { topic } => {
+                transactions::run_failing_job(&actor, actor.topic(topic)).await
             }
             WorkloadSpec::Transactions { ref topics } => {
                 transactions::run(&actor, topics, &is_done).await
@@ -183,6 +259,6 @@ async fn run_sessions(actor: Actor, index: usize) {
         if let Err(error) = result {
             tracing::debug!(actor = actor.name, %error, "the session failed");
         }
-        actor.sleep(actor.millis(100..1_000)).await;
+        actor.sleep(actor.millis(pauses_ms.clone())).await;
     }
 }

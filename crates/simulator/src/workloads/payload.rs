@@ -1,27 +1,40 @@
 //! Derives a record's bytes from its [`Value`], so that a consumer can verify every byte.
 
+use bytes::Bytes;
 use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 
 use crate::Violation;
 use crate::history::Value;
+use crate::scenario::BULK_TOPIC;
 
+/// Exceeds the size from which requests count against `queued.max.request.bytes`.
+const BULK_BYTES: usize = 20_000;
+
+/// The value's number is in a header, because a tombstone has no other place for it.
 pub(super) fn encode(value: Value, partition: &TopicPartition) -> ProducerRecord {
-    ProducerRecord::new(&*partition.topic, text(value))
+    let record = ProducerRecord::new(&*partition.topic, Bytes::new())
         .with_key(value.key().to_string())
-        .with_partition(partition.partition)
+        .with_header("n", value.0.to_string())
+        .with_partition(partition.partition);
+    ProducerRecord { value: text(value, &partition.topic).map(Bytes::from), ..record }
 }
 
 pub(super) fn decode(record: &ConsumerRecord) -> Result<Value, Violation> {
-    let actual = record.value_str().unwrap_or_default();
-    let value = actual.split_once(' ').and_then(|(number, _)| number.parse().ok()).map(Value);
+    let header = record.headers.first().and_then(|header| header.value.as_deref());
+    let value = header.and_then(|bytes| str::from_utf8(bytes).ok()?.parse().ok()).map(Value);
     value
         .filter(|value| {
-            actual == text(*value) && record.key_str() == Some(&value.key().to_string())
+            record.value.as_deref() == text(*value, &record.topic).as_ref().map(String::as_bytes)
+                && record.key_str() == Some(&value.key().to_string())
         })
         .ok_or_else(|| Violation::new("record integrity", format!("no client sent {record:?}")))
 }
 
-/// Returns 50 to 400 bytes.
-fn text(Value(number): Value) -> String {
-    format!("{number:09} ").repeat(5 + (number * 7 % 36) as usize)
+/// Returns 50 to 400 bytes, except in the bulk topic.
+fn text(value: Value, topic: &str) -> Option<String> {
+    let Value(number) = value;
+    let unit = format!("{number:09} ");
+    let count =
+        if topic == BULK_TOPIC { BULK_BYTES / unit.len() } else { 5 + (number * 7 % 36) as usize };
+    (!value.is_tombstone()).then(|| unit.repeat(count))
 }

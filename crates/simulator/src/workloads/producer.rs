@@ -3,22 +3,33 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use ottla_client::producer::Acks;
 use ottla_client::{Compression, CompressionType, Error, Producer, ProducerConfig, TopicPartition};
 use tokio::task::JoinHandle;
 
 use super::actor::{API_TIMEOUT, Actor, IsDone, REQUEST_TIMEOUT};
 use super::payload;
 use crate::history::{Event, Session, Source, Value, Write};
+use crate::scenario::{BULK_TOPIC, ProducerMode};
 
 /// Sends bursts of records without waiting for their acknowledgments.
 pub(super) async fn run(
     actor: &Actor,
     topic: &str,
-    is_idempotent: bool,
+    mode: ProducerMode,
     is_done: IsDone<'_>,
 ) -> Result<()> {
-    let writer = Writer::new(actor, ProducerConfig { idempotence: is_idempotent, ..config(actor) });
+    let mut config = config(actor);
+    config.idempotence = mode == ProducerMode::Idempotent;
+    if mode == ProducerMode::LeaderOnly {
+        config.acks = Acks::Leader;
+    }
+    if topic == BULK_TOPIC {
+        config.compression = Compression::new(CompressionType::None);
+    }
+    let writer = Writer::new(actor, config);
     let result = async {
+        actor.pause_writes().await;
         while !is_done() {
             writer.send_burst(topic, None).await?;
             actor.pause_writes().await;
@@ -45,6 +56,8 @@ pub(super) fn config(actor: &Actor) -> ProducerConfig {
         compression: Compression::new(codec),
         in_flight_max: actor.rng.pick(&[1, 5, 5]),
         delivery_timeout: actor.millis(3_000..15_000),
+        // Some scenarios lower `socket.request.max.bytes`.
+        request_size_max: 50_000,
         max_block: API_TIMEOUT,
         create_topics: false,
         ..ProducerConfig::new("")
@@ -57,13 +70,17 @@ pub(super) struct Writer<'a> {
     pub producer: Producer,
     session: Session,
     is_idempotent: bool,
+    /// Whether an acknowledged record must survive.
+    is_durable: bool,
 }
 
 impl<'a> Writer<'a> {
     pub fn new(actor: &'a Actor, config: ProducerConfig) -> Self {
         let (session, cluster) = actor.connect(&config.client);
         let is_idempotent = config.idempotence;
-        Self { actor, producer: Producer::with_cluster(cluster, config), session, is_idempotent }
+        let is_durable = config.acks == Acks::All;
+        let producer = Producer::with_cluster(cluster, config);
+        Self { actor, producer, session, is_idempotent, is_durable }
     }
 
     pub async fn send_burst(&self, topic: &str, transaction: Option<u64>) -> Result<()> {
@@ -102,11 +119,14 @@ impl<'a> Writer<'a> {
         history.record(Event::Sent(value, write));
         let delivery = self.producer.send(payload::encode(value, partition)).await;
         let delivery = delivery.inspect_err(|_| history.record(Event::SendFailed(value)))?;
+        let is_durable = self.is_durable;
         Ok(tokio::spawn(async move {
             let result = delivery.await.map(|metadata| metadata.offset);
             match result {
                 // A broker may recognize a retry without remembering its offset.
-                Ok(offset) if offset >= 0 => history.record(Event::Acknowledged { value, offset }),
+                Ok(offset) if offset >= 0 && is_durable => {
+                    history.record(Event::Acknowledged { value, offset })
+                }
                 Err(Error::TransactionAborted) => history.record(Event::SendFailed(value)),
                 // Other errors describe only the last attempt.
                 _ => tracing::debug!(?value, ?result, "the outcome of the send is unknown"),

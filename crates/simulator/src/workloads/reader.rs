@@ -46,8 +46,10 @@ impl<'a> Reader<'a> {
         reads_committed: bool,
     ) -> Result<Self> {
         let is_eager = actor.shared_choice(&format!("assignor of {group}"));
+        let is_static = actor.shared_choice(&format!("membership of {} in {group}", actor.name));
         let config = ConsumerConfig {
             group_id: Some(group.to_string()),
+            group_instance_id: is_static.then(|| actor.name.clone()),
             group_protocol: match protocol {
                 GroupProtocol::Classic => consumer::GroupProtocol::Classic,
                 GroupProtocol::Consumer => consumer::GroupProtocol::Consumer,

@@ -13,7 +13,8 @@ use super::copier::Copier;
 use super::producer::{self, Writer};
 use super::reader::Reader;
 use super::retry::{RETRY_BACKOFF, until_ok};
-use super::{consumer, share, topics};
+use super::{consumer, probes, share, topics};
+use crate::exemptions::Exemption;
 use crate::history::{Event, GroupId, Scan};
 use crate::scenario::WorkloadSpec;
 use crate::{Violation, trace};
@@ -23,11 +24,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn verify(actor: &Actor) -> Result<(), Violation> {
     let scenario = actor.scenario();
-    let layouts =
-        join_all(scenario.topics.iter().map(|spec| {
-            until_ok("find the partitions", || topics::agreed_layout(actor, &spec.name))
-        }));
-    let by_topic: Vec<_> = layouts.await.into_iter().map(|(_, partitions)| partitions).collect();
+    let by_topic = partitions_by_topic(actor).await;
     let partitions = by_topic.concat();
 
     until_ok("write to every partition", || write_to_all(actor, &partitions)).await;
@@ -43,10 +40,22 @@ pub(super) async fn verify(actor: &Actor) -> Result<(), Violation> {
         }
     }
     verify_contents(actor, &partitions).await?;
+    if let Some(topic) = scenario.bulk_topic() {
+        probes::read_with_small_quota(actor, &by_topic[topic]).await?;
+    }
 
     trace::event("waiting for the groups to catch up");
     try_join_all((0..scenario.workloads.len()).map(|index| verify_group(actor, index))).await?;
     check_history(actor)
+}
+
+/// Waits until all brokers agree on the partitions of each topic.
+pub(super) async fn partitions_by_topic(actor: &Actor) -> Vec<Vec<TopicPartition>> {
+    let layouts =
+        join_all(actor.scenario().topics.iter().map(|spec| {
+            until_ok("find the partitions", || topics::agreed_layout(actor, &spec.name))
+        }));
+    layouts.await.into_iter().map(|(_, partitions)| partitions).collect()
 }
 
 pub(super) async fn write_to_all(actor: &Actor, partitions: &[TopicPartition]) -> Result<()> {
@@ -72,7 +81,6 @@ pub(super) async fn verify_contents(
 }
 
 async fn no_open_transaction(actor: &Actor, partitions: &[TopicPartition]) -> Result<()> {
-    // A transaction whose marker or coordinator state was lost stays open.
     if actor.history().is_loss_permitted() {
         return Ok(());
     }
@@ -130,7 +138,9 @@ async fn verify_group(actor: &Actor, index: usize) -> Result<(), Violation> {
     let (topic, protocol) = match actor.scenario().workloads[index] {
         WorkloadSpec::Group { topic, protocol, .. } => (actor.topic(topic), Some(protocol)),
         // A share group cannot detect every truncation (`docs/queues.md`).
-        WorkloadSpec::ShareGroup { topic, .. } if !history.is_loss_permitted() => {
+        WorkloadSpec::ShareGroup { topic, .. }
+            if !Exemption::CoordinatorsAfterLoss.applies_if(history.is_loss_permitted()) =>
+        {
             (actor.topic(topic), None)
         }
         WorkloadSpec::Copier { from, .. } if history.has_stable_offsets(actor.topic(from)) => {

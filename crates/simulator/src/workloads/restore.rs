@@ -45,7 +45,9 @@ pub(super) async fn verify(actor: &Actor, expected: &[TopicState]) -> Result<(),
     let mut partitions = Vec::new();
     for (spec, state) in actor.scenario().topics.iter().zip(expected) {
         let is_enabled = |key| state.configs.get(key).is_some_and(|value| value == "true");
-        let keeps_records = spec.is_compacted || BUCKET_SETTINGS.into_iter().any(is_enabled);
+        let is_compacted =
+            state.configs.get("cleanup.policy").is_some_and(|it| it.contains("compact"));
+        let keeps_records = is_compacted || BUCKET_SETTINGS.into_iter().any(is_enabled);
         actor.history().record(Event::Restored { topic: spec.name.clone(), keeps_records });
         partitions
             .extend((0..state.partitions).map(|index| TopicPartition::new(&*spec.name, index)));

@@ -5,13 +5,13 @@ use futures_util::future::join_all;
 use ottla_client::admin::{
     CreateTopicsOptions, NewTopic, PartitionDescription, TopicDescription, TopicRef,
 };
-use ottla_client::{ClientConfig, ErrorCode, PerItem, TopicPartition, Uuid, cluster};
+use ottla_client::{ErrorCode, PerItem, TopicPartition, Uuid, cluster};
 use tokio::sync::Mutex;
 
 use super::actor::Actor;
 use super::retry::{single, until_ok};
 use crate::history::Event;
-use crate::scenario::{BROKER_PORT, TopicSpec, host_name};
+use crate::scenario::TopicSpec;
 
 const DESCRIBE_PAGE_SIZE: i32 = 100;
 
@@ -99,8 +99,7 @@ async fn create(actor: &Actor, spec: &TopicSpec, former_id: Option<Uuid>) -> Uui
 
 /// Queries one broker, by making it the only bootstrap server of a new client.
 async fn layout_on(actor: &Actor, broker: i32, topic: &str) -> Result<(Uuid, Vec<TopicPartition>)> {
-    let bootstrap_servers = vec![format!("{}:{BROKER_PORT}", host_name(broker))];
-    let (_, client) = actor.connect(&ClientConfig { bootstrap_servers, ..actor.client_config() });
+    let (_, client) = actor.connect_to(broker);
     let image =
         client.refresh_once(cluster::Topics::Named { names: &[topic], create: false }).await?;
     let found = image.topic(topic).with_context(|| format!("broker {broker} lacks {topic}"))?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use futures_util::future::try_join_all;
 use ottla_client::{Error, ProducerConfig};
 
 use super::actor::{Actor, IsDone};
@@ -16,11 +17,35 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// Long enough for the coordinator to notice the timeout and write the markers.
 const ABANDON_DURATION: Duration = Duration::from_secs(4);
 
+/// The number of producers in a job that fails.
+const JOB_SIZE: usize = 12;
+
 pub(super) async fn run(actor: &Actor, topics: &[usize], is_done: IsDone<'_>) -> Result<()> {
     let writer = new_writer(actor, &actor.name);
     let result = run_transactions(&writer, topics, is_done).await;
     writer.close().await;
     result
+}
+
+/// Leaves many transactions open, which the coordinators then abort at about the same time.
+pub(super) async fn run_failing_job(actor: &Actor, topic: &str) -> Result<()> {
+    let new_task = |_| new_writer(actor, &format!("job-{}", actor.next_id()));
+    let writers: Vec<_> = (0..JOB_SIZE).map(new_task).collect();
+    let result = async {
+        try_join_all(writers.iter().map(|writer| writer.producer.init_transactions())).await?;
+        try_join_all(writers.iter().map(|writer| async {
+            let transaction = Transaction::begin(writer)?;
+            let partition = writer.choose_partition(topic).await?;
+            writer.send(&partition, Some(transaction.id), None).await
+        }))
+        .await
+    }
+    .await;
+    for writer in writers {
+        writer.producer.flush().await;
+    }
+    actor.sleep(ABANDON_DURATION).await;
+    result.map(drop)
 }
 
 pub(super) fn new_writer<'a>(actor: &'a Actor, transactional_id: &str) -> Writer<'a> {

@@ -13,6 +13,11 @@ use crate::trace;
 /// The wall-clock time at which every run starts.
 pub(crate) const START_MS: i64 = 1_800_000_000_000;
 
+/// Returns the correct wall-clock time.
+pub(crate) fn now_ms() -> i64 {
+    START_MS + trace::now().as_millis() as i64
+}
+
 /// A clock that agrees with the timers of its host's runtime.
 pub(crate) struct HostClock {
     started: Instant,

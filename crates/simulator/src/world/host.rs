@@ -20,6 +20,12 @@ pub(crate) enum HostId {
     Bucket,
 }
 
+impl HostId {
+    pub fn is_other_node_than(self, other: Self) -> bool {
+        matches!(self, Self::Node(_)) && self != other
+    }
+}
+
 impl fmt::Display for HostId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

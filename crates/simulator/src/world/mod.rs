@@ -7,7 +7,7 @@ mod host;
 mod network;
 
 pub(crate) use bucket::Bucket;
-pub(crate) use clock::{HostClock, START_MS};
+pub(crate) use clock::{HostClock, START_MS, now_ms};
 pub(crate) use delays::WorkerDelays;
 pub(crate) use host::{Host, HostId, TICK};
 pub(crate) use network::{Interface, Network};

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::TopicPartition;
 
 use crate::Violation;
+use crate::exemptions::Exemption;
 use crate::history::model::{Log, Model};
 use crate::history::{Commit, GroupId, Outcome, Read, Source, Value};
 
@@ -14,10 +15,7 @@ pub(super) fn no_lost_commit(
     partition: &TopicPartition,
     log: &Log,
 ) -> Result<(), Violation> {
-    // Members carry their positions over to a recreated topic, while coordinators delete them.
-    if model.topic(partition).is_recreated {
-        return Ok(());
-    }
+    let is_recreated = model.topic(partition).is_recreated;
     let limit = log.restored_end().unwrap_or(i64::MAX);
     for &(fetched_at, group, offset) in &log.fetched_offsets {
         let commits = || log.commits.iter().filter(|commit| commit.group == group);
@@ -35,7 +33,7 @@ pub(super) fn no_lost_commit(
             }
             None => latest.is_none(),
         };
-        if !is_valid {
+        if !is_valid && !Exemption::OffsetsOfRecreatedTopic.applies_if(is_recreated) {
             let detail = format!("{group} has offset {offset:?} for {partition} after {latest:?}");
             return Err(Violation::new("no lost commit", detail));
         }
@@ -123,11 +121,14 @@ fn may_be_committed(model: &Model, value: Value) -> bool {
 /// Returns the scanned records that no replica was ever allowed to delete or compact.
 fn retained_records<'a>(model: &'a Model, topic: &str) -> impl Iterator<Item = &'a Read> {
     let logs = model.logs.iter().filter(move |(partition, _)| *partition.topic == *topic);
-    logs.flat_map(|(partition, log)| {
+    logs.flat_map(move |(partition, log)| {
         let deletable_before = model.deletable_before(partition);
         let is_superseded = model.superseded_in_scan(partition);
         log.scanned().filter(move |read| {
-            read.offset >= deletable_before && !is_superseded(read.offset, read.value)
+            read.offset >= deletable_before
+                && !is_superseded(read.offset, read.value)
+                && !(read.value.is_tombstone()
+                    && model.may_be_deleted(partition, read.offset, read.value))
         })
     })
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::TopicPartition;
 
 use crate::Violation;
+use crate::exemptions::Exemption;
 use crate::history::model::{Log, Model};
 
 pub(super) fn one_value_per_offset(partition: &TopicPartition, log: &Log) -> Result<(), Violation> {
@@ -32,21 +33,26 @@ pub(super) fn log_start_offset(
         );
         return Err(Violation::new("no unrequested deletion", detail));
     }
-    if let Some(scan) = &log.scan
-        && scan.offsets.start < log.deleted_before
-    {
+    log.scan.as_ref().map_or(Ok(()), |scan| no_lost_deletion(model, partition, scan.offsets.start))
+}
+
+/// No leader starts below an offset up to which every replica has acknowledged DeleteRecords.
+pub fn no_lost_deletion(
+    model: &Model,
+    partition: &TopicPartition,
+    start: i64,
+) -> Result<(), Violation> {
+    let deleted_before = model.logs.get(partition).map_or(0, |log| log.deleted_before);
+    if start < deleted_before && !model.may_lose_records(partition) {
         let detail = format!(
-            "{partition} starts at offset {}, but the records before {} were deleted",
-            scan.offsets.start, log.deleted_before
+            "{partition} starts at offset {start}, but the records before {deleted_before} were deleted"
         );
         return Err(Violation::new("no lost deletion", detail));
     }
     Ok(())
 }
 
-/// Deleted records are exempt, because a replica that never had a batch cannot recognize its retry.
-/// The producer then bumps its epoch and also repeats the batches behind that batch, as in Kafka.
-/// The same applies to a producer that started before the topic was recreated.
+/// A producer whose retry is not recognized bumps its epoch, and also repeats the later batches.
 pub(super) fn no_duplicate(
     model: &Model,
     partition: &TopicPartition,
@@ -65,7 +71,8 @@ pub(super) fn no_duplicate(
     for (offset, value) in log.records_from(deletable_before) {
         if let Some(first) = offsets.insert(value, offset)
             && model.writes[&value].is_idempotent
-            && !(may_be_forgotten(value) && follows_repeated_send(first, value))
+            && !Exemption::DuplicateAfterDeletion
+                .applies_if(may_be_forgotten(value) && follows_repeated_send(first, value))
         {
             let detail = format!("{partition} has {value:?} at offsets {first} and {offset}");
             return Err(Violation::new("no duplicate", detail));
@@ -106,7 +113,9 @@ pub fn justified_epoch_bump(model: &Model, topic: &str) -> Result<(), Violation>
             || model.deletable_before(partition) > 0
             || model.logs.get(partition).is_none_or(|log| !log.acknowledged.contains_key(value))
     });
-    if may_have_gap || model.topics[topic].is_compacted {
+    if may_have_gap
+        || Exemption::EpochBumpInCompactedTopic.applies_if(model.topics[topic].is_compacted)
+    {
         return Ok(());
     }
     let detail = format!("a producer of {topic} bumped its epoch, although no send failed");
@@ -141,6 +150,7 @@ pub(super) fn consecutive_polls(
 }
 
 /// A scan finds every committed record, or in a compacted topic a later record with the same key.
+/// Once a tombstone has expired, the scan finds no earlier record with its key.
 pub(super) fn complete_scan(
     model: &Model,
     partition: &TopicPartition,
@@ -150,16 +160,16 @@ pub(super) fn complete_scan(
     let is_compacted = model.topic(partition).is_compacted;
     let found: BTreeSet<_> = log.scanned().map(|read| read.offset).collect();
     let is_superseded = model.superseded_in_scan(partition);
-    let mut start = scan.offsets.start;
-    if model.topic(partition).is_ever_tiered {
-        // A failed DeleteRecords request may have removed only the local part of its range.
-        start = start.max(model.deletion_requested_before(partition));
-    }
-    for (offset, value) in log.records_from(start) {
+    for (offset, value) in log.records_from(scan.offsets.start) {
         if found.contains(&offset) || is_superseded(offset, value) || !model.is_committed(value) {
             continue;
         }
+        let may_be_deleted = model.may_be_deleted(partition, offset, value);
+        if may_be_deleted && log.scanned().all(|read| read.value.key() != value.key()) {
+            continue;
+        }
         let property = match model.transaction_of(value) {
+            _ if may_be_deleted => "deleted key stays deleted",
             Some(transaction) if transaction.was_read => "no torn transaction",
             _ if is_compacted => "latest value per key",
             _ => "no unseen write",

@@ -7,19 +7,21 @@ mod logs;
 mod values;
 
 pub(super) use groups::{all_copied, all_delivered};
-pub(super) use logs::justified_epoch_bump;
+pub(super) use logs::{justified_epoch_bump, no_lost_deletion};
 
 use super::model::Model;
 use crate::Violation;
+use crate::exemptions::Exemption;
 
 /// Checks the properties that hold for every prefix of a history.
 pub(super) fn check(model: &Model) -> Result<(), Violation> {
     values::only_sent_values(model)?;
-    // Losing a transaction marker or a coordinator's state breaks even isolation.
-    if !model.is_loss_permitted {
-        values::isolation(model)?;
-        groups::no_repeated_copy(model)?;
-    }
+    let unless_lost = |result: Result<(), Violation>| match result {
+        Err(_) if Exemption::CoordinatorsAfterLoss.applies_if(model.is_loss_permitted) => Ok(()),
+        result => result,
+    };
+    unless_lost(values::isolation(model))?;
+    unless_lost(groups::no_repeated_copy(model))?;
     for (partition, log) in &model.logs {
         if model.may_lose_records(partition) {
             continue;
@@ -30,10 +32,8 @@ pub(super) fn check(model: &Model) -> Result<(), Violation> {
         logs::producer_order(model, partition, log)?;
         logs::consecutive_polls(model, partition, log)?;
         logs::complete_scan(model, partition, log)?;
-        if !model.is_loss_permitted {
-            groups::no_lost_commit(model, partition, log)?;
-            groups::no_redelivery(model, partition, log)?;
-        }
+        unless_lost(groups::no_lost_commit(model, partition, log))?;
+        unless_lost(groups::no_redelivery(model, partition, log))?;
     }
     Ok(())
 }

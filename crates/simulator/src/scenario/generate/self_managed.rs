@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ottla_sim::SimRng;
 
-use super::{Choices, choose_settings, cluster, schedule, topics};
+use super::{Choices, Focus, choose_settings, cluster, schedule, topics};
 use crate::scenario::{BalancerMode, ClusterSpec, NodeSpec, Scenario, SelfManagement, TopicSpec};
 
 const SETTINGS: Choices = &[
@@ -40,13 +40,16 @@ pub(super) fn generate(seed: u64) -> Scenario {
     let topics = topics(&rng, &cluster, throttle_rate.is_some());
     let mut scenario = Scenario {
         seed,
-        workloads: topics::workloads(&rng, &topics, false),
+        workloads: topics::workloads(&rng, &topics, false, Focus::None),
         topics,
         steps: Vec::new(),
         duration: Duration::from_secs(rng.pick(&[10, 15, 20])),
         restores: false,
         permits_loss: false,
         throttle_rate,
+        write_pause_max_ms: Focus::None.write_pause_max_ms(),
+        volume_free_bytes: None,
+        damages_files: false,
         cluster,
         self_management: None,
     };
@@ -63,7 +66,7 @@ pub(super) fn generate(seed: u64) -> Scenario {
         let id = nodes.len() as i32 + 1;
         nodes.push(NodeSpec { is_broker, is_controller, ..node(&rng, id, racks) });
     }
-    scenario.steps = schedule::generate(&rng, &scenario);
+    scenario.steps = schedule::generate(&rng, &scenario, Focus::None);
     schedule::add_joins(&rng, &mut scenario, first_count);
     scenario
 }

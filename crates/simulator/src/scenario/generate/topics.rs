@@ -2,12 +2,12 @@
 
 use ottla_sim::SimRng;
 
-use super::{Choices, choose_settings, index_below};
-use crate::scenario::{ClusterSpec, GroupProtocol, TopicSpec, WorkloadSpec};
+use super::{Choices, Focus, choose_settings, index_below};
+use crate::scenario::{ClusterSpec, GroupProtocol, ProducerMode, TopicSpec, WorkloadSpec};
 
 const COMMON: Choices = &[("internal.segment.bytes", &["2048", "4096", "8192", "1000000"])];
 const COMPACTED: Choices =
-    &[("cleanup.policy", &["compact"]), ("min.cleanable.dirty.ratio", &["0.1", "0.5"])];
+    &[("cleanup.policy", &["compact"]), ("min.cleanable.dirty.ratio", &["0", "0.1", "0.5"])];
 const RETENTION: Choices = &[("retention.bytes", &["4096", "8192"])];
 const TIERED: Choices =
     &[("remote.storage.enable", &["true"]), ("local.retention.bytes", &["1", "4096", "-2"])];
@@ -61,7 +61,9 @@ pub(super) fn workloads(
     rng: &SimRng,
     topics: &[TopicSpec],
     permits_loss: bool,
+    focus: Focus,
 ) -> Vec<WorkloadSpec> {
+    use ProducerMode::{Idempotent, LeaderOnly, Plain};
     let topic = || index_below(rng, topics.len());
     let protocol = || rng.pick(&[GroupProtocol::Classic, GroupProtocol::Consumer]);
     let members = || rng.pick(&[1, 2, 2, 3]);
@@ -72,9 +74,18 @@ pub(super) fn workloads(
         workloads.push(WorkloadSpec::Transactions { topics: (0..topics.len()).collect() });
     }
     for topic in 0..topics.len() {
-        if !has_transactions || rng.one_in(2) {
-            workloads.push(WorkloadSpec::Producer { topic, is_idempotent: !rng.one_in(4) });
+        let diverges = focus == Focus::Failovers;
+        if diverges {
+            workloads.push(WorkloadSpec::Producer { topic, mode: LeaderOnly });
         }
+        if !(has_transactions || diverges) || rng.one_in(2) {
+            let mode =
+                rng.pick(&[Idempotent, Idempotent, Idempotent, Idempotent, Plain, LeaderOnly]);
+            workloads.push(WorkloadSpec::Producer { topic, mode });
+        }
+    }
+    if focus == Focus::Limits && rng.one_in(2) {
+        workloads.push(WorkloadSpec::FailingJob { topic: topic() });
     }
     if rng.one_in(2) {
         workloads.push(WorkloadSpec::Consumer { topic: topic(), reads_committed: rng.one_in(2) });

@@ -45,7 +45,7 @@ impl Interface {
     async fn dial(&self, address: &str) -> io::Result<Stream> {
         let (host, port) = address.rsplit_once(':').ok_or(ErrorKind::InvalidInput)?;
         let port = port.parse().map_err(|_| ErrorKind::InvalidInput)?;
-        let remote = find_node(host)?;
+        let remote = self.state().resolve(self.host, find_node(host)?);
         let connection = self.state().next_connection();
         let id = SocketId { connection, is_server: false, local: self.host, remote };
         let mut received = self.state().open(id);

@@ -79,6 +79,10 @@ struct State {
     /// When the link from the first host to the second host works again.
     cut_until: BTreeMap<(HostId, HostId), Duration>,
     powered_off: Vec<HostId>,
+    /// The host that other nodes reach under a node's name, and until when.
+    stale_names: BTreeMap<HostId, (HostId, Duration)>,
+    /// When each host last received a packet from another node.
+    last_heard: BTreeMap<HostId, Duration>,
 }
 
 impl Network {
@@ -93,6 +97,8 @@ impl Network {
             in_flight: Vec::new(),
             cut_until: BTreeMap::new(),
             powered_off: Vec::new(),
+            stale_names: BTreeMap::new(),
+            last_heard: BTreeMap::new(),
         })))
     }
 
@@ -120,6 +126,20 @@ impl Network {
     /// Resets both ends of the host's connections, which discards the data in flight.
     pub fn reset_connections(&self, host: HostId) {
         self.0.lock().sockets.retain(|id, _| id.local != host && id.remote != host);
+    }
+
+    /// Lets other nodes reach each of the two nodes under the other's name, as cached DNS records do
+    /// after two machines have exchanged their addresses.
+    pub fn swap_addresses(&self, first: HostId, second: HostId, duration: Duration) {
+        for (name, reached) in [(first, second), (second, first)] {
+            self.reset_connections(name);
+            self.0.lock().stale_names.insert(name, (reached, trace::now() + duration));
+        }
+    }
+
+    /// Returns when the host last received a packet from another node.
+    pub fn last_heard(&self, host: HostId) -> Duration {
+        self.0.lock().last_heard.get(&host).copied().unwrap_or_default()
     }
 
     /// Closes the sockets of a process that has exited, as its operating system would.
@@ -150,6 +170,16 @@ impl State {
         self.connections
     }
 
+    /// Returns the host that `from` reaches under the name of `named`.
+    fn resolve(&self, from: HostId, named: HostId) -> HostId {
+        match self.stale_names.get(&named) {
+            Some(&(reached, until)) if from.is_other_node_than(named) && trace::now() < until => {
+                reached
+            }
+            _ => named,
+        }
+    }
+
     fn open(&mut self, id: SocketId) -> UnboundedReceiver<Payload> {
         let (sender, received) = unbounded_channel();
         self.sockets.insert(id, OpenSocket { received: sender, last_due: Duration::ZERO });
@@ -175,6 +205,9 @@ impl State {
 
     fn deliver(&mut self, packet: Packet) {
         let to = packet.from.peer();
+        if to.remote.is_other_node_than(to.local) {
+            self.last_heard.insert(to.local, trace::now());
+        }
         match (packet.payload, self.sockets.get(&to)) {
             (Payload::Connect { port }, _) => self.accept(to, port),
             (Payload::Reset, _) => drop(self.sockets.remove(&to)),

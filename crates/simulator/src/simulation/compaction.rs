@@ -1,0 +1,62 @@
+//! The phases in which compaction has to make progress: while clients write, and in an idle cluster.
+
+use super::Simulation;
+use crate::exemptions::Exemption;
+use crate::invariants::{
+    PendingCompactions, check_compacted_replicas, check_fully_compacted, has_expired_tombstones,
+};
+use crate::scenario::BULK_TOPIC;
+use crate::world::{self, TICK};
+use crate::{Violation, coverage, trace};
+
+impl Simulation {
+    /// Requires that a busy log is compacted although retention keeps deleting its segments.
+    pub(super) fn await_compaction_under_load(&mut self) -> Result<(), Violation> {
+        let pending = PendingCompactions::find(&self.cluster.running(), BULK_TOPIC);
+        if !pending.is_empty() {
+            coverage::hit("compaction under load");
+        }
+        self.wait_for("compaction makes progress under load", |_| pending.check_done())
+    }
+
+    /// Compacts every log twice, so that the second compaction removes tombstones.
+    ///
+    /// Tombstones expire only now, because a replica or a consumer that lags by more than
+    /// `delete.retention.ms` would miss them, as in Kafka.
+    pub(super) fn compact_fully(&mut self) -> Result<(), Violation> {
+        self.compare_compacted_replicas()?;
+        if self.scenario.compacted_topics().is_empty() {
+            return Ok(());
+        }
+        trace::event("compacting all logs");
+        self.clients.run(|workloads| async move { workloads.compact_eagerly().await });
+        self.wait_for("operations complete", Self::at_rest)?;
+        for _ in 0..2 {
+            self.run_until(trace::now() + TICK)?;
+            let now_ms = world::now_ms();
+            if has_expired_tombstones(&self.cluster.running(), now_ms) {
+                coverage::hit("tombstone expired");
+            }
+            self.clients.run(|workloads| async move { workloads.write_to_all().await });
+            self.wait_for("cluster recovers", Self::at_rest)?;
+            self.wait_for("compaction makes progress", |simulation| {
+                check_fully_compacted(&simulation.cluster.running(), now_ms)
+            })?;
+        }
+        self.compare_compacted_replicas()
+    }
+
+    fn compare_compacted_replicas(&self) -> Result<(), Violation> {
+        match check_compacted_replicas(&self.cluster.running(), &self.scenario.compacted_topics()) {
+            Err(_) if Exemption::CompactionBeforeLoss.applies_if(self.scenario.permits_loss) => {
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    fn at_rest(&self) -> Result<(), String> {
+        self.clients_idle()?;
+        self.recovered()
+    }
+}

@@ -1,0 +1,106 @@
+//! Short-lived clients that test one guarantee at a moment that the simulation chooses.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{Consumer, ConsumerConfig, TopicPartition, Uuid};
+use ottla_wire::Records;
+use ottla_wire::messages::ProduceRequest;
+use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_wire::records::{BatchBuilder, BatchOptions, HeaderView};
+use tokio::time::{sleep, timeout};
+
+use super::actor::{Actor, POLL_TIMEOUT};
+use super::reader::Reader;
+use super::retry::{RETRY_BACKOFF, until_ok};
+use super::{admin, payload};
+use crate::Violation;
+use crate::history::{Event, Value, Write};
+use crate::world::now_ms;
+
+/// A batch of the bulk topic exceeds what this rate allows in all quota windows together.
+const SMALL_BYTE_RATE: f64 = 1000.0;
+
+const THROTTLED_READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Sends one record with `acks=1` to this broker, whether or not it is the leader. Returns true if
+/// the broker acknowledges it.
+pub(super) async fn write_to_broker(
+    actor: &Actor,
+    broker: i32,
+    topic_id: Uuid,
+    partition: &TopicPartition,
+) -> Result<bool> {
+    let (session, cluster) = actor.connect_to(broker);
+    let value = Value(actor.next_id());
+    let record = payload::encode(value, partition);
+    let headers = record.headers.iter();
+    let headers: Vec<_> =
+        headers.map(|it| HeaderView { key: &it.key, value: it.value.as_deref() }).collect();
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch.append(now_ms(), record.key.as_deref(), record.value.as_deref(), &headers)?;
+    let partition_data = vec![PartitionProduceData {
+        index: partition.partition,
+        records: Some(Records::Bytes(batch.build()?.freeze())),
+        ..PartitionProduceData::default()
+    }];
+    let topic = TopicProduceData { topic_id, partition_data, ..TopicProduceData::default() };
+    let request = ProduceRequest {
+        acks: 1,
+        timeout_ms: 1000,
+        topic_data: vec![topic],
+        ..ProduceRequest::default()
+    };
+    let partition = partition.clone();
+    let write = Write { session, partition, is_idempotent: false, transaction: None, source: None };
+    actor.history().record(Event::Sent(value, write));
+    let response = cluster.call(broker, &request).await?;
+    let mut results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    Ok(results.next().context("the response is empty")?.error_code == 0)
+}
+
+/// Requires that a quota delays a consumer, but does not stop it. No partition may be empty.
+pub(super) async fn read_with_small_quota(
+    actor: &Actor,
+    partitions: &[TopicPartition],
+) -> Result<(), Violation> {
+    let throttled = actor.with_name("throttled");
+    let rate = Some(SMALL_BYTE_RATE);
+    until_ok("set a quota", || {
+        admin::set_quota(actor, &throttled.name, "consumer_byte_rate", rate)
+    })
+    .await;
+    // The brokers learn of the quota a moment after the controller.
+    sleep(RETRY_BACKOFF).await;
+    let read = until_ok("read with a quota", || async {
+        let mut reader = Reader::new(&throttled, false);
+        reader.consumer.assign(partitions).await?;
+        while reader.poll().await?.is_empty() {}
+        Ok(())
+    });
+    timeout(THROTTLED_READ_TIMEOUT, read).await.map_err(|_| {
+        Violation::new(
+            "throttled consumer makes progress",
+            format!("no record of {partitions:?} arrives"),
+        )
+    })
+}
+
+/// Reads the partitions from their start until the future is dropped, without checking the records.
+pub(super) async fn read_unchecked(actor: &Actor, partitions: &[TopicPartition]) -> Result<()> {
+    let config = ConsumerConfig {
+        client: actor.client_config(),
+        offset_reset: OffsetReset::Earliest,
+        create_topics: false,
+        ..ConsumerConfig::new("", None)
+    };
+    let (_, cluster) = actor.connect(&config.client);
+    let mut consumer = Consumer::with_cluster(cluster, config);
+    consumer.assign(partitions).await?;
+    loop {
+        if consumer.poll(POLL_TIMEOUT).await.is_err() {
+            sleep(RETRY_BACKOFF).await;
+        }
+    }
+}
