@@ -10,7 +10,7 @@ use crate::metadata_log::log::BATCH_BYTES_MAX;
 /// Number of bytes to read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// A batch is closed at this size, which is far below typical topic limits.
+/// Maximum size of a batch with several records, unless `max.message.bytes` is lower.
 const APPEND_BYTES: usize = 16 << 10;
 
 pub(super) type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -58,13 +58,17 @@ impl RestoredLog {
         &mut self,
         records: impl IntoIterator<Item = (Option<Bytes>, Option<Bytes>)>,
     ) -> Result<(), BoxError> {
+        let bytes_max = APPEND_BYTES.min(self.log.config().max_message_bytes as usize);
+        let now_ms = self.now_ms;
+        let fits = |batch: &BatchBuilder, (key, value): &(Option<Bytes>, Option<Bytes>)| {
+            let bytes = batch.next_record_bytes(now_ms, key.as_deref(), value.as_deref(), &[]);
+            batch.is_empty() || batch.uncompressed_bytes() + bytes <= bytes_max
+        };
         let mut records = records.into_iter().peekable();
         while records.peek().is_some() {
             let mut batch = BatchBuilder::new(BatchOptions::default());
-            while batch.uncompressed_bytes() < APPEND_BYTES
-                && let Some((key, value)) = records.next()
-            {
-                batch.append(self.now_ms, key.as_deref(), value.as_deref(), &[])?;
+            while let Some((key, value)) = records.next_if(|record| fits(&batch, record)) {
+                batch.append(now_ms, key.as_deref(), value.as_deref(), &[])?;
             }
             self.append_batch(batch.build()?.freeze())?;
         }
