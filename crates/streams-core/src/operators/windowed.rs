@@ -29,12 +29,13 @@ impl Emitter {
         self.store.id(context)
     }
 
-    /// Returns true if the store has expired the entries at `time`. Their window can still be open
-    /// if the store is ahead of the input, as a standby replica can be. An update would
-    /// then replace the window's result with that of a single record.
+    /// Returns true if the store started ahead of the input, as a standby replica can, and has
+    /// expired the entries at `time`. Their window may still be open, and an update would replace its
+    /// result with that of a single record.
     pub fn has_expired(&self, context: &mut ProcessorContext<'_>, time: i64) -> Result<bool> {
         let id = self.store(context)?;
-        Ok(context.slot(id).has_expired(time))
+        let store = context.slot(id);
+        Ok(store.is_ahead && store.has_expired(time))
     }
 
     /// Initializes the emitter and resumes its operator's `observed_time`. `wait` is how far the

@@ -48,6 +48,8 @@ pub(crate) struct StoreInstance {
     discards_timestamps: bool,
     /// True for a global store, which all tasks can read but only its source topic updates.
     pub is_global: bool,
+    /// True if the store had passed the time of the last commit when its task started.
+    pub is_ahead: bool,
     /// The changelog topic, or `None` if logging is disabled.
     pub changelog: Option<Arc<str>>,
     /// Checks whether the changelog would accept a row.
@@ -81,6 +83,7 @@ impl StoreInstance {
             is_timestamped: spec.is_timestamped,
             discards_timestamps: spec.is_timestamped && spec.discards_timestamps,
             is_global: false,
+            is_ahead: false,
             changelog: None,
             gate: None,
             serde_topic,

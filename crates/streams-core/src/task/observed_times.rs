@@ -139,8 +139,10 @@ impl ProcessorContext<'_> {
             }
             let key = TimeKind::Store.key(&store.name);
             state.times.stores.push((key, index));
-            let time = match state.times.committed.get(&key) {
-                Some(time) => Some(*time),
+            let committed = state.times.committed.get(&key).copied();
+            store.is_ahead = store.rows.observed_time > committed.unwrap_or(state.stream_time);
+            let time = match committed {
+                Some(time) => Some(time),
                 None if state.stream_time >= 0 => store.latest_entry()?,
                 None => None,
             };
