@@ -29,7 +29,7 @@ fn unused_member_id_does_not_block_the_group_for_a_session() {
     let cluster = TestCluster::start(&["--topic=t"]);
     cluster.control("POST", "/faults", r#"{"api":"JoinGroup","action":"lose-response"}"#);
     Runtime::new().expect("a runtime").block_on(join(&cluster));
-    assert!(cluster.control("GET", "/faults", "").contains(r#""hits":1"#));
+    assert!(cluster.control("GET", "/faults/1", "").contains(r#""hits":1"#));
 }
 
 #[test]

@@ -350,7 +350,7 @@ fn stored_query_whose_schema_lacks_a_column_keeps_writing_rows() {
     // This statement is rejected today, so its plan is derived from one with the same schema.
     let valid = engine.parse("INSERT INTO owner SELECT v FROM input;").expect("a statement");
     let stored = engine.clone().plan(&valid[0]).expect("a plan").to_json().to_string();
-    let stored = Json::parse_exact(&stored.replace("OWNER", "S")).expect("JSON");
+    let stored = Json::parse_exact(stored.replace("OWNER", "S")).expect("JSON");
     let plan = StatementPlan::from_json(&stored).expect("a plan");
     let executed = engine.execute_plan(&parsed[0], &plan).expect("a stored query");
     let StatementOutcome::Query(query) = executed.outcome else { panic!("expected a query") };
