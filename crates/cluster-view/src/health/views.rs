@@ -30,11 +30,11 @@ pub(super) struct Disagreement {
     pub(super) current: Vec<String>,
 }
 
-/// A broker to ask.
+/// A broker to ask, over a separate connection. A broker that is cut off holds some requests, which
+/// would block all later ones on a shared connection.
 struct Source {
     node: Node,
     cluster: Cluster,
-    target: Target,
 }
 
 /// Asks every registered broker, and returns `None` if those that respond agree.
@@ -78,33 +78,23 @@ pub(super) fn client_for(admin: &Admin, addresses: Vec<String>) -> Option<Cluste
 }
 
 async fn sources(admin: &Admin, image: &MetadataImage) -> Vec<Source> {
-    let listed = |node: &Node| Source {
-        node: node.clone(),
-        cluster: admin.cluster().clone(),
-        target: Target::Node(node.id),
-    };
-    let mut sources: Vec<Source> = image.nodes.values().map(listed).collect();
     // A fenced broker is not in the metadata, but may still be serving its clients.
     let options = DescribeClusterOptions { include_fenced_brokers: true };
     let registered = with_timeout("DescribeCluster", admin.describe_cluster(options)).await;
-    for node in registered.into_iter().flat_map(|cluster| cluster.nodes).map(|known| known.node) {
-        if !image.nodes.contains_key(&node.id)
-            && let Some(cluster) = client_for(admin, vec![node.address()])
-        {
-            sources.push(Source { node, cluster, target: Target::Any });
-        }
-    }
-    sources
+    let registered = registered.into_iter().flat_map(|cluster| cluster.nodes);
+    let fenced =
+        registered.map(|known| known.node).filter(|node| !image.nodes.contains_key(&node.id));
+    let source =
+        |node: Node| Some(Source { cluster: client_for(admin, vec![node.address()])?, node });
+    image.nodes.values().cloned().chain(fenced).filter_map(source).collect()
 }
 
 impl Source {
     /// Returns the offset of the broker's metadata, unless its address now leads to another cluster.
     async fn first_offset(&self, image: &MetadataImage) -> Option<i64> {
-        if matches!(self.target, Target::Any) {
-            let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-            if self.call(&request).await?.cluster_id != image.cluster_id {
-                return None;
-            }
+        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        if self.call(&request).await?.cluster_id != image.cluster_id {
+            return None;
         }
         self.offset().await
     }
@@ -138,7 +128,7 @@ impl Source {
     async fn call<R: Request>(&self, request: &R) -> Option<R::Response> {
         let versions = <R as Message>::VERSIONS;
         let build = |_: i16| R::clone(request);
-        let attempt = self.cluster.attempt(&self.target, &versions, &build, None);
+        let attempt = self.cluster.attempt(&Target::Any, &versions, &build, None);
         let (response, _) = with_timeout(R::API_KEY.name(), attempt).await.ok()?;
         Some(response)
     }
