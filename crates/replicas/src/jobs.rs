@@ -29,7 +29,7 @@ const OPENING: JobKind = JobKind {
 const DAMAGE: JobKind = JobKind {
     name: "log-damage",
     summary: "Log files are damaged",
-    hint: "Check the disk. A -stray directory has already been replaced from the leader, and can be removed. For a \
+    hint: "Check the disk. Keep a -stray directory until its replica is back in the ISR, and then remove it. For a \
            segment, stop the broker and move the log's directory away if other replicas have the records. Otherwise, \
            create an empty file named ottla-salvage in that directory and restart the broker to drop only the damaged \
            batches.",
