@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ottla_ids::LeaderEpoch;
+use ottla_wire::records::BatchHeader;
 use ottla_world::{Disk, lines};
 
 use crate::checkpoint::{Durability, read_lines, write_lines};
@@ -72,6 +73,19 @@ pub(crate) fn epochs_within(entries: &[EpochStart], offsets: Range<i64>) -> Vec<
         .map(|entry| EpochStart { start_offset: entry.start_offset.max(offsets.start), ..*entry })
         .take_while(|entry| entry.start_offset < offsets.end)
         .collect()
+}
+
+/// Returns the epoch that `entries` list for a batch, if its header has a different one. The batch's
+/// checksum does not cover that field.
+pub(crate) fn contradicting_epoch(
+    entries: &[EpochStart],
+    header: &BatchHeader,
+) -> Option<LeaderEpoch> {
+    let stored = LeaderEpoch(header.partition_leader_epoch);
+    let after = entries.partition_point(|entry| entry.start_offset <= header.last_offset());
+    let listed = entries[..after].last()?.leader_epoch;
+    // A message in an old format has no epoch.
+    (stored != listed && stored != LeaderEpoch::NONE).then_some(listed)
 }
 
 /// A log's leader epochs, in order.

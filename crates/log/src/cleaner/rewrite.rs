@@ -15,6 +15,7 @@ use super::transactions::CleanedTransactions;
 use super::{CleanerMemory, IoThrottle};
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
+use crate::epochs::{EPOCHS_FILE, EpochStart, contradicting_epoch};
 use crate::error::{Error, Result};
 use crate::names::CLEANED_SUFFIX;
 use crate::producers::LastBatch;
@@ -46,6 +47,7 @@ pub struct Compaction {
     pub(crate) first_dirty: i64,
     pub(crate) high_watermark: i64,
     pub(crate) aborted: Vec<AbortedRange>,
+    pub(crate) epochs: Vec<EpochStart>,
     pub(crate) last_batches: HashMap<i64, LastBatch>,
     /// Keeps retention away from the sources. The log holds the only weak reference, and drops it
     /// to revoke the plan.
@@ -370,6 +372,14 @@ impl Compaction {
             let outcome = filter
                 .filter_batch(&batch, marker)
                 .map_err(|error| Error::batch(&source.records.path(), located.position, error))?;
+            if outcome != FilterOutcome::Dropped
+                && let Some(listed) = contradicting_epoch(&self.epochs, &located.header)
+            {
+                let stored = located.header.partition_leader_epoch;
+                let detail =
+                    format!("its leader epoch is {stored}, but {EPOCHS_FILE} has {listed}");
+                return Err(corrupt_batch(source, &located, detail));
+            }
             for aborted in filter.transactions.take_retained() {
                 cleaned.append_aborted(aborted)?;
             }

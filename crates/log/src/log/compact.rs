@@ -100,6 +100,7 @@ impl Log {
             first_dirty,
             high_watermark: self.high_watermark,
             aborted,
+            epochs: self.epochs.entries().to_vec(),
             last_batches: self.producers.last_batches(self.recovery_point.min(self.high_watermark)),
             lease,
         })
@@ -141,7 +142,10 @@ impl Log {
     }
 
     /// Returns the closed segments below `bound`, each with the base offset of the next segment.
-    fn closed_segments_below(&self, bound: i64) -> impl Iterator<Item = (&Segment, i64)> {
+    pub(super) fn closed_segments_below(
+        &self,
+        bound: i64,
+    ) -> impl Iterator<Item = (&Segment, i64)> {
         let bases = self.segments.keys().skip(1).copied();
         let segments = self.segments.values().map(|segment| &**segment);
         segments.zip(bases).take_while(move |(_, next_base)| *next_base <= bound)
@@ -149,6 +153,7 @@ impl Log {
 
     fn sources(&self, bound: i64) -> Result<Vec<SourceSegment>> {
         let source = |(segment, next_base): (&Segment, i64)| {
+            segment.check_complete(next_base)?;
             Ok(SourceSegment {
                 base_offset: segment.base_offset(),
                 next_base,

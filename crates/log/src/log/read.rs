@@ -245,7 +245,12 @@ impl Log {
             return Ok(Some(location));
         }
         let next = self.segments.range(segment.base_offset() + 1..).next();
-        segment.find_offset_below(offset, next.map_or(self.log_end, |(next_base, _)| *next_base))
+        let next_base = next.map(|(next_base, _)| *next_base);
+        let found = segment.find_offset_below(offset, next_base.unwrap_or(self.log_end))?;
+        if let (None, Some(next_base)) = (found, next_base) {
+            segment.check_complete(next_base)?;
+        }
+        Ok(found)
     }
 
     /// Returns the position in the segment at which the records below `bound` end.

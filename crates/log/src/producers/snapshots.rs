@@ -16,10 +16,6 @@ use crate::error::{Error, Result};
 use crate::names::{DELETED_SUFFIX, FileKind, with_suffix};
 
 impl Producers {
-    pub(crate) fn has_snapshots(&self) -> bool {
-        !self.snapshots.is_empty()
-    }
-
     /// Reloads the latest snapshot in `(log_start, end]` and removes the snapshots outside that
     /// range. The caller replays the batches that follow.
     pub(crate) fn reload(&mut self, log_start: i64, end: i64, now_ms: i64) -> Result<()> {

@@ -2,6 +2,7 @@
 use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
 
+use super::time_index::TimestampAt;
 use super::{LocatedBatch, Scan, ScanResult, Segment};
 use crate::error::{Error, Result};
 
@@ -106,10 +107,58 @@ impl Segment {
         Ok(from_start)
     }
 
+    /// Starts a header scan at the last batch in the offset index.
+    pub(super) fn scan_tail(&self) -> Result<Scan<'_>> {
+        self.scan_from(self.offset_index.last()?.map_or(self.base_offset, |last| last.offset))
+    }
+
+    /// Returns true if a time index entry has the timestamp of the batch that it points to. Fails
+    /// if they differ because the batch is damaged.
+    pub(super) fn matches_batch(&self, entry: TimestampAt) -> Result<bool> {
+        let mut scan = self.scan_from(entry.offset)?;
+        while let Some(located) = scan.next()? {
+            if located.header.last_offset() < entry.offset {
+                continue;
+            }
+            if located.header.max_timestamp == entry.timestamp {
+                return Ok(true);
+            }
+            self.check_batch(&mut scan, &located)?;
+            break;
+        }
+        Ok(false)
+    }
+
+    /// Verifies the checksum of a batch that `scan` has found.
+    pub(crate) fn check_batch(&self, scan: &mut Scan<'_>, located: &LocatedBatch) -> Result<()> {
+        BatchView::first(scan.borrow(located)?)
+            .and_then(|batch| batch.check_crc())
+            .map_err(|error| self.corrupt(format!("batch at {}: {error}", located.position)))
+    }
+
+    /// Fails if the indexes of a closed segment list records between its end and the next segment.
+    /// Compaction also leaves such a gap, but writes new indexes.
+    pub(crate) fn check_complete(&self, next_base: i64) -> Result<()> {
+        let gap = self.next_offset()?..next_base;
+        if gap.is_empty() {
+            return Ok(());
+        }
+        // Entries that consist of zeros are preallocated space.
+        let by_offset = self.offset_index.last()?.filter(|last| last.position >= self.bytes.max(1));
+        let by_time = self.time_index.last()?;
+        if by_offset.is_some_and(|last| gap.contains(&last.offset))
+            || (by_time.timestamp > 0 && gap.contains(&by_time.offset))
+        {
+            let detail =
+                format!("the records from offset {} to {next_base} are missing", gap.start);
+            return Err(self.corrupt(detail));
+        }
+        Ok(())
+    }
+
     /// Returns the offset after the last record.
     pub(crate) fn next_offset(&self) -> Result<i64> {
-        let last_indexed = self.offset_index.last()?.map_or(self.base_offset, |last| last.offset);
-        let mut scan = self.scan_from(last_indexed)?;
+        let mut scan = self.scan_tail()?;
         let mut next = self.base_offset;
         while let Some(located) = scan.next()? {
             next = located.header.next_offset();
@@ -132,7 +181,9 @@ impl Segment {
         record_bytes_max: usize,
     ) -> Result<Option<TimestampedRecord>> {
         let hint = self.time_index.lookup(timestamp)?;
-        let start = self.scan_from(hint.offset.max(start_offset))?;
+        let is_usable =
+            hint.timestamp >= 0 && hint.offset > start_offset && self.matches_batch(hint)?;
+        let start = self.scan_from(if is_usable { hint.offset } else { start_offset })?;
         self.first_record(
             start,
             record_bytes_max,

@@ -155,9 +155,19 @@ impl Segment {
         self.transaction_index.mark_absent();
     }
 
-    /// Returns true if the size of the transaction index shows that it is torn.
-    pub(crate) fn transaction_index_is_torn(&self) -> Result<bool> {
-        self.transaction_index.has_partial_entry()
+    /// Returns true if the transaction index cannot be decoded or its markers are out of order.
+    pub(crate) fn transaction_index_is_corrupt(&self) -> Result<bool> {
+        let aborted = self.aborted();
+        self.transaction_index.file().release();
+        match aborted {
+            Ok(aborted) => Ok(!aborted
+                .is_sorted_by(|one, next| one.last_offset < next.last_offset)
+                || !aborted.iter().all(|range| {
+                    range.last_offset >= self.base_offset && self.can_hold(range.last_offset)
+                })),
+            Err(Error::Corrupt { .. }) => Ok(true),
+            Err(error) => Err(error),
+        }
     }
 
     pub(crate) fn base_offset(&self) -> i64 {
@@ -200,8 +210,28 @@ impl Segment {
         }
         let last = self.time_index.last()?;
         // A closed segment's time index ends with the maximum timestamp.
-        let largest = if last.timestamp < 0 { self.scan_for_largest()? } else { last };
+        let largest = match self.confirm_largest(last) {
+            // Retention must still be able to delete a segment whose records are damaged.
+            Err(Error::Corrupt { .. }) if last.timestamp >= 0 => last,
+            confirmed => confirmed?,
+        };
         Ok(*self.largest.get_or_init(|| largest))
+    }
+
+    /// Returns the time index's last entry, unless its own batch or the last batches contradict it.
+    /// The index has no checksum, and retention deletes the segment based on this timestamp.
+    fn confirm_largest(&self, entry: TimestampAt) -> Result<TimestampAt> {
+        if entry.timestamp < 0 || !self.matches_batch(entry)? {
+            return self.scan_for_largest();
+        }
+        let mut scan = self.scan_tail()?;
+        while let Some(located) = scan.next()? {
+            if located.header.max_timestamp > entry.timestamp {
+                self.check_batch(&mut scan, &located)?;
+                return self.scan_for_largest();
+            }
+        }
+        Ok(entry)
     }
 
     fn scan_for_largest(&self) -> Result<TimestampAt> {

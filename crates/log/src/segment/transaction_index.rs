@@ -59,10 +59,6 @@ impl TransactionIndex {
         Ok(*self.bytes.get_or_init(|| bytes))
     }
 
-    pub(super) fn has_partial_entry(&self) -> Result<bool> {
-        Ok(!self.bytes()?.is_multiple_of(ENTRY_BYTES as u64))
-    }
-
     pub(super) fn is_empty(&self) -> Result<bool> {
         Ok(self.bytes()? == 0)
     }

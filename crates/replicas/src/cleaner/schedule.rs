@@ -171,6 +171,7 @@ impl Schedule {
     /// Records a failed compaction. It is retried if the disk was full; any other error marks the
     /// log uncleanable.
     pub(super) fn on_failure(&self, partition: &Partition, error: &Error, now_ms: i64) {
+        partition.report(error);
         if !error.is_disk_full() {
             return self.mark_uncleanable(partition, error);
         }

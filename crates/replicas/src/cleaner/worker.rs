@@ -100,10 +100,7 @@ async fn compact(
         Err(Error::Stopped { .. }) => return,
         // The partition was deleted along with its files.
         Err(_) if cleaning_guard.is_cancelled() => return,
-        Err(error) => {
-            partition.report(&error);
-            return shared.schedule.on_failure(partition, &error, now_ms);
-        }
+        Err(error) => return shared.schedule.on_failure(partition, &error, now_ms),
     };
     let stats = cleaned.stats();
     let to = cleaned.cleaned_to();
@@ -117,10 +114,7 @@ async fn compact(
         Some(Ok(true)) => {}
         Some(Ok(false)) => return shared.schedule.on_discarded(partition),
         None => return,
-        Some(Err(error)) => {
-            partition.report(&error);
-            return shared.schedule.on_failure(partition, &error, now_ms);
-        }
+        Some(Err(error)) => return shared.schedule.on_failure(partition, &error, now_ms),
     }
     let took = shared.clock.monotonic_time().duration_since(started_at);
     shared.metrics.record_run(number, CleanerRun { took, stats });

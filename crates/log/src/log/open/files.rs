@@ -17,7 +17,7 @@ use crate::names::{
     CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, REBUILDING_SUFFIX, SWAP_SUFFIX, parse_directory_name,
     with_suffix,
 };
-use crate::segment::{Segment, SegmentLocation};
+use crate::segment::{LazyFile, Scan, Segment, SegmentLocation};
 
 /// A log whose files have been listed but not read. It reports the cost of recovery, so that short
 /// recoveries can run first.
@@ -70,6 +70,9 @@ impl UnopenedLog {
             names = list_files(&location)?.unwrap_or_default();
             options.log_start_offset = offset;
         }
+        if options.clean {
+            recreate_lost_segments(&location, &options, &mut names)?;
+        }
         let names = clean_up_files(&location, is_new, names)?;
         let mut found = UnopenedLog {
             options,
@@ -97,14 +100,13 @@ impl UnopenedLog {
                     let now_ms = self.options.now_ms;
                     let mut segment = Segment::open(&self.location, *base_offset, config, now_ms)?;
                     let has = |kind| files.contains(&(*base_offset, kind));
-                    let has_partial_entry = if has(FileKind::TransactionIndex) {
-                        segment.transaction_index_is_torn()?
+                    let is_corrupt = if has(FileKind::TransactionIndex) {
+                        segment.transaction_index_is_corrupt()?
                     } else {
                         segment.mark_no_aborts();
                         false
                     };
-                    if has_partial_entry || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex)
-                    {
+                    if is_corrupt || !has(FileKind::OffsetIndex) || !has(FileKind::TimeIndex) {
                         self.unindexed.insert(*base_offset);
                     }
                     segments.push((*base_offset, Box::new(segment)));
@@ -153,6 +155,34 @@ impl UnopenedLog {
         due.map(|(_, segment)| &**segment)
     }
 
+    /// Checks that the log has intact batches without gaps up to `end`, and changes no file.
+    ///
+    /// # Errors
+    /// Returns [`Error::Corrupt`] for the first batch that is damaged or missing.
+    pub fn verify_up_to(&self, end: i64) -> Result<()> {
+        let first_base = self.segments.keys().next().copied();
+        let mut next = first_base.unwrap_or(self.options.log_start_offset);
+        for segment in self.segments.values() {
+            let records = segment.records().duplicate();
+            let mut scan = Scan::batches(&records, 0, segment.bytes());
+            // Zero padding may follow the last batch of a segment.
+            let next_base = self.segments.range(segment.base_offset() + 1..).next();
+            let segment_end = next_base.map_or(end, |(next_base, _)| end.min(*next_base));
+            while next < segment_end {
+                let Some(located) = scan.next()?.filter(|found| found.header.base_offset == next)
+                else {
+                    return Err(segment.corrupt(format!("the batch at offset {next} is missing")));
+                };
+                segment.check_batch(&mut scan, &located)?;
+                next = located.header.next_offset();
+            }
+        }
+        if next < end {
+            return Err(Error::corrupt(&self.location.directory, "its segments are missing"));
+        }
+        Ok(())
+    }
+
     /// Returns the offset that the log must reach unless it has lost synced records. The recovery
     /// point's checkpoint has no checksum, so another file must confirm it. With a marker, a
     /// truncation may have been interrupted.
@@ -198,6 +228,36 @@ fn parse_partition(directory: &Path) -> Result<TopicPartition> {
         .ok_or_else(|| Error::corrupt(directory, "its name is not <topic>-<partition>"))
 }
 
+/// Creates an empty file for each segment in the middle of a cleanly closed log of which only the
+/// indexes are left. They are the only evidence of the loss, and would be removed as orphans.
+fn recreate_lost_segments(
+    location: &Arc<SegmentLocation>,
+    options: &OpenLogOptions,
+    names: &mut Vec<String>,
+) -> Result<()> {
+    if names.iter().any(|name| name.ends_with(SWAP_SUFFIX)) {
+        return Ok(());
+    }
+    let segments = base_offsets(names, FileKind::Records);
+    for &lost in base_offsets(names, FileKind::TimeIndex).difference(&segments) {
+        let Some(&previous) = segments.range(..lost).next_back() else { continue };
+        let Some(&next) = segments.range(lost..).next() else { continue };
+        let previous = Segment::open(location, previous, &options.config, options.now_ms)?;
+        let is_covered = previous.next_offset().is_ok_and(|end| end > lost);
+        if !is_covered && next > options.log_start_offset {
+            LazyFile::new(location, lost, FileKind::Records).create()?;
+            *names = list_files(location)?.unwrap_or_default();
+        }
+    }
+    Ok(())
+}
+
+/// Returns the offsets in the names of one kind of file.
+fn base_offsets(names: &[String], kind: FileKind) -> BTreeSet<i64> {
+    let files = names.iter().filter_map(|name| FileKind::parse(name));
+    files.filter_map(|(offset, found)| (found == kind).then_some(offset)).collect()
+}
+
 /// Removes leftover deleted files and orphaned indexes, and completes or rolls back an interrupted
 /// compaction. Returns the remaining file names.
 fn clean_up_files(
@@ -218,10 +278,7 @@ fn clean_up_files(
         names = list_files(location)?.unwrap_or_default();
     }
     let mut kept = Vec::new();
-    let segments: BTreeSet<i64> = (names.iter())
-        .filter_map(|name| FileKind::parse(name))
-        .filter_map(|(offset, kind)| (kind == FileKind::Records).then_some(offset))
-        .collect();
+    let segments = base_offsets(&names, FileKind::Records);
     for name in names {
         let orphan = FileKind::parse(&name).is_some_and(|(offset, kind)| {
             kind != FileKind::ProducerSnapshot && !segments.contains(&offset)

@@ -165,8 +165,8 @@ impl Log {
         }
         let synced_to = if options.clean { i64::MAX } else { self.recovery_point };
         self.producers.set_synced_to(synced_to);
-        let had_snapshots = self.producers.has_snapshots();
         self.rebuild_indexes(scope)?;
+        self.check_empty_segments(scope)?;
         let was_truncated = self.recover_segments(scope, options.now_ms)?;
         self.check_synced_end(scope)?;
         // The file is written only now, so that a crash cannot leave it incomplete.
@@ -177,13 +177,7 @@ impl Log {
             let lowered = self.recovery_marker.set_for_truncation(self.log_end);
             self.tolerate_full_disk(lowered)?;
         }
-        if options.clean && !had_snapshots && self.log_end > self.log_start {
-            // A clean shutdown without a snapshot means that the log was written by a version
-            // without producer state.
-            self.producers.begin_unread_at(self.log_end);
-        } else {
-            self.reload_producers(options.now_ms)?;
-        }
+        self.reload_producers(options.now_ms)?;
         self.producers.set_synced_to(self.recovery_point);
         if !options.clean {
             let taken = self.producers.take_snapshot();
@@ -292,6 +286,18 @@ impl Log {
                 self.segments[&base_offset].release();
             }
             scope.progress.on_segment_recovered();
+        }
+        Ok(())
+    }
+
+    /// Fails if a synced segment has lost all of its records. Finding a partial loss takes a read of
+    /// every segment, so that is left to the readers.
+    fn check_empty_segments(&self, scope: &RecoveryScope<'_>) -> Result<()> {
+        for (segment, next_base) in self.closed_segments_below(scope.torn_from) {
+            if segment.bytes() == 0 && next_base > self.log_start {
+                segment.check_complete(next_base)?;
+                segment.release();
+            }
         }
         Ok(())
     }

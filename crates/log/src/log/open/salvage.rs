@@ -5,6 +5,7 @@
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 use ottla_wire::records::BatchView;
 use ottla_world::OpenMode;
@@ -12,6 +13,7 @@ use ottla_world::disk::write_all_at;
 
 use super::files::create_rebuild_marker;
 use super::{RecoveryProgress, UnopenedLog};
+use crate::epochs::{EpochStart, LeaderEpochs, contradicting_epoch};
 use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, DAMAGED_SUFFIX, with_suffix};
 use crate::segment::{LazyFile, Scan, ScanResult, Segment};
@@ -21,6 +23,9 @@ pub(super) const SALVAGE_FILE: &str = "ottla-salvage";
 
 /// Number of bytes copied at a time.
 const COPY_BYTES: u64 = 1 << 20;
+
+/// Position of the leader epoch in a batch.
+const LEADER_EPOCH_AT: u64 = 12;
 
 /// Adjacent batches with valid checksums and consecutive offsets.
 #[derive(Clone, Debug)]
@@ -36,12 +41,17 @@ impl UnopenedLog {
         let recovery_point = self.options.recovery_point;
         let mut synced_end = self.options.log_start_offset;
         let base_offsets: Vec<i64> = self.segments.keys().copied().collect();
+        let epochs = match LeaderEpochs::open(Arc::clone(&self.location.disk), &directory) {
+            Err(Error::Corrupt { .. }) => Vec::new(),
+            epochs => epochs?.entries().to_vec(),
+        };
         for (index, &base_offset) in base_offsets.iter().enumerate() {
             if progress.is_stopped() {
                 return Err(Error::Stopped { path: directory });
             }
             let next_base = base_offsets.get(index + 1).copied().unwrap_or(i64::MAX);
             let end = self.salvage_segment(base_offset, next_base)?;
+            self.repair_epochs(base_offset, &epochs)?;
             if base_offset <= recovery_point {
                 synced_end = synced_end.max(end);
             }
@@ -77,6 +87,9 @@ impl UnopenedLog {
         let ends = kept.iter().map(|range| range.start).chain([records.len()?]);
         let damaged: Vec<Range<u64>> =
             starts.zip(ends).map(|(start, end)| start..end).filter(|gap| !gap.is_empty()).collect();
+        // Even next to intact batches, an index may be wrong or list records that are gone.
+        create_rebuild_marker(&self.location, base_offset)?;
+        self.unindexed.insert(base_offset);
         if damaged.is_empty() {
             return Ok(end);
         }
@@ -86,14 +99,31 @@ impl UnopenedLog {
         self.append_ranges(&records, &kept, &rewritten)?;
         let disk = &self.location.disk;
         disk.set_modified(&rewritten, records.modified_ms()?).map_err(Error::io("date", &path))?;
-        create_rebuild_marker(&self.location, base_offset)?;
         disk.rename(&rewritten, &path).map_err(Error::io("rename", &rewritten))?;
         tracing::warn!(file = %path.display(), positions = ?damaged, "damaged bytes removed from a segment and kept in its .damaged file");
         let config = &self.options.config;
         let segment = Segment::open(&self.location, base_offset, config, self.options.now_ms)?;
         self.segments.insert(base_offset, Box::new(segment));
-        self.unindexed.insert(base_offset);
         Ok(end)
+    }
+
+    /// Restores the leader epochs of a segment's synced batches from the checkpoint.
+    fn repair_epochs(&self, base_offset: i64, epochs: &[EpochStart]) -> Result<()> {
+        let records = self.segments[&base_offset].records().duplicate();
+        let mut scan = Scan::headers(&records, 0, records.len()?).below(self.recovery_point());
+        let mut batches = 0;
+        while let ScanResult::Batch(located) = scan.find()? {
+            if let Some(epoch) = contradicting_epoch(epochs, &located.header) {
+                let field = epoch.0.to_be_bytes();
+                records.write(&mut [IoSlice::new(&field)], located.position + LEADER_EPOCH_AT)?;
+                batches += 1;
+            }
+        }
+        if batches > 0 {
+            records.handle()?.sync_data().map_err(records.name().io_error("sync"))?;
+            tracing::warn!(file = %records.path().display(), batches, "damaged leader epochs restored from the checkpoint");
+        }
+        Ok(())
     }
 
     /// Appends parts of a segment to the file at `path`, and syncs it.

@@ -39,7 +39,11 @@ fn reopen(disk: &MemoryDisk, clean: bool) -> Result<Log> {
 }
 
 fn change(disk: &MemoryDisk, segment: i64, edit: impl FnOnce(&mut Vec<u8>)) {
-    let path = FileKind::Records.path(Path::new(DIRECTORY), segment);
+    change_file(disk, FileKind::Records, segment, edit);
+}
+
+fn change_file(disk: &MemoryDisk, kind: FileKind, segment: i64, edit: impl FnOnce(&mut Vec<u8>)) {
+    let path = kind.path(Path::new(DIRECTORY), segment);
     let mut bytes = read_file(disk, &path, 1 << 20).unwrap();
     edit(&mut bytes);
     replace_file(disk, &path, &bytes).unwrap();
@@ -179,16 +183,90 @@ fn slice_with_overlapping_batches_is_an_error() {
     assert!(slice.batches().nth(1).unwrap().unwrap_err().is_damaged_segment());
 }
 
+fn compact(mut log: Log) -> Result<()> {
+    let cleanup_policy = CleanupPolicy { delete: false, compact: true };
+    log.update_config(Arc::new(LogConfig { cleanup_policy, ..small() }));
+    log.update_high_watermark(END).unwrap();
+    log.plan_compaction(NOW)?.unwrap().run(&CleanerMemory::default(), NOW).map(drop)
+}
+
 #[test]
 fn cleaner_does_not_rewrite_damaged_batches() {
-    for byte in [BASE_OFFSET.start + 2, 70] {
+    for byte in [BASE_OFFSET.start + 2, LEADER_EPOCH.start, LEADER_EPOCH.end - 1, 70] {
         let disk = closed();
         change(&disk, 8, |bytes| bytes[3 * batch_bytes() + byte] ^= 1);
-        let mut log = reopen(&disk, true).unwrap();
-        let cleanup_policy = CleanupPolicy { delete: false, compact: true };
-        log.update_config(Arc::new(LogConfig { cleanup_policy, ..small() }));
-        log.update_high_watermark(END).unwrap();
-        let plan = log.plan_compaction(NOW).unwrap().unwrap();
-        assert!(plan.run(&CleanerMemory::default(), NOW).unwrap_err().is_damaged_segment());
+        assert!(compact(reopen(&disk, true).unwrap()).unwrap_err().is_damaged_segment());
+        compact(salvage(&disk, true)).unwrap();
+        if LEADER_EPOCH.contains(&byte) {
+            assert!(contents(&disk, ".log") == contents(&closed(), ".log"));
+        }
     }
+}
+
+#[test]
+fn lost_segment_in_the_middle_keeps_the_log_closed() {
+    let losses: [fn(&MemoryDisk); 2] =
+        [|disk| change(disk, 8, Vec::clear), |disk| remove(disk, FileKind::Records, 8)];
+    for lose in losses {
+        let disk = closed();
+        lose(&disk);
+        assert!(reopen(&disk, true).unwrap_err().is_damaged_segment());
+        assert_refused(&disk, false, "later startups");
+        assert_eq!(ranges(&salvage(&disk, false), 0).len(), 8);
+    }
+}
+
+#[test]
+fn lost_tail_of_a_closed_segment_is_not_skipped() {
+    let disk = closed();
+    change(&disk, 8, |bytes| bytes.truncate(batch_bytes()));
+    let log = reopen(&disk, true).unwrap();
+    assert!(log.read(everything(10)).is_err());
+    assert!(log.closed_segment(8).unwrap_err().is_damaged_segment());
+    assert!(compact(log).unwrap_err().is_damaged_segment());
+    assert_eq!(ranges(&salvage(&disk, true), 0).len(), 9);
+}
+
+#[test]
+fn damaged_timestamps_do_not_affect_retention() {
+    type Edit = fn(&mut Vec<u8>);
+    let edits: [(FileKind, Edit); 5] = [
+        (FileKind::TimeIndex, |bytes| *bytes = vec![0; 12]),
+        (FileKind::TimeIndex, |bytes| bytes.truncate(12)),
+        (FileKind::TimeIndex, |bytes| bytes[13] ^= 1),
+        (FileKind::Records, |bytes| bytes[3 * batch_bytes() + 36] ^= 1),
+        (FileKind::Records, |bytes| bytes[3 * batch_bytes() + 37] ^= 1),
+    ];
+    for (number, (kind, edit)) in edits.into_iter().enumerate() {
+        let disk = disk(1);
+        let mut log = open(&disk);
+        for timestamp in NOW - 3..=NOW {
+            append(&mut log, batch(&[timestamp, timestamp]));
+        }
+        log.roll(NOW).unwrap();
+        log.close(NOW).unwrap();
+        change_file(&disk, kind, 0, edit);
+        let mut log = open_with(&disk, |options, _| options.clean = true);
+        log.update_high_watermark(8).unwrap();
+        let expiry_ms = NOW + small().retention_ms;
+        assert_eq!(log.delete_old_segments(expiry_ms).unwrap(), 0, "{number}");
+        assert_eq!(log.delete_old_segments(expiry_ms + 1).unwrap(), 1, "{number}");
+    }
+}
+
+#[test]
+fn transactions_survive_a_corrupt_index_and_lost_snapshots() {
+    let disk = disk(1);
+    let mut log = open(&disk);
+    append(&mut log, batch_with(in_transaction(1, 0), &[NOW]));
+    log.append(marker(1, false), AppendOrigin::Coordinator, leader(0)).unwrap();
+    append(&mut log, batch_with(in_transaction(2, 0), &[NOW]));
+    log.close(NOW).unwrap();
+    let expected = contents(&disk, ".txnindex");
+    change_file(&disk, FileKind::TransactionIndex, 0, |bytes| bytes[12] ^= 1);
+    remove(&disk, FileKind::ProducerSnapshot, 3);
+    let mut log = open_with(&disk, |options, _| options.clean = true);
+    log.update_high_watermark(3).unwrap();
+    assert_eq!(log.last_stable_offset(), 2);
+    assert_eq!(contents(&disk, ".txnindex"), expected);
 }

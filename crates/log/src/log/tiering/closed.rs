@@ -72,6 +72,7 @@ impl Log {
     pub fn closed_segment(&self, offset: i64) -> Result<Option<ClosedSegment>> {
         let Some(summary) = self.closed_segments(offset).next() else { return Ok(None) };
         let segment = &self.segments[&summary.base_offset];
+        segment.check_complete(summary.next_offset)?;
         let segments = self.segments.range(..=summary.base_offset);
         Ok(Some(ClosedSegment {
             summary,
