@@ -257,8 +257,11 @@ fn a_torn_metadata_log_keeps_what_was_before() {
     let damaged = DamagedLog::written(false);
     let log = files(&damaged.setup.data.join("__cluster_metadata-0"), ".log").pop().expect("a log");
     append(&log, &random.bytes(100));
+    let committed = log.with_file_name("ottla-committed");
+    let committed_before = fs::read(&committed).expect("a file");
     damaged.restarts_with(COUNT).kill();
-    // The last batch was written during startup.
+    // The last batch was written during startup. A crash can tear it only before it is committed.
+    fs::write(&committed, committed_before).expect("the write succeeds");
     truncate_by(&log, 3);
     let node = damaged.setup.start();
     let mut client = Client::connect(node.address);
@@ -267,8 +270,8 @@ fn a_torn_metadata_log_keeps_what_was_before() {
     node.stop();
 }
 
-/// Bit flips in the middle of the metadata log remove topics from the metadata. The topics' records
-/// must not be deleted as a result.
+/// Bit flips in the middle of the metadata log fail the startup. If the operator accepts the loss of
+/// the topics, their records must not be deleted as a result.
 #[test]
 fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     let damaged = DamagedLog::written(false);
@@ -284,6 +287,9 @@ fn a_metadata_log_that_is_broken_in_the_middle_costs_no_records() {
     overwrite(&log, at as u64, b"SPOILED");
     let records: u64 =
         damaged.files(".log").iter().map(|path| fs::metadata(path).expect("a file").len()).sum();
+    let ended = damaged.setup.fail();
+    assert!(ended.output.contains("ottla-committed"), "{}", ended.output);
+    fs::remove_file(metadata.join("ottla-committed")).expect("the removal succeeds");
     // The node starts without the topics both times, and keeps their records.
     for _ in 0..2 {
         let node = damaged.setup.start();

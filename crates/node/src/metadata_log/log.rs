@@ -9,7 +9,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendError, Isolation, Log, LogConfig, OpenLogOptions, ReadOptions};
+use ottla_log::{
+    AppendError, Isolation, Log, LogConfig, OpenLogOptions, ReadOptions, RecoveryProgress,
+    UnopenedLog,
+};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_raft::{ElectionState, LogIndex, LogPosition, VoterSet};
@@ -20,10 +23,12 @@ use ottla_wire::records::{BatchBuilder, BatchOptions, BatchView, Batches};
 use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
 
+use super::committed_file;
 use super::feature_check::{UnsupportedLevel, first_unsupported, levels_of};
 use super::snapshot_file::{self, QuorumRecords, Snapshot, SnapshotId};
 use super::snapshot_store::{SnapshotPolicy, SnapshotStore};
 use crate::error::StartError;
+use crate::membership::has_role;
 
 /// The log's directory in `metadata.log.dir`.
 pub const DIRECTORY: &str = "__cluster_metadata-0";
@@ -84,6 +89,8 @@ pub struct MetadataLog {
     snapshots: SnapshotStore,
     directory: PathBuf,
     disk: Arc<dyn Disk>,
+    /// The offset in `ottla-committed`.
+    committed: i64,
 }
 
 /// The base image for replaying the log.
@@ -128,7 +135,18 @@ impl MetadataLog {
             ..LogConfig::default()
         };
         let options = OpenLogOptions::new(directory.clone(), Arc::new(log_config), wall_ms);
-        let mut log = Log::open(Arc::clone(disk), options).map_err(|error| failed(&error))?;
+        let found = UnopenedLog::find(Arc::clone(disk), options).map_err(|error| failed(&error))?;
+        let committed =
+            committed_file::read(disk.as_ref(), &directory).map_err(|error| failed(&error))?;
+        let ids = snapshot_file::list(disk.as_ref(), &directory).map_err(|error| failed(&error))?;
+        // A broker can fetch the records again, but the quorum relies on a controller's copy.
+        if has_role(config, "controller") && committed > ids.last().map_or(0, |id| id.offset) {
+            found.verify_up_to(committed).map_err(|error| match error {
+                ottla_log::Error::Corrupt { .. } => damaged(&directory, &error),
+                _ => failed(&error),
+            })?;
+        }
+        let mut log = found.open(&RecoveryProgress::default()).map_err(|error| failed(&error))?;
         let policy = SnapshotPolicy::from_config(config);
         let range = log.log_start_offset()..log.log_end_offset();
         let (snapshots, newest) =
@@ -136,7 +154,7 @@ impl MetadataLog {
                 .map_err(unusable)?;
         let starting_image = starting_image(&mut log, newest, wall_ms).map_err(unusable)?;
         let disk = Arc::clone(disk);
-        Ok((Self { log, snapshots, directory, disk }, starting_image))
+        Ok((Self { log, snapshots, directory, disk, committed }, starting_image))
     }
 
     /// Reads `quorum-state`. Returns `None` if the file does not exist.
@@ -210,6 +228,10 @@ impl MetadataLog {
     /// # Errors
     /// An I/O error occurs.
     pub fn truncate(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
+        if offset < self.committed {
+            // An operator has rebuilt the quorum from a shorter log.
+            self.record_committed(offset);
+        }
         self.log
             .truncate_to(offset, now_ms)
             .map(drop)
@@ -230,10 +252,19 @@ impl MetadataLog {
     /// # Errors
     /// The log is offline.
     pub fn commit_before(&mut self, end: i64) -> Result<(), LogError> {
-        self.log
-            .update_high_watermark(end)
-            .map(drop)
-            .map_err(|error| LogError::from_write_error(&error))
+        self.log.update_high_watermark(end).map_err(|error| LogError::from_write_error(&error))?;
+        let synced = end.min(self.log.recovery_point());
+        if synced > self.committed {
+            self.record_committed(synced);
+        }
+        Ok(())
+    }
+
+    fn record_committed(&mut self, offset: i64) {
+        self.committed = offset;
+        if let Err(error) = committed_file::write(self.disk.as_ref(), &self.directory, offset) {
+            tracing::warn!(%error, offset, "cannot record the committed offset of the metadata log");
+        }
     }
 
     /// Accounts for `bytes` of newly committed records, and starts a snapshot of `image` if one is
@@ -516,6 +547,16 @@ fn starting_image(
     let kraft_version = snapshot.quorum.kraft_version();
     let image = MetadataImage { kraft_version, ..replayer.image().clone() };
     Ok(StartingImage { image, next_offset: id.offset })
+}
+
+/// Builds the error for a controller whose log has lost committed records.
+fn damaged(directory: &Path, error: &ottla_log::Error) -> StartError {
+    StartError::caused_by("committed records in the metadata log are damaged", error).hint(format!(
+        "check the disk. If the other controllers have a leader, remove {} and restart the node, \
+         which then fetches the records again. Otherwise, restore the log from a backup: removing \
+         that file discards all metadata changes after the damage",
+        directory.join(committed_file::FILE_NAME).display()
+    ))
 }
 
 /// Builds the error for a log that only a newer version of Kafka can read.

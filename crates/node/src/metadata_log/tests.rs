@@ -208,6 +208,29 @@ fn log_that_ends_before_its_snapshot_continues_after_it() {
 }
 
 #[test]
+fn controller_does_not_truncate_committed_records() {
+    let edits: [fn(&mut Vec<u8>); 3] =
+        [|bytes| bytes[70] ^= 1, |bytes| bytes.truncate(bytes.len() - 1), Vec::clear];
+    for edit in edits {
+        let disk = disk();
+        let mut loaded = LoadedLog::open(&disk, &config(""), NOW).expect("a new log");
+        loaded.commit(level());
+        loaded.commit(topic(1));
+        drop(loaded);
+        let segment = Path::new("/data").join(DIRECTORY).join("00000000000000000000.log");
+        let read = || ottla_world::disk::read_file(disk.as_ref(), &segment, 1 << 20).expect("read");
+        let mut bytes = read();
+        edit(&mut bytes);
+        ottla_world::disk::replace_file(disk.as_ref(), &segment, &bytes).expect("written");
+        let error = LoadedLog::open(&disk, &config(""), NOW).map(drop).expect_err("it is damaged");
+        assert!(error.contains("00000000000000000000.log"), "{error}");
+        assert_eq!(read(), bytes);
+        let broker = LoadedLog::open(&disk, &config("process.roles=broker\n"), NOW);
+        assert!(broker.expect("a broker fetches the records again").log.end() < 2);
+    }
+}
+
+#[test]
 fn damaged_snapshot_is_an_error_and_unfinished_one_is_removed() {
     let disk = disk();
     let config = config("metadata.log.max.record.bytes.between.snapshots=1\n");
