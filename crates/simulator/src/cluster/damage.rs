@@ -1,6 +1,5 @@
 //! Damages the synced files of a stopped node, and restores them as an operator would.
 
-use std::collections::BTreeSet;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
@@ -45,7 +44,6 @@ pub(super) fn remove_indexes(disk: &MemoryDisk, directory: &Path) -> io::Result<
 pub(super) fn flip_bits(
     disk: &MemoryDisk,
     directory: &Path,
-    compacted_topics: &BTreeSet<String>,
     rng: &SimRng,
 ) -> io::Result<Vec<FlippedBit>> {
     let mut flipped = Vec::new();
@@ -63,10 +61,7 @@ pub(super) fn flip_bits(
         // Of two batches, prefer the one with more records, whose offsets can overlap with others.
         let [first, second] = [(); 2].map(|()| &batches[rng.below(batches.len() as u64) as usize]);
         let batch = if first.header.count > second.header.count { first } else { second };
-        let name = log.file_name().unwrap_or_default().to_string_lossy();
-        let is_compacted = name.starts_with("__")
-            || name.rsplit_once('-').is_some_and(|(topic, _)| compacted_topics.contains(topic));
-        let bit = FlippedBit::choose(disk, batch, is_compacted, rng)?;
+        let bit = FlippedBit::choose(disk, batch, rng)?;
         write(disk, &bit.path, &bit.damaged())?;
         let loses_indexes = rng.one_in(2);
         if loses_indexes {
@@ -86,18 +81,9 @@ pub(super) fn flip_bits(
 }
 
 impl FlippedBit {
-    fn choose(
-        disk: &MemoryDisk,
-        batch: &StoredBatch,
-        is_compacted: bool,
-        rng: &SimRng,
-    ) -> io::Result<Self> {
+    fn choose(disk: &MemoryDisk, batch: &StoredBatch, rng: &SimRng) -> io::Result<Self> {
         let any_byte = rng.below(batch.header.size() as u64) as usize;
-        let mut byte = rng.pick(&[BASE_OFFSET_BYTE, BASE_OFFSET_BYTE, LEADER_EPOCH_BYTE, any_byte]);
-        // The cleaner copies a damaged leader epoch into the compacted segment (`docs/testing.md`).
-        if is_compacted && (LEADER_EPOCH_BYTE - 3..=LEADER_EPOCH_BYTE).contains(&byte) {
-            byte = BASE_OFFSET_BYTE;
-        }
+        let byte = rng.pick(&[BASE_OFFSET_BYTE, BASE_OFFSET_BYTE, LEADER_EPOCH_BYTE, any_byte]);
         Ok(Self {
             path: batch.segment.to_owned(),
             backup: read_file(disk, batch.segment, u64::MAX)?,

@@ -1,6 +1,5 @@
 //! A machine: its disk, its wall clock, and a supervisor that keeps restarting the node.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -245,10 +244,9 @@ impl Machine {
         self.stop(downtime);
     }
 
-    pub fn flip_bits(&self, compacted_topics: &BTreeSet<String>, rng: &SimRng) -> Vec<FlippedBit> {
+    pub fn flip_bits(&self, rng: &SimRng) -> Vec<FlippedBit> {
         assert!(self.is_down(), "files are damaged only while the node is down");
-        let flip =
-            |path: &String| damage::flip_bits(&self.disk, path.as_ref(), compacted_topics, rng);
+        let flip = |path: &String| damage::flip_bits(&self.disk, path.as_ref(), rng);
         self.spec.log_directories().iter().flat_map(|path| flip(path).expect(NO_FAULTS)).collect()
     }
 

@@ -25,7 +25,7 @@ impl Simulation {
         let node = rng.pick(&brokers);
         self.stop_node(node)?;
         trace::event(format_args!("the files of node{node} are damaged"));
-        let flipped = self.cluster.machine(node).flip_bits(&self.scenario.compacted_topics(), &rng);
+        let flipped = self.cluster.machine(node).flip_bits(&rng);
         self.damaged_node = Some(node);
         self.wait_for("node with damaged files starts", Self::nodes_healthy)?;
 
