@@ -50,8 +50,8 @@ pub(crate) struct WrongPeer {
 /// A controller's confirmation that it has checked both IDs, in its ApiVersions response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ControllerIdentity {
-    /// The ID of the controller's metadata directory, which distinguishes two nodes with one ID.
-    pub directory_id: Uuid,
+    /// Distinguishes two processes with one node ID, even if one has a copy of the other's disk.
+    pub incarnation_id: Uuid,
 }
 
 impl PeerConnection {
@@ -123,12 +123,12 @@ impl Addition for ControllerIdentity {
     const TAG: u32 = 0x4f81;
 
     fn write(&self, writer: &mut Writer) -> Result<(), EncodeError> {
-        writer.uuid(self.directory_id);
+        writer.uuid(self.incarnation_id);
         Ok(())
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self { directory_id: reader.uuid()? })
+        Ok(Self { incarnation_id: reader.uuid()? })
     }
 }
 
@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn only_recent_brokers_and_controllers_that_say_so_check_the_ids() {
-        let identity = ControllerIdentity { directory_id: Uuid::ZERO }.field().expect("encodable");
+        let identity =
+            ControllerIdentity { incarnation_id: Uuid::ZERO }.field().expect("encodable");
         for (is_broker, max_version, fields, expected) in [
             (true, 5, Vec::new(), true),
             (true, 4, Vec::new(), false),

@@ -30,6 +30,8 @@ pub enum FatalError {
     ForeignStore { detail: String, hint: String },
     #[error("node.id {node_id} is in use by the running node at {address}")]
     DuplicateId { node_id: NodeId, address: String },
+    #[error("the node at {address} has taken over node.id {node_id}")]
+    Replaced { node_id: NodeId, address: String },
 }
 
 impl FatalError {
@@ -39,6 +41,11 @@ impl FatalError {
         match self {
             Self::ForeignStore { hint, .. } => hint.clone(),
             Self::DuplicateId { .. } => USE_ANOTHER_ID.to_owned(),
+            Self::Replaced { .. } => {
+                "if that node is the replacement of this node, leave this node stopped; otherwise \
+                 stop that node, and restart this node"
+                    .to_owned()
+            }
             Self::AclsWithoutAuthorizer => format!(
                 "add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes, and restart \
                  the node"

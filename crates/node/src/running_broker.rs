@@ -81,7 +81,7 @@ pub(crate) struct BrokerStart<'a> {
     pub stopper: &'a NodeStopper,
     pub authentication: &'a NodeAuthentication,
     pub departure: &'a Departure,
-    pub id_guard: &'a IdGuard,
+    pub id_guard: &'a Arc<IdGuard>,
     pub audit: Option<&'a Arc<Audit>>,
 }
 
@@ -208,6 +208,7 @@ impl RunningBroker {
             for_controller: if membership.is_standalone { Duration::ZERO } else { wait_max },
             for_id: wait_max.max(session_expiry),
         };
+        let incarnation_id = request.incarnation_id;
         let channel = metadata.channel();
         let replicas = Arc::clone(&partitions);
         let reserve = Arc::clone(&metadata.reserve);
@@ -215,6 +216,7 @@ impl RunningBroker {
             BrokerRegistration::register(channel, replicas, reserve, request, timeout);
         let registration = Arc::new(start.id_guard.while_registering(registration).await?);
         logs.epoch = registration.epoch();
+        partitions.set_broker_epoch(registration.epoch());
         let registered = Arc::clone(&registration);
         let _ = broker.controller_jobs.set(Box::new(move || registered.controller_jobs()));
         if membership.may_have_peers {
@@ -236,6 +238,7 @@ impl RunningBroker {
         let ignores_acls = !membership.is_standalone && !has_authorizer(config);
         let stopper = ignores_acls.then(|| start.stopper.clone());
         let publish = publisher(&broker, &registration, limits, stopper);
+        let publish = start.id_guard.wrap_publish(registration.epoch(), incarnation_id, publish);
         // With stale metadata, this broker could lead in an epoch from which it has lost records.
         // It would write different records at the same offsets, and followers would not notice.
         let read = metadata.wait_for_offset(registration.epoch().0);
@@ -244,6 +247,8 @@ impl RunningBroker {
             report_lost_replicas(&metadata.quorum, &registration, &partitions, wait_max).await?;
         }
         metadata.subscribe(authentication.wrap_publish(publish)).await?;
+        // If no metadata was published, every log is still unclaimed.
+        start.id_guard.halt_if_replaced().await;
         partitions.discard_unclaimed();
         let started =
             broker.cleaner.start().and_then(|()| broker.copiers.start(copier_threads(config)));

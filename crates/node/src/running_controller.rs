@@ -4,9 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_broker::{Broker, ControllerConfigs};
-use ottla_connection::ControllerIdentity;
 use ottla_metadata::version::{AUDIT_FEATURE, SUPPORTED_FEATURES};
-use ottla_wire::Uuid;
 use ottla_wire::messages::ControllerRegistrationRequest;
 use tokio::task::JoinHandle;
 
@@ -17,7 +15,6 @@ use crate::membership::{Departure, IdGuard, Liveness, keep_registered, upkeep};
 use crate::metadata_source::{MetadataSource, SourceParts};
 use crate::network::{Limits, Network, NetworkOptions, SecuredListeners};
 use crate::node::NodeContext;
-use crate::storage::random_id;
 
 /// How long a controller waits at shutdown for its last responses to be sent.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -47,9 +44,7 @@ impl RunningController {
         let apis = Arc::new(ControllerApis {
             cluster_id: source.storage.cluster_id.clone(),
             node_id,
-            identity: ControllerIdentity {
-                directory_id: source.storage.metadata_directory_id(environment.disk.as_ref()),
-            },
+            identity: id_guard.identity,
             jobs: environment.jobs.clone(),
             quorum: Arc::clone(quorum),
             gate: Arc::clone(&metadata.gate),
@@ -69,7 +64,7 @@ impl RunningController {
         let needs_collector = source.audit.is_some() && !source.node.membership.is_broker;
         let registration = ControllerRegistrationRequest {
             controller_id: node_id.0,
-            incarnation_id: Uuid::from_bytes(random_id(environment.random.as_ref())),
+            incarnation_id: id_guard.identity.incarnation_id,
             ..registration_request!(
                 controller_registration_request::ControllerRegistrationRequest,
                 source.endpoints,

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
@@ -25,6 +25,8 @@ use crate::throttles::Throttles;
 /// The context shared by all partitions on a broker.
 pub(crate) struct Cluster {
     pub broker_id: NodeId,
+    /// The epoch of this process's registration.
+    pub broker_epoch: OnceLock<BrokerEpoch>,
     /// `replica.lag.time.max.ms`.
     pub lag_max: Duration,
     pub throttles: Throttles,
@@ -61,6 +63,7 @@ impl Cluster {
     pub fn new(broker_id: NodeId, lag_max: Duration, clock: Arc<dyn Clock>) -> Self {
         Self {
             broker_id,
+            broker_epoch: OnceLock::new(),
             lag_max,
             throttles: Throttles::default(),
             handovers: Handovers::default(),
@@ -119,9 +122,11 @@ impl Cluster {
         (self.lease.renewed_at() < silent_since).then_some(silent_since)
     }
 
-    /// Returns this broker's epoch, or -1 if its registration is not in the metadata yet.
+    /// Returns this broker's epoch, or -1 if it is unknown. This process's registration takes
+    /// precedence over the metadata, in which the ID may be unregistered or belong to a replacement.
     pub fn own_broker_epoch(&self) -> BrokerEpoch {
-        self.image().broker(self.broker_id).map_or(BrokerEpoch::NONE, |broker| broker.epoch)
+        let listed = || Some(self.image().broker(self.broker_id)?.epoch);
+        self.broker_epoch.get().copied().or_else(listed).unwrap_or(BrokerEpoch::NONE)
     }
 
     /// Returns true if a broker that fetched with broker epoch `epoch` may join the ISR. It must be

@@ -1,5 +1,9 @@
 //! Nodes that start with the ID of another node.
 
+use std::process::Command;
+
+use rustix::process::Signal;
+
 use super::fixture::{wait_for_registrations, with_role};
 use crate::harness::cluster::Cluster;
 use crate::harness::node::Setup;
@@ -53,4 +57,40 @@ fn new_host_takes_the_id_of_a_sole_replica_only_after_it_is_unregistered() {
     }
     cluster.tool("cluster", &["unregister", "--id", "2"]);
     cluster.restart(3);
+}
+
+#[test]
+fn broker_that_was_replaced_while_it_was_unreachable_exits() {
+    let twin = |number, setup| match number {
+        1 => setup,
+        _ => with_role(setup, "broker").set("node.id", 2),
+    };
+    let mut cluster = Cluster::unformatted(3, 1, "broker.session.timeout.ms=3000\n", twin);
+    cluster.start_together(&[1, 2]);
+    cluster.signal(2, Signal::STOP);
+    cluster.restart(3);
+    cluster.signal(2, Signal::CONT);
+    let exit = cluster.wait_for_exit(2);
+    let is_reported = exit.output.contains("has taken over node.id 2");
+    assert!(!exit.status.success() && is_reported, "{}", exit.output);
+    wait_for_registrations(&cluster, &[1, 2], &[1]);
+}
+
+#[test]
+fn controller_with_a_copy_of_a_running_controllers_disk_exits() {
+    let twin = |number, setup| match number {
+        1 => setup,
+        _ => with_role(setup, "controller").set("node.id", 2),
+    };
+    let mut cluster = Cluster::unformatted(3, 1, "", twin);
+    cluster.start_together(&[1, 2]);
+    wait_for_registrations(&cluster, &[1], &[1, 2]);
+    cluster.stop(2);
+    let mut copy = Command::new("cp");
+    copy.arg("-R").arg(cluster.data(2).join(".")).arg(cluster.data(3));
+    assert!(copy.status().expect("cp starts").success());
+    cluster.restart(2);
+    cluster.spawn(3);
+    let output = cluster.wait_for_exit(3).output;
+    assert!(output.contains("is in use by the running node"), "{output}");
 }

@@ -1,14 +1,18 @@
-//! Stops a starting node whose ID belongs to a running node.
+//! Stops a node whose ID belongs to another process.
 //!
-//! The controller cannot tell such a node from a quick restart, because the previous process of a
+//! The controller cannot tell a duplicate from a quick restart, because the previous process of a
 //! restarted node may still have a session. The starting node therefore connects to the addresses
 //! that are registered for its ID. Only a node that confirms the cluster ID and the node ID counts
 //! as running. Waiting for that node to stop would hand its ID to a node without its records.
 //!
 //! This node never answers for itself: its broker listeners are not served until it has registered,
-//! and its controller listeners report its own directory ID.
+//! and its controller listeners report its own incarnation ID.
+//!
+//! A broker can also lose its ID while it runs, if it is replaced while it is unreachable. What the
+//! metadata says about the ID then applies to the replacement, so this broker must not act on it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -16,7 +20,7 @@ use ottla_connection::{
     ConnectionOptions, ControllerIdentity, ExpectedPeer, Network, PeerConnection, Security,
 };
 use ottla_http_client::authority;
-use ottla_ids::NodeId;
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_replicas::BrokerListener;
 use ottla_wire::Uuid;
 use ottla_wire::additions::Addition as _;
@@ -26,9 +30,11 @@ use tokio::time::{sleep, timeout};
 use crate::authentication::SecurityProtocol;
 use crate::controller::bootstrap::listener_name;
 use crate::fatal_error::{FatalError, NodeStopper};
+use crate::metadata_log::Publish;
 use crate::metadata_source::SourceParts;
 use crate::network::Endpoint;
 use crate::quorum::QuorumHandle;
+use crate::storage::random_id;
 
 /// Hint for a node whose ID is in use.
 pub(crate) const USE_ANOTHER_ID: &str = "start this node with an unused node.id and empty \
@@ -43,7 +49,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Looks for a running node with this node's ID.
 pub(crate) struct IdGuard {
     node_id: NodeId,
-    directory_id: Uuid,
+    /// What this process's controller listeners report.
+    pub(crate) identity: ControllerIdentity,
     /// A standalone node may be a copy of a node that is still running, and disturbs nobody.
     is_standalone: bool,
     quorum: Arc<QuorumHandle>,
@@ -55,6 +62,7 @@ pub(crate) struct IdGuard {
     own_addresses: Vec<String>,
     stopper: NodeStopper,
     admitted: OnceCell<()>,
+    is_replaced: AtomicBool,
 }
 
 impl IdGuard {
@@ -66,11 +74,12 @@ impl IdGuard {
         advertised: &[Endpoint],
         stopper: NodeStopper,
     ) -> Arc<Self> {
-        let SourceParts { node, storage, endpoints, controller_security, .. } = *source;
+        let SourceParts { node, endpoints, controller_security, .. } = *source;
         let own = endpoints.iter().chain(advertised);
+        let incarnation_id = Uuid::from_bytes(random_id(node.environment.random.as_ref()));
         Arc::new(Self {
             node_id: node.node_id,
-            directory_id: storage.metadata_directory_id(node.environment.disk.as_ref()),
+            identity: ControllerIdentity { incarnation_id },
             is_standalone: node.membership.is_standalone,
             quorum: Arc::clone(quorum),
             network: Arc::clone(&node.environment.network) as _,
@@ -80,6 +89,7 @@ impl IdGuard {
             own_addresses: own.map(|endpoint| authority(&endpoint.host, endpoint.port)).collect(),
             stopper,
             admitted: OnceCell::new(),
+            is_replaced: AtomicBool::new(false),
         })
     }
 
@@ -117,6 +127,42 @@ impl IdGuard {
             biased;
             registered = registration => registered,
             address = watching => self.stop(address).await,
+        }
+    }
+
+    /// Wraps the subscriber of the broker that has registered with `epoch` and `incarnation_id`.
+    /// Once another process has registered after it, publishes nothing more and stops the node.
+    pub(crate) fn wrap_publish(
+        self: &Arc<Self>,
+        epoch: BrokerEpoch,
+        incarnation_id: Uuid,
+        mut publish: Publish,
+    ) -> Publish {
+        let guard = Arc::clone(self);
+        Box::new(move |image, delta| {
+            if guard.is_replaced.load(Ordering::Acquire) {
+                return;
+            }
+            let node_id = guard.node_id;
+            match image.broker(node_id) {
+                Some(other) if other.epoch > epoch && other.incarnation_id != incarnation_id => {
+                    guard.is_replaced.store(true, Ordering::Release);
+                    let endpoint = other.endpoint(&guard.inter_broker.name);
+                    let address = endpoint.map_or_else(
+                        || "an unknown address".to_owned(),
+                        |found| authority(&found.host, found.port),
+                    );
+                    guard.stopper.stop(FatalError::Replaced { node_id, address });
+                }
+                _ => publish(image, delta),
+            }
+        })
+    }
+
+    /// Never returns if the broker has been replaced, because its startup is about to be aborted.
+    pub(crate) async fn halt_if_replaced(&self) {
+        if self.is_replaced.load(Ordering::Acquire) {
+            std::future::pending::<()>().await;
         }
     }
 
@@ -164,7 +210,7 @@ impl IdGuard {
         let opening = PeerConnection::open(&*self.network, address, expected, &options);
         let Ok(Ok(connection)) = timeout(PROBE_TIMEOUT, opening).await else { return false };
         let identity = ControllerIdentity::find(&connection.api_versions().unknown_tagged_fields);
-        let is_own = matches!(identity, Ok(Some(found)) if found.directory_id == self.directory_id);
+        let is_own = matches!(identity, Ok(Some(found)) if found == self.identity);
         connection.is_confirmed() && !is_own
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_ids::NodeId;
+use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_wire::TopicPartition;
 use ottla_world::worker;
 
@@ -12,6 +12,11 @@ use super::ReplicaManager;
 use super::isr::BUSY_TIMEOUT;
 
 impl ReplicaManager {
+    /// Sets the epoch that identifies this process to leaders. Only the first call has an effect.
+    pub fn set_broker_epoch(&self, epoch: BrokerEpoch) {
+        let _ = self.cluster.broker_epoch.set(epoch);
+    }
+
     /// Makes leaders stand down once they have been cut off for `session_timeout`.
     pub fn enforce_lease(&self, session_timeout: Duration) {
         self.cluster.lease.enforce(session_timeout);
