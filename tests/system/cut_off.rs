@@ -4,7 +4,8 @@ use std::net::SocketAddrV4;
 use std::process::Command;
 
 use ottla_wire::ErrorCode;
-use ottla_wire::messages::ProduceRequest;
+use ottla_wire::messages::share_fetch_request::{FetchPartition, FetchTopic};
+use ottla_wire::messages::{MetadataRequest, ProduceRequest, ShareFetchRequest};
 use rustix::process::Signal;
 
 use crate::harness::client::{Client, batch, produce_request};
@@ -31,6 +32,24 @@ fn readiness(setup: &Setup) -> u16 {
 fn produce(client: &mut Client, topic: &str) -> i16 {
     let request = ProduceRequest { acks: 1, ..produce_request(topic, batch(&[b"x"])) };
     client.call(&request, 9).expect("a response").responses[0].partition_responses[0].error_code
+}
+
+/// Opens a share session for partition 0, and returns the partition's error code.
+fn share_fetch(client: &mut Client, topic: &str) -> Option<i16> {
+    let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
+    let topics = client.call(&all, 12).expect("a response").topics;
+    let topic_id = topics.iter().find(|known| known.name.as_deref() == Some(topic))?.topic_id;
+    let partitions = vec![FetchPartition::default()];
+    let request = ShareFetchRequest {
+        group_id: Some("workers".to_owned()),
+        member_id: Some("worker".to_owned()),
+        max_records: 1,
+        batch_size: 1,
+        topics: vec![FetchTopic { topic_id, partitions, ..FetchTopic::default() }],
+        ..ShareFetchRequest::default()
+    };
+    let response = client.call(&request, 1).expect("a response");
+    Some(response.responses.first()?.partitions.first()?.error_code)
 }
 
 fn create(cluster: &Cluster, topic: &str, replicas: &str) {
@@ -68,6 +87,9 @@ fn leader_that_is_cut_off_stands_down_and_sends_its_clients_away() {
     });
     until_true("consumers are sent away", || {
         client.fetch("replicated", 0).expect("a response") == Err(NOT_LEADER)
+    });
+    until_true("share consumers are sent away", || {
+        share_fetch(&mut client, "replicated") == Some(NOT_LEADER)
     });
 
     for id in [3, 1] {

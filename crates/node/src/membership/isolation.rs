@@ -3,6 +3,11 @@
 //!
 //! A broker that refuses connections is down, and so cannot have taken over. If that is true of all
 //! other in-sync replicas, clients are not sent anywhere, and consumers keep reading here.
+//!
+//! A broker that is silent may have taken over, or its machine may be switched off, in which case
+//! this broker has the only readable replica. Only the clients can find out. This broker therefore
+//! alternates between sending them away and serving reads. A client that has found a new leader
+//! knows a higher leader epoch, and does not return.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,11 +20,16 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::broker::membership::STAND_DOWN;
 use ottla_supervision::{Job, JobKind};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::liveness::may_be_running;
 use crate::node::{NodeContext, millis};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long clients are sent away, and then how long reads are served. A client needs about this
+/// long to give up on an unreachable broker.
+const TURN: Duration = Duration::from_secs(30);
 
 /// Why leaders stand down.
 pub(crate) const CUT_OFF: &str =
@@ -48,25 +58,33 @@ pub(crate) fn watch_isolation(node: NodeContext<'_>, broker: &Arc<Broker>) -> Jo
 }
 
 async fn watch(broker: Arc<Broker>, network: Arc<dyn Network>, job: Job) {
-    let mut was_cut_off = false;
+    let mut cut_off_at = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let partitions = broker.replicas.stood_down();
-        let is_cut_off = !partitions.is_empty();
-        if is_cut_off {
-            if !was_cut_off {
+        if !partitions.is_empty() {
+            if cut_off_at.is_none() {
                 let partitions = partitions.len();
                 tracing::warn!(partitions, "leaders stand down and reject writes: {CUT_OFF}");
             }
             job.failed("", format_args!("{CUT_OFF} of {}", partitions[0]));
-            broker.replicas.set_successors(running_brokers(&broker, &*network).await);
-        } else if was_cut_off {
+            let cut_off_for = cut_off_at.get_or_insert_with(Instant::now).elapsed();
+            let successors = if sends_clients_away(cut_off_for) {
+                running_brokers(&broker, &*network).await
+            } else {
+                BTreeSet::new()
+            };
+            broker.replicas.set_successors(successors);
+        } else if cut_off_at.take().is_some() {
             tracing::info!("this broker is no longer cut off from the cluster");
             job.succeeded("");
             broker.replicas.set_successors(BTreeSet::new());
         }
-        was_cut_off = is_cut_off;
     }
+}
+
+fn sends_clients_away(cut_off_for: Duration) -> bool {
+    (cut_off_for.as_secs() / TURN.as_secs()).is_multiple_of(2)
 }
 
 /// Returns the other active brokers, without those that refuse connections.
@@ -78,4 +96,15 @@ async fn running_brokers(broker: &Broker, network: &dyn Network) -> BTreeSet<Nod
         probes.push(async move { may_be_running(network, other).await.then_some(other.id) });
     }
     join_all(probes).await.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn broker_alternates_between_sending_clients_away_and_serving_reads() {
+        let turns = [0, 1, 2, 3].map(|turn| sends_clients_away(TURN * turn));
+        assert_eq!(turns, [true, false, true, false]);
+    }
 }

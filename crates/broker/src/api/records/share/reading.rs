@@ -113,6 +113,10 @@ fn leaders(
     let mut topics = TopicCache::new(broker, context, &image);
     let mut leader = |id: TopicIdPartition| {
         let partition = topics.find(id)?;
+        // A leader that has stood down would never have new records for the member.
+        if partition.successor().is_some() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         broker.share_leader(&member.group_id, id.topic_id, &partition)
     };
     partitions.iter().map(|id| (*id, leader(*id))).collect()
