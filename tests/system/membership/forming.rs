@@ -160,3 +160,17 @@ fn controller_does_not_start_without_the_log_that_it_voted_with() {
     let output = cluster.setup(2).fail().output;
     assert!(output.contains("may have voted with it"), "{output}");
 }
+
+#[test]
+fn status_reports_bootstrap_servers_that_have_formed_separate_clusters() {
+    let setups = [Setup::new(), Setup::new()];
+    let _nodes = setups.each_ref().map(Setup::start);
+    let servers = setups.each_ref().map(|setup| setup.address().to_string()).join(",");
+    let mut status = setups[0].command();
+    status.args(["status", "--bootstrap-server", &servers]);
+    until_true("status names the other cluster", || {
+        let output = status.output().expect("the tool starts");
+        let text = String::from_utf8_lossy(&output.stdout);
+        output.status.code() == Some(1) && text.contains("belongs to cluster")
+    });
+}

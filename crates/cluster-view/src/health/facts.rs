@@ -61,6 +61,8 @@ pub struct Facts {
     pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,
     /// Brokers whose metadata is out of date. The other facts do not come from these brokers.
     pub(super) stale_views: Vec<StaleView>,
+    /// The cluster IDs of the bootstrap servers that belong to other clusters, by address.
+    pub(super) other_clusters: BTreeMap<String, String>,
     pub gaps: Vec<Gap>,
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join_all, join3, join4, try_join};
+use futures_util::future::{join, join_all, join3, join4, try_join};
 use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, DescribeClusterOptions, DescribeConfigsOptions, QuorumInfo,
 };
@@ -30,10 +30,20 @@ const METADATA_BACKOFF: Duration = Duration::from_millis(250);
 const RETENTION_DIVISOR: i64 = 4;
 const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
 
-/// Gathers facts about a cluster and its services. If the brokers disagree, starts over with those
-/// that have the newest metadata.
+/// Gathers facts about a cluster and its services.
 pub(super) async fn facts(admin: &Admin, sources: &Sources<'_>) -> Result<Facts, Error> {
     let image = metadata(admin.cluster()).await?;
+    let gathering = Box::pin(newest_facts(admin, Arc::clone(&image), sources));
+    let (facts, other_clusters) = join(gathering, views::other_clusters(admin, &image)).await;
+    Ok(Facts { other_clusters, ..facts? })
+}
+
+/// If the brokers disagree, starts over with those that have the newest metadata.
+async fn newest_facts(
+    admin: &Admin,
+    image: Arc<MetadataImage>,
+    sources: &Sources<'_>,
+) -> Result<Facts, Error> {
     let gathering = async { Ok(Box::pin(facts_from(admin, Arc::clone(&image), sources)).await) };
     let agreeing = async { views::compare(admin, &image).await.map_or(Ok(()), Err) };
     let views::Disagreement { stale, current } = match try_join(gathering, agreeing).await {

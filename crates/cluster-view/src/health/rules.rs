@@ -21,7 +21,8 @@ pub(super) const JOB_RULE: &str = "job-failing";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 26] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 27] = [
+    nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
     nodes::offline_directories,

@@ -10,18 +10,21 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use ottla_client::admin::DescribeClusterOptions;
-use ottla_client::cluster::{MetadataImage, Node};
+use ottla_client::cluster::{MetadataImage, Node, Topics};
 use ottla_client::wire::Message;
 use ottla_client::wire::api::Request;
 use ottla_client::wire::messages::{ApiVersionsRequest, MetadataRequest, MetadataResponse};
 use ottla_client::{Admin, ClientConfig, Cluster, Target};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::facts::StaleView;
 use crate::timeouts::with_timeout;
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A bootstrap server may be gone permanently, and would then delay every report by this much.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Brokers that disagree about the cluster.
 pub(super) struct Disagreement {
@@ -69,6 +72,28 @@ pub(super) async fn compare(admin: &Admin, image: &MetadataImage) -> Option<Disa
     let current = nodes.filter(|node| stale.iter().all(|view| view.broker != node.id));
     let current = current.map(Node::address).collect();
     (!stale.is_empty()).then_some(Disagreement { stale, current })
+}
+
+/// Returns the cluster IDs of the bootstrap servers that are not in the cluster of `image`. A node
+/// that has formed a separate cluster looks healthy by itself.
+pub(super) async fn other_clusters(
+    admin: &Admin,
+    image: &MetadataImage,
+) -> BTreeMap<String, String> {
+    let servers = &admin.cluster().config().bootstrap_servers;
+    if servers.len() < 2 {
+        return BTreeMap::new();
+    }
+    let mut requests = Vec::new();
+    for address in servers {
+        requests.push(async move {
+            let cluster = client_for(admin, vec![address.clone()])?;
+            let found = timeout(BOOTSTRAP_TIMEOUT, cluster.refresh_once(Topics::None)).await;
+            let id = found.ok()?.ok()?.cluster_id.clone()?;
+            (Some(&id) != image.cluster_id.as_ref()).then(|| (address.clone(), id))
+        });
+    }
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// Returns a client with the settings of `admin` that bootstraps from `addresses`.

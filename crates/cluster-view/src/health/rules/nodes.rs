@@ -8,6 +8,30 @@ use crate::traffic::{DAY_MS, time_until_full_ms};
 
 const CERTIFICATE_NOTICE_MS: i64 = 14 * DAY_MS;
 
+pub(super) fn other_clusters(facts: &Facts) -> Vec<Finding> {
+    let Some(own) = &facts.image.cluster_id else { return Vec::new() };
+    if facts.other_clusters.is_empty() {
+        return Vec::new();
+    }
+    let others = facts.other_clusters.iter();
+    vec![Finding {
+        urgency: Urgency::Now,
+        rule: "several-clusters",
+        subject: Subject::Quorum,
+        summary: "is not the same for all bootstrap servers".to_owned(),
+        cause: format_names(
+            others.map(|(address, id)| format!("{address} belongs to cluster {id}")),
+        ),
+        impact: format!(
+            "clients use whichever cluster they reach first; this report describes cluster {own}"
+        ),
+        next_step: "check the addresses, then each node's controller.quorum.bootstrap.servers and \
+                    whether its volumes are mounted"
+            .to_owned(),
+        record: None,
+    }]
+}
+
 pub(super) fn stale_views(facts: &Facts) -> Vec<Finding> {
     let finding = |view: &StaleView| Finding {
         urgency: Urgency::Now,
