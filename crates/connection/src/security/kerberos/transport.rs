@@ -1,5 +1,6 @@
 //! Sends requests to a realm's KDCs over TCP (RFC 4120, section 7.2.2).
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use ottla_kerberos::kdc::{ErrorCode, Exchange, KdcError};
 use ottla_kerberos::{Config, Credential};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, lookup_host};
+use tokio::time::Instant;
 
 use super::discovery::Discovery;
 use super::error::TicketError;
@@ -22,11 +24,20 @@ const RETRIED_KDCS_MAX: usize = 3;
 /// How often the timeout doubles. A busy KDC may need longer than `kdc_timeout` for every request.
 const DOUBLINGS_MAX: u32 = 2;
 
+/// The system's resolver waits five seconds for a DNS server before it asks the next one. In Active
+/// Directory, a domain controller that is down is usually also one of those servers.
+const LOOKUP_TIMEOUT_MIN: Duration = Duration::from_secs(7);
+
+/// How long the result of a lookup is used, so that the requests of one login share it.
+const LOOKUP_LIFETIME: Duration = Duration::from_secs(30);
+
 /// Connects to KDCs, and remembers which ones did not respond.
 #[derive(Debug, Default)]
 pub(super) struct Transport {
     /// The addresses whose last request failed. They are tried after the other addresses.
     failed: Vec<SocketAddr>,
+    /// The recent lookups of KDCs' names. A lookup that failed has no addresses.
+    lookups: BTreeMap<String, (Instant, Vec<SocketAddr>)>,
     discovery: Discovery,
 }
 
@@ -101,26 +112,64 @@ impl Transport {
         timeout: Duration,
     ) -> Result<Vec<u8>, Vec<Failure>> {
         let mut failures = Vec::new();
-        // A name can stand for several KDCs, as the domain name does in Active Directory.
-        let mut addresses = Vec::new();
+        let mut postponed = Vec::new();
+        self.lookups.retain(|_, (found_at, _)| found_at.elapsed() < LOOKUP_LIFETIME);
+        let mut names: Vec<&String> = names.iter().collect();
+        names
+            .sort_by_key(|name| self.lookups.get(*name).is_some_and(|(_, found)| found.is_empty()));
+        // Each lookup can take seconds, so a name is resolved only when its turn has come.
         for name in names {
-            match within(timeout, lookup_host(name)).await {
-                Ok(found) => addresses.extend(found.map(|address| (name, address))),
-                Err(error) => failures.push(Failure::new(name, None, &error)),
+            let addresses = self.resolve(name, timeout).await.unwrap_or_else(|error| {
+                failures.push(Failure::new(name, None, &error));
+                Vec::new()
+            });
+            for address in addresses {
+                if self.failed.contains(&address) {
+                    postponed.push((name, address));
+                    continue;
+                }
+                match self.send_to(exchange, address, timeout).await {
+                    Ok(reply) => return Ok(reply),
+                    Err(error) => failures.push(Failure::new(name, Some(address), &error)),
+                }
             }
         }
-        addresses.sort_by_key(|(_, address)| self.failed.contains(address));
-        for (name, address) in addresses {
-            let request = exchange.request(now_ms(), &fill_random);
-            let outcome = within(timeout, call(address, &request)).await;
-            self.failed.retain(|failed| *failed != address);
-            match outcome {
+        for (name, address) in postponed {
+            match self.send_to(exchange, address, timeout).await {
                 Ok(reply) => return Ok(reply),
                 Err(error) => failures.push(Failure::new(name, Some(address), &error)),
             }
+        }
+        // The KDCs may have moved.
+        self.lookups.clear();
+        Err(failures)
+    }
+
+    /// Resolves a name, which can stand for several KDCs, as a domain name does in Active Directory.
+    async fn resolve(&mut self, name: &str, timeout: Duration) -> io::Result<Vec<SocketAddr>> {
+        if let Some((_, known)) = self.lookups.get(name).filter(|(_, known)| !known.is_empty()) {
+            return Ok(known.clone());
+        }
+        let found = within(timeout.max(LOOKUP_TIMEOUT_MIN), lookup_host(name)).await;
+        let found = found.map(Vec::from_iter);
+        let addresses = found.as_ref().cloned().unwrap_or_default();
+        self.lookups.insert(name.to_owned(), (Instant::now(), addresses));
+        found
+    }
+
+    async fn send_to(
+        &mut self,
+        exchange: &mut dyn Exchange,
+        address: SocketAddr,
+        timeout: Duration,
+    ) -> io::Result<Vec<u8>> {
+        let request = exchange.request(now_ms(), &fill_random);
+        let outcome = within(timeout, call(address, &request)).await;
+        self.failed.retain(|failed| *failed != address);
+        if outcome.is_err() {
             self.failed.push(address);
         }
-        Err(failures)
+        outcome
     }
 }
 
@@ -194,5 +243,23 @@ mod tests {
             (ignored, stream)
         });
         assert_eq!(Transport::default().send(&mut Ping, &config).await, Ok(b"pong".to_vec()));
+    }
+
+    #[tokio::test]
+    async fn names_are_resolved_once_and_only_until_a_kdc_responds() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+        let address = listener.local_addr().expect("bound");
+        let _kdc = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            stream.write_all(b"\0\0\0\x04pong").await.expect("the write succeeds");
+            stream
+        });
+        // Without a port, a lookup fails before it reaches DNS.
+        let names = ["unknown", "known", "spare"].map(str::to_owned);
+        let mut transport = Transport::default();
+        transport.lookups.insert("known".to_owned(), (Instant::now(), vec![address]));
+        let reply = transport.send_to_each(&mut Ping, &names, Duration::from_secs(30)).await;
+        assert_eq!(reply.ok(), Some(b"pong".to_vec()));
+        assert_eq!(Vec::from_iter(transport.lookups.keys()), ["known", "unknown"]);
     }
 }
