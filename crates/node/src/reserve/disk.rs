@@ -4,9 +4,10 @@
 //! |---|---|
 //! | The metadata log, `quorum-state` and `log-start-offset-checkpoint` | All |
 //! | Indexes, snapshots, other checkpoints and markers, which restarts and retention write | Half |
-//! | Partitions' records and the WAL | None |
+//! | `__remote_log_metadata`, which must record a copy before the segment is deleted | Half |
+//! | Other partitions' records and the WAL | None |
 //!
-//! Files with records are not wrapped, so appends and fetches do not pass through this module.
+//! Files without a share are not wrapped, so appends and fetches do not pass through this module.
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -14,6 +15,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 
+use ottla_metadata::config::tiering::SEGMENTS_TOPIC;
 use ottla_world::disk::{DirEntry, Lock, Metadata, Space};
 use ottla_world::{Disk, File, OpenMode};
 
@@ -41,11 +43,19 @@ fn share_of(path: &Path) -> Option<Share> {
         Some(if is_snapshot { Share::Half } else { Share::All })
     } else if name.starts_with("log-start-offset-checkpoint") {
         Some(Share::All)
+    } else if name.ends_with(".log") && topic_of(path) == Some(SEGMENTS_TOPIC) {
+        Some(Share::Half)
     } else if name.contains(".log") || name.starts_with("ottla-journal-") {
         None
     } else {
         Some(Share::Half)
     }
+}
+
+/// Returns the topic of a file in a partition's directory.
+fn topic_of(path: &Path) -> Option<&str> {
+    let directory = path.parent()?.file_name()?.to_str()?;
+    directory.rsplit_once('-').map(|(topic, _)| topic)
 }
 
 impl ReservingDisk {

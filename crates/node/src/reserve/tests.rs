@@ -75,6 +75,14 @@ fn only_the_metadata_log_gets_the_last_half_and_records_get_nothing() {
 }
 
 #[test]
+fn copies_to_remote_storage_can_be_recorded() {
+    let volume = Volume::new(RESERVE_BYTES);
+    let directory = "/data/__remote_log_metadata-7";
+    volume.disk.create_dir_all(Path::new(directory)).unwrap();
+    assert_eq!(volume.append_until_rejected(&format!("{directory}/00.log")), RESERVE_BYTES / 2);
+}
+
+#[test]
 fn reserve_takes_freed_space_back() {
     let volume = Volume::new(RESERVE_BYTES);
     volume.append_until_rejected(METADATA_LOG);
