@@ -328,6 +328,7 @@ impl ReplicaManager {
             tracing::error!(partition = %name, "cannot create a log: its directory is offline");
         }
         self.wait_for_checkpoints();
+        let mut full_directory = None;
         for directory in candidates {
             let log_directory = &self.directories[directory].log_directory;
             let config = Arc::clone(&settings.log);
@@ -352,10 +353,16 @@ impl ReplicaManager {
                     if is_first {
                         tracing::error!(partition = %name, %error, "cannot create a log, will retry");
                     }
+                    if error.is_disk_full() {
+                        full_directory = Some(directory);
+                    }
                     self.jobs.creation.failed(name, &error);
                     self.states.report(directory, &error);
                 }
             }
+        }
+        if let Some(directory) = full_directory {
+            self.report_no_space_for_log(topic_id, name.partition, directory);
         }
         self.missing.lock().insert(name.clone());
         None

@@ -11,7 +11,7 @@
 
 use ottla_log::Log;
 use ottla_metadata::{PartitionImage, directory};
-use ottla_wire::Uuid;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
@@ -57,11 +57,31 @@ impl ReplicaManager {
         known: &PartitionImage,
     ) -> Uuid {
         let id = self.directories[partition.directory()].id;
+        if self.can_step_down(known) && partition.is_disk_full() { directory::full(id) } else { id }
+    }
+
+    /// Takes a replica out of the ISR because `directory` has no space to create its log.
+    pub(in crate::replica_manager) fn report_no_space_for_log(
+        &self,
+        topic_id: Uuid,
+        index: i32,
+        directory: usize,
+    ) {
         let image = self.cluster.image();
-        let steps_down = image.metadata_version().unwrap_or_default().supports_directories()
+        if let Some(known) = image.partition(topic_id, index)
+            && self.is_caught_up()
+            && known.isr.contains(&self.settings.broker_id)
+            && self.can_step_down(known)
+        {
+            let id = directory::full(self.directories[directory].id);
+            self.report_assignment(TopicIdPartition::new(topic_id, index), id);
+        }
+    }
+
+    fn can_step_down(&self, known: &PartitionImage) -> bool {
+        let image = self.cluster.image();
+        image.metadata_version().unwrap_or_default().supports_directories()
             && image.can_lead_without(known, self.settings.broker_id)
-            && partition.is_disk_full();
-        if steps_down { directory::full(id) } else { id }
     }
 
     /// Applies retention and removes deleted files now, instead of after

@@ -142,7 +142,10 @@ impl ReplicaManager {
         assigned: Option<Uuid>,
     ) -> bool {
         let is_intact = |id: &Uuid| {
-            let open = self.directories.iter().find(|open| open.id == *id);
+            let open = self
+                .directories
+                .iter()
+                .find(|open| [open.id, directory::full(open.id)].contains(id));
             open.is_some_and(|open| open.log_directory.inventory().is_complete())
         };
         let are_intact = match assigned.filter(|id| !directory::is_reserved(*id)) {

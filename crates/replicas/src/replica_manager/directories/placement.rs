@@ -99,7 +99,8 @@ impl ReplicaManager {
         if let Some(requested) = self.requested_directories.get(name).filter(is_online) {
             return vec![requested];
         }
-        let named = self.directories.iter().position(|open| Some(open.id) == assigned);
+        let is_assigned = |id| assigned == Some(id) || assigned == Some(directory::full(id));
+        let named = self.directories.iter().position(|open| is_assigned(open.id));
         let some_offline = !self.absent.is_empty() || self.states.offline_count() > 0;
         match named {
             Some(named) if is_online(&named) => return vec![named],

@@ -43,6 +43,23 @@ async fn only_full_replicas_that_others_can_replace_are_reported_as_full() {
 }
 
 #[tokio::test]
+async fn replica_without_space_for_a_new_log_is_reported_as_full() {
+    let mut fixture = Fixture::new();
+    let other = RegisterBrokerRecord { broker_id: 2, fenced: false, ..Default::default() };
+    fixture.apply([MetadataRecord::RegisterBroker(other)]);
+    fixture.create("old", 1, &[]);
+    take_reported(&fixture);
+    fixture.fill_disk();
+    let new = fixture.create_replicated("new", 1, &[], &[BROKER, 2], &[BROKER, 2]);
+    let id = fixture.partitions().directory_ids()[0];
+    assert_eq!(take_reported(&fixture), [(directory::full(id), new)]);
+
+    fixture.disk.set_faults(Faults::default());
+    assert_eq!(fixture.partitions().create_missing(START_MS).len(), 1);
+    assert_eq!(take_reported(&fixture), [(id, new)]);
+}
+
+#[tokio::test]
 async fn space_is_freed_at_once_in_a_full_directory() {
     let mut fixture = Fixture::new();
     let value = "x".repeat(10_000);
