@@ -7,8 +7,12 @@
 //!
 //! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A
 //! replica that leaves the ISR in that state therefore still has every committed record, which is
-//! what makes it an eligible leader replica. The exception is the records that a diskless leader has
-//! recovered from object storage, which every later diskless leader recovers too.
+//! what makes it an eligible leader replica. There are two exceptions:
+//!
+//! - The records that a diskless leader has recovered from object storage, which every later
+//!   diskless leader recovers too.
+//! - The records that every replica has, if only full volumes keep replicas out of the ISR.
+//!   Retention stops at the high watermark, so those volumes could otherwise never be freed.
 
 use std::sync::Arc;
 
@@ -163,6 +167,17 @@ impl Leadership {
         }
     }
 
+    /// Returns the smallest log end offset of the replicas outside the ISR, provided that all of
+    /// them are full and have fetched in this leader epoch.
+    fn end_of_full_replicas(&self) -> Option<i64> {
+        let leader_state = self.leader_state()?;
+        let Assignment { replicas, isr, .. } = &self.assignment;
+        replicas.iter().filter(|id| !isr.contains(id)).try_fold(i64::MAX, |end, id| {
+            let follower = leader_state.follower(*id)?;
+            self.full_replicas.contains(id).then_some(end.min(follower.log_end))
+        })
+    }
+
     pub(super) fn leader_state(&self) -> Option<&LeaderState> {
         match &self.role {
             Role::Leader(leader_state) => Some(leader_state),
@@ -237,8 +252,11 @@ impl PartitionState {
         cluster: &Cluster,
     ) -> Result<Option<i64>, ottla_log::Error> {
         let has_enough = self.isr_len() >= self.min_isr();
-        let limit =
-            if has_enough { self.stored.acknowledged_end() } else { self.stored.recovered_end() };
+        let mut limit = self.stored.acknowledged_end();
+        if !has_enough {
+            let everywhere = self.leadership.end_of_full_replicas().unwrap_or(0);
+            limit = limit.min(everywhere).max(self.stored.recovered_end());
+        }
         let Some(log) = self.log.as_mut() else { return Ok(None) };
         let Some(leader_state) = self.leadership.leader_state() else { return Ok(None) };
         let leader_end = log.log_end_offset();

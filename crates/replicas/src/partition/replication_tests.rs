@@ -171,6 +171,28 @@ async fn follower_on_a_full_volume_neither_joins_the_isr_nor_delays_commits() {
     assert!(partition.isr_proposal().is_some());
 }
 
+#[tokio::test]
+async fn records_on_every_replica_commit_while_full_volumes_keep_the_isr_too_small() {
+    let full = ottla_metadata::directory::full(Uuid::from_halves(7, 7));
+    // Broker 3 never fetches, and may be an eligible leader replica.
+    for (replicas, expected) in [(&[BROKER, FOLLOWER][..], 1), (&[BROKER, FOLLOWER, 3], 0)] {
+        let mut fixture = Fixture::new();
+        let configs = [("min.insync.replicas", "2")];
+        let topic_id = fixture.create_replicated("a", 1, &configs, replicas, &[BROKER]);
+        let mut directories = vec![ottla_metadata::directory::UNASSIGNED];
+        directories.resize(replicas.len(), full);
+        let directories = Some(directories);
+        let record =
+            PartitionChangeRecord { topic_id, partition_id: 0, directories, ..Default::default() };
+        fixture.apply([registered(7, false), MetadataRecord::PartitionChange(record)]);
+        let partition = fixture.partition("a", 0);
+        put(&partition, "x");
+        put(&partition, "y");
+        fetch(&partition, 1, 7);
+        assert_eq!(high_watermark(&partition), expected, "{replicas:?}");
+    }
+}
+
 /// Creates a partition with one record and a pending proposal to add the follower to the ISR.
 fn proposing(fixture: &mut Fixture) -> (Uuid, Arc<Partition>, IsrProposal) {
     let (id, partition) = leader(fixture, "1", &[BROKER]);
