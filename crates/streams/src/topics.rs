@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{Admin, CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
+use ottla_client::cluster::Topics;
 use ottla_client::{ErrorCode, TopicPartition};
 use ottla_streams_core::assignor::GroupedTasks;
 use ottla_streams_core::topology::{InternalTopic, PartitionCounts, TaskPlan};
@@ -15,6 +16,8 @@ use crate::settings::Settings;
 
 /// Time allowed for a new topic's metadata to reach all brokers.
 pub(crate) const TOPIC_PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval between checks for a missing output topic.
+const SINK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Creates any missing internal topics and returns all tasks.
 pub(crate) async fn prepare(application: &Application) -> Result<GroupedTasks> {
@@ -125,6 +128,27 @@ pub(crate) async fn create(
         }
         if !pending.is_empty() {
             tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until the output topics exist, and reports a missing one as the retriable error.
+pub(crate) async fn wait_for_sinks(application: &Application, sinks: &[Arc<str>]) -> Result<()> {
+    let create = application.settings.producer.create_topics;
+    for topic in sinks {
+        tracing::warn!(%topic, "an output topic is missing; waiting until it is created");
+        let names = [&**topic];
+        loop {
+            let image =
+                application.admin.cluster().refresh(Topics::Named { names: &names, create }).await;
+            if image.map_err(|error| client_error(&error))?.topic(topic).is_some() {
+                break;
+            }
+            let message =
+                format!("The output topic {topic} does not exist. Create it to continue.");
+            application.set_retriable_error(Some(&Error::new(ErrorKind::Timeout, message)));
+            tokio::time::sleep(SINK_CHECK_INTERVAL).await;
         }
     }
     Ok(())

@@ -45,6 +45,8 @@ pub(crate) enum Entry {
     Partition(TopicPartition, LastCommit),
     /// The latest gaps in a partition, oldest first.
     Gaps(TopicPartition, Vec<InputGap>),
+    /// The ID of the changelog topic that holds a store's rows.
+    Changelog(Arc<str>, Uuid),
 }
 
 impl Entry {
@@ -63,6 +65,10 @@ impl Entry {
                 value.put_i64(commit.offset);
                 value.put_slice(commit.metadata.as_bytes());
                 format!("partition {} {}", key.topic, key.partition)
+            }
+            Self::Changelog(topic, topic_id) => {
+                value.put_slice(topic_id.as_bytes());
+                format!("changelog {topic}")
             }
             Self::Gaps(key, gaps) => {
                 gaps.iter().for_each(|gap| put_gap(&mut value, gap));
@@ -96,6 +102,7 @@ impl Entry {
                 let metadata = String::from_utf8(value.to_vec()).ok()?;
                 Some(Self::Partition(partition()?, LastCommit { topic_id, offset, metadata }))
             }
+            "changelog" => Some(Self::Changelog(name.into(), read_id(&mut value)?)),
             "gaps" => {
                 let partition = partition()?;
                 let gaps = std::iter::from_fn(|| read_gap(&mut value, &partition)).collect();
@@ -172,6 +179,7 @@ mod tests {
                 id.to_vec(),
             ),
             (Entry::Pattern("a b.*".to_owned()), "pattern a b.*", Vec::new()),
+            (Entry::Changelog("log".into(), topic_id), "changelog log", id.to_vec()),
             (
                 Entry::Partition(
                     partition(),

@@ -26,6 +26,7 @@ pub(crate) struct History {
     patterns: BTreeSet<String>,
     partitions: BTreeMap<TopicPartition, LastCommit>,
     pub gaps: RecentGaps,
+    pub changelogs: BTreeMap<Arc<str>, Uuid>,
 }
 
 impl History {
@@ -39,6 +40,9 @@ impl History {
             }
             Entry::Partition(partition, commit) => {
                 self.partitions.insert(partition, commit);
+            }
+            Entry::Changelog(topic, topic_id) => {
+                self.changelogs.insert(topic, topic_id);
             }
             Entry::Gaps(_, gaps) => gaps.into_iter().for_each(|gap| self.gaps.add(gap)),
         }

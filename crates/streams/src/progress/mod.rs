@@ -10,6 +10,8 @@
 //!   partitions. Under exactly-once, the records are part of the transaction. Otherwise they are
 //!   written after the output has been acknowledged.
 //! - A task stores a gap before it commits an offset after the gap.
+//! - Before a task starts, it stores the topic IDs of its changelogs. Another ID means that a store
+//!   has lost its rows, which is reported as a gap.
 //!
 //! A committed offset always takes precedence, so tools can still move the application. The
 //! topic's name ends like that of a changelog, so the reset tools delete it.
@@ -32,6 +34,7 @@ use std::time::Duration;
 
 use ottla_client::admin::{CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
 use ottla_client::cluster::{MetadataImage, Topics};
+use ottla_client::consumer::Discontinuity;
 use ottla_client::{
     Consumer, Error as ClientError, ErrorCode, Producer, ProducerRecord, TopicPartition,
 };
@@ -42,6 +45,7 @@ use tokio::sync::watch;
 use crate::application::Application;
 use crate::errors::client_error;
 use crate::gaps::{InputGap, RecentGaps};
+use crate::state_dir::TopicIds;
 use crate::topics::{self, TOPIC_PROPAGATION_TIMEOUT};
 
 /// Small segments let the log cleaner keep the topic short. This is the least that brokers accept.
@@ -58,6 +62,8 @@ pub(crate) struct ProgressTopic {
     /// Held while a thread adds entries that depend on the topic's contents.
     updating: tokio::sync::Mutex<()>,
     pub gaps: Mutex<RecentGaps>,
+    /// The changelog IDs that the topic is known to contain.
+    changelogs: Mutex<TopicIds>,
 }
 
 impl ProgressTopic {
@@ -68,6 +74,7 @@ impl ProgressTopic {
             is_prepared: watch::Sender::new(false),
             updating: tokio::sync::Mutex::default(),
             gaps: Mutex::default(),
+            changelogs: Mutex::default(),
         }
     }
 
@@ -137,6 +144,34 @@ pub(crate) async fn store_gaps(application: &Application, gaps: &[InputGap]) -> 
         gaps.iter().map(entry).collect()
     };
     if progress.usable_topic().is_some() { write(application, &entries).await } else { Ok(()) }
+}
+
+/// Stores the IDs of changelog topics, and reports a gap for each one that has replaced another.
+pub(crate) async fn check_changelogs(application: &Application, current: TopicIds) -> Result<()> {
+    let progress = &application.progress;
+    let is_stored = |(topic, id)| progress.changelogs.lock().get(topic) == Some(id);
+    if progress.usable_topic().is_none() || current.iter().all(is_stored) {
+        return Ok(());
+    }
+    let _updating = progress.updating.lock().await;
+    let stored = read(application, IsolationLevel::ReadUncommitted).await?.changelogs;
+    let mut entries = Vec::new();
+    for (topic, &new_id) in current.iter().filter(|(topic, id)| stored.get(*topic) != Some(id)) {
+        if let Some(&old_id) = stored.get(topic) {
+            let partition = TopicPartition::new(Arc::clone(topic), 0);
+            let cause = Discontinuity::Recreated { partition, old_id, new_id };
+            tracing::error!("{cause}, so its state store has lost its rows");
+            let gap = InputGap { time_ms: application.admin.cluster().now_ms(), cause };
+            application.listeners.gap(&gap);
+            store_gaps(application, &[gap]).await?;
+        }
+        entries.push(Entry::Changelog(Arc::clone(topic), new_id));
+    }
+    if !entries.is_empty() {
+        write(application, &entries).await?;
+    }
+    progress.changelogs.lock().extend(current);
+    Ok(())
 }
 
 async fn create(application: &Application) -> Result<()> {
@@ -230,6 +265,7 @@ async fn read(application: &Application, isolation: IsolationLevel) -> Result<Hi
         consumer.close(application.settings.admin.api_timeout).await
     };
     within_api_timeout(application, reading).await?;
+    application.progress.changelogs.lock().clone_from(&history.changelogs);
     let mut known = application.progress.gaps.lock();
     history.gaps.all().iter().rev().for_each(|gap| known.add(gap.clone()));
     Ok(history)

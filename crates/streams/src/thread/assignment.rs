@@ -16,7 +16,7 @@ use super::tasks::{LocalTask, TaskRole};
 use super::worker::Worker;
 use crate::application::Application;
 use crate::errors::{client_error, streams_error};
-use crate::progress::Start;
+use crate::progress::{self, Start};
 use crate::state::ThreadState;
 use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
@@ -186,6 +186,11 @@ impl Worker<'_> {
         let committed = self.offsets_to_resume(partitions.iter().cloned().collect()).await?;
         let uncommitted = without_offset(partitions.iter().cloned().collect(), &committed);
         let Some(found) = self.open_state(id, &task, &changelogs).await? else { return Ok(None) };
+        // The consumer reports a recreated source topic that doubles as a changelog.
+        let logged = changelogs.iter().filter(|(_, changelog)| !self.reads(changelog));
+        let logged: Vec<_> = logged.map(|(store, _)| Arc::clone(store)).collect();
+        let topic_ids = self.topic_ids(&changelogs, &logged).await?;
+        progress::check_changelogs(self.application, topic_ids).await?;
         if let Some(state) = &found.state {
             for store in task.stores_on_disk() {
                 state.rows(&store).into_iter().for_each(|rows| task.keep_on_disk(&store, rows));

@@ -2,6 +2,7 @@
 //! commits the input offsets in the same transaction.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -9,7 +10,7 @@ use ottla_client::admin::TopicOffset;
 use ottla_client::producer::{Delivery, RecordRef};
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::wire::records::HeaderView;
-use ottla_client::{Error as ClientError, GroupMetadata, Producer, ProducerConfig};
+use ottla_client::{Error as ClientError, ErrorCode, GroupMetadata, Producer, ProducerConfig};
 use ottla_streams_core::handlers::refused_record;
 use ottla_streams_core::{ErrorKind, Result, StreamsConfig, task};
 
@@ -293,6 +294,18 @@ impl RecordCollector {
     /// Returns and clears the offsets in `repartitioned`. The first call enables tracking.
     pub fn take_repartitioned(&mut self) -> Positions {
         self.repartitioned.replace(Positions::new()).unwrap_or_default()
+    }
+
+    /// Returns the topics that the producer had records for and found missing. If there is a
+    /// production exception handler, returns none, because the handler may drop such records.
+    pub fn missing_topics(&self) -> Vec<Arc<str>> {
+        if self.handler.is_some() {
+            return Vec::new();
+        }
+        let image = self.producer.cluster().metadata();
+        let missing =
+            image.refused.iter().filter(|(_, code)| **code == ErrorCode::UnknownTopicOrPartition);
+        missing.map(|(topic, _)| Arc::clone(topic)).collect()
     }
 
     /// Closes the producer. Records that are unsent or uncommitted after `timeout` are discarded.

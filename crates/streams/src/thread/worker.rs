@@ -33,7 +33,7 @@ use crate::meters::Activity;
 use crate::state::ThreadState;
 use crate::task_assignor::TaskAssignor;
 use crate::task_timeout::TaskTimeout;
-use crate::{predecessor, progress};
+use crate::{predecessor, progress, topics};
 
 /// Timeout for each step of a thread's shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -80,6 +80,8 @@ pub(super) struct Worker<'a> {
     pub rejected_since: Option<Instant>,
     /// True at startup and after a failure that requires rejoining the group.
     must_join: bool,
+    /// The missing output topics that the thread waits for before it joins again.
+    missing_sinks: Vec<Arc<str>>,
     /// Output buffers to reuse in the next turn.
     spare_buffers: Vec<Vec<ProducerRecord>>,
 }
@@ -171,6 +173,7 @@ impl<'a> Worker<'a> {
             task_timeout: TaskTimeout::default(),
             rejected_since: None,
             must_join: true,
+            missing_sinks: Vec::new(),
             spare_buffers: Vec::new(),
         })
     }
@@ -192,6 +195,10 @@ impl<'a> Worker<'a> {
             // transaction's input offsets were dropped with the tasks.
             let mut output = self.shared.output.lock().await;
             if output.is_initialized() {
+                let mut missing = output.missing_topics();
+                // The application creates its internal topics when it joins.
+                missing.retain(|topic| !self.is_internal_topic(topic));
+                self.missing_sinks = missing;
                 output.close(Duration::ZERO).await;
                 *output = create_record_collector(self.application, self.handle)?;
             }
@@ -207,6 +214,8 @@ impl<'a> Worker<'a> {
         // The new tasks resume from the last commit, and find these gaps again.
         self.consumer.take_discontinuities();
         let application = self.application;
+        // Under at-least-once, each further attempt would add the same records to the stores again.
+        topics::wait_for_sinks(application, &self.missing_sinks).await?;
         progress::prepare(application).await?;
         *self.shared.progress_topic.lock() = application.progress.usable_topic().cloned();
         application.global.ready().await;
@@ -221,6 +230,13 @@ impl<'a> Worker<'a> {
         }
         self.must_join = false;
         Ok(())
+    }
+
+    fn is_internal_topic(&self, topic: &str) -> bool {
+        let mut changelogs = self.subtopologies.iter().flat_map(|one| &one.changelogs);
+        self.is_repartition_topic(topic)
+            || *topic == *self.application.progress.partition.topic
+            || changelogs.any(|changelog| *changelog.topic == *topic)
     }
 
     async fn subscribe(&mut self) -> Result<()> {

@@ -335,3 +335,53 @@ async fn deleted_transaction_markers_are_no_gap_and_none_fails_on_a_gap() {
     let error = failure(&topology, config).await;
     assert!(error.message().contains("Offsets 3 to 3 of lines-0 were deleted"), "{error:?}");
 }
+
+#[tokio::test]
+async fn deleted_changelog_is_reported_as_a_gap() {
+    for_each_mode(async |node, config| {
+        let topology = word_count(&config);
+        let streams = started(&topology, config.clone()).await;
+        node.write("lines", 0, 7..8).await;
+        Counts::new(node).await.read_to(&[("7", 1)]).await;
+        assert!(gaps(&streams).is_empty());
+        assert!(streams.close(WAIT_TIMEOUT).await);
+
+        node.delete("word-count-counts-changelog").await;
+        let streams = started(&topology, config).await;
+        node.write("lines", 0, 8..9).await;
+        Counts::new(node).await.read_to(&[("8", 1)]).await;
+        assert_eq!(
+            gaps(&streams),
+            ["Topic word-count-counts-changelog was deleted and created again"]
+        );
+        assert!(streams.close(WAIT_TIMEOUT).await);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn thread_waits_for_a_missing_output_topic() {
+    for_each_mode(async |node, mut config| {
+        config.set("producer.allow.auto.create.topics", "false");
+        config.set("producer.max.block.ms", "1000");
+        node.delete("words").await;
+        let streams = started(&word_count(&config), config).await;
+        node.write("lines", 0, 7..8).await;
+        let is_waiting = |error: ottla_streams::Error| {
+            error.message().contains("output topic words does not exist")
+        };
+        let started_at = Instant::now();
+        let mut checks = tokio::time::interval(Duration::from_millis(20));
+        while !streams.retriable_error().is_some_and(is_waiting) {
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "the missing topic is not reported");
+            checks.tick().await;
+        }
+
+        node.create("words", 1).await;
+        let mut counts = Counts::new(node).await;
+        counts.read_until(|words| words.contains_key("7")).await;
+        assert!(counts.words["7"][0] <= 2, "only the failed attempt is repeated");
+        assert!(streams.close(WAIT_TIMEOUT).await);
+    })
+    .await;
+}

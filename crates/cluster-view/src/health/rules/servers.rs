@@ -17,6 +17,8 @@ const GAPS_LISTED_MAX: usize = 10;
 /// The words with which a query reports records that it has not read.
 const DELETED: &str = "were deleted before they were read";
 const RECREATED: &str = "was deleted and created again";
+/// The words with which a query reports that a state store has lost its rows.
+const STATE_LOST: &str = "-changelog was deleted and created again";
 
 /// Returns true if a query's error message reports a gap in its input.
 pub(in crate::health) fn is_input_gap(message: &str) -> bool {
@@ -92,7 +94,13 @@ pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
             }
         }
         // Recreating a topic is deliberate, and the query may have read all of the old topic.
-        let (urgency, impact, next_step) = if gaps.iter().any(|gap| gap.contains(DELETED)) {
+        let (urgency, impact, next_step) = if gaps.iter().any(|gap| gap.contains(STATE_LOST)) {
+            (
+                Urgency::Now,
+                "it has lost its state, so its results are incomplete",
+                "create the query again with auto.offset.reset=earliest",
+            )
+        } else if gaps.iter().any(|gap| gap.contains(DELETED)) {
             (
                 Urgency::Soon,
                 "the deleted records are missing from its results",
