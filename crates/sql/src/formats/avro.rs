@@ -283,6 +283,21 @@ mod tests {
     }
 
     #[test]
+    fn times_in_other_units_are_read_as_they_were_written() {
+        for (logical, kind, value) in [
+            ("timestamp-micros", SqlType::Timestamp, Datum::Timestamp(-7)),
+            ("local-timestamp-millis", SqlType::Timestamp, Datum::Timestamp(7)),
+            ("time-micros", SqlType::Time, Datum::Time(7)),
+            ("timestamp-micros", SqlType::Bigint, Datum::Bigint(7)),
+        ] {
+            let schema = format!(r#"["null",{{"type":"long","logicalType":"{logical}"}}]"#);
+            let codec = codec(&schema, kind, false);
+            let row = [value];
+            assert_eq!(codec.read(&codec.write(&row).unwrap()).unwrap(), row, "{logical}");
+        }
+    }
+
+    #[test]
     fn values_are_not_altered() {
         let read = |codec: AvroCodec, data: &[u8]| codec.read(&add_framing(1, data));
         assert!(read(codec(r#""string""#, SqlType::String, false), &[2, 0xff]).is_err());

@@ -226,6 +226,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn dates_and_timestamps_are_converted_to_the_unit_of_their_field() {
+        let text = r#"syntax = "proto3"; import "google/protobuf/timestamp.proto";
+            import "google/type/date.proto";
+            message T { google.protobuf.Timestamp v = 1; } message D { google.type.Date v = 1; }"#;
+        let schema = ProtobufSchema::parse(text, &[]).expect("valid");
+        let write = |name, value| {
+            let message = find_message(&schema, Some(name)).expect("the message exists");
+            encode(&message, &value).map(|message| message.encode_to_vec())
+        };
+        for name in ["T", "D"] {
+            assert_eq!(write(name, Datum::Date(1)), write(name, Datum::Timestamp(86_400_000)));
+        }
+        assert!(write("D", Datum::Timestamp(1)).is_err());
+    }
+
+    #[test]
     fn index_of_a_late_message_takes_two_bytes() {
         let text: String = (0..71).map(|number| format!("message M{number} {{}} ")).collect();
         let schema = ProtobufSchema::parse(&text, &[]).expect("valid");

@@ -9,6 +9,7 @@ use ottla_registry::model::{Meaning, TimeUnit};
 use ottla_registry::schema::avro::binary::{Node, Reader, Text, TopLevelBytes, Value};
 use ottla_registry::schema::avro::{AvroSchema, Primitive};
 
+use super::super::exact;
 use super::super::registered::{decimal, member};
 use super::unions::Resolution;
 use super::{decimal_scale, meaning};
@@ -66,6 +67,9 @@ fn content(
         },
         Value::Long(number) => match meaning(schema, id) {
             Some(Meaning::Timestamp(TimeUnit::Milliseconds)) => Datum::Timestamp(number),
+            Some(meaning) if resolution.is_some_and(|resolution| resolution.is_temporal) => {
+                temporal(number, meaning).unwrap_or(Datum::Bigint(number))
+            }
             _ => Datum::Bigint(number),
         },
         Value::Float(number) => Datum::Double(number.into()),
@@ -100,6 +104,18 @@ fn content(
             Datum::Struct(fields.into())
         }
     })
+}
+
+/// Converts a time or timestamp to milliseconds.
+fn temporal(number: i64, meaning: Meaning) -> Option<Datum> {
+    let millis = |unit: TimeUnit| Some(unit.to_micros(number)?.div_euclid(1000));
+    match meaning {
+        Meaning::Time(unit) => exact::time(millis(unit)?),
+        Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit) => {
+            millis(unit).map(Datum::Timestamp)
+        }
+        _ => None,
+    }
 }
 
 fn string(text: Text<'_>) -> Checked<Datum> {

@@ -18,13 +18,15 @@ use crate::types::SqlType;
 type Field = (String, SqlType);
 
 /// How a type's values are read into a column. A type has no resolution unless it involves a branch
-/// struct (a struct with a field per branch).
+/// struct (a struct with a field per branch) or a `long` in a date or time column.
 #[derive(Default)]
 pub struct Resolution {
     /// The field that holds the value, if the column is a branch struct.
     pub field: Option<String>,
     /// The type to decode instead of the writer's, for a promotion between `string` and `bytes`.
     pub decode_as: Option<Primitive>,
+    /// True if the column is a date or time. Other columns read microseconds as a plain number.
+    pub is_temporal: bool,
     /// The resolutions for a record's fields, a union's branches, or the items in an array or map.
     parts: Vec<Option<Arc<Resolution>>>,
 }
@@ -70,6 +72,11 @@ impl Resolver<'_> {
         }
         let resolution = match column {
             SqlType::Struct(fields) => self.resolve_struct(id, fields, true),
+            _ if column.is_temporal()
+                && matches!(self.schema.kind(id), Kind::Primitive(Primitive::Long)) =>
+            {
+                Some(Arc::new(Resolution { is_temporal: true, ..Resolution::default() }))
+            }
             _ => Resolution::from_parts(self.parts(id, column)),
         };
         self.resolved.insert(key, resolution.clone());
@@ -106,6 +113,7 @@ impl Resolver<'_> {
                 (Some((name, column)), _) => Some(Arc::new(Resolution {
                     field: Some(name.clone()),
                     decode_as: text_promotion(kind, name),
+                    is_temporal: column.is_temporal(),
                     parts: self.parts(*branch, column),
                 })),
                 (None, Kind::Record(_, record)) => {

@@ -114,7 +114,13 @@ fn well_known_fields(
     message: &MessageDescriptor,
     value: &Datum,
 ) -> CodecResult<Option<Vec<(&'static str, Value)>>> {
-    let integer = || exact::integer::<i64>(value);
+    let integer = || match (meaning(message)?, value) {
+        (Meaning::Timestamp(_), Datum::Date(day)) => Some(i64::from(*day) * DAY),
+        (Meaning::Date, Datum::Timestamp(time)) => (time % DAY == 0).then_some(time / DAY),
+        (Meaning::Timestamp(_) | Meaning::Date, Datum::Time(_))
+        | (Meaning::Time(_), Datum::Date(_)) => None,
+        _ => exact::integer::<i64>(value),
+    };
     let int32 = |number: i64| Value::I32(i32::try_from(number).unwrap_or_default());
     let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
     Ok(Some(match meaning(message) {
