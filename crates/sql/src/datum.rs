@@ -14,6 +14,7 @@ use ottla_java::number::double_text;
 use ottla_java::order::HashCode;
 
 use crate::time;
+use crate::types::SqlType;
 
 /// A column value. Doubles are equal if their bits are equal, so that rows can be compared.
 #[derive(Clone, Debug, Default)]
@@ -129,6 +130,15 @@ impl Datum {
             Self::Double(number) => Decimal::from_double(*number),
             other => other.as_i64().map(|number| Decimal::new(number, 0)),
         }
+    }
+
+    /// Creates an `INTEGER` if that is the type, and otherwise a `BIGINT`. Fails on overflow.
+    pub(crate) fn from_integer(number: i128, kind: &SqlType) -> Result<Self, String> {
+        let fitted = match kind {
+            SqlType::Integer => i32::try_from(number).map(Self::Integer),
+            _ => i64::try_from(number).map(Self::Bigint),
+        };
+        fitted.map_err(|_| format!("Numeric field overflow: {number}"))
     }
 
     /// Returns the sort order of the value's type, for maps with keys of mixed types.

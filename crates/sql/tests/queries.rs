@@ -375,6 +375,38 @@ fn decimal_sums_are_null_while_they_outgrow_their_column() {
 }
 
 #[test]
+fn integer_sums_are_null_while_they_outgrow_their_column() {
+    for (kind, max) in [("INT", i64::from(i32::MAX)), ("BIGINT", i64::MAX)] {
+        let (mut engine, reported) = reporting_engine();
+        let statements = format!(
+            "CREATE STREAM amounts (k STRING KEY, v {kind}) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
+             CREATE TABLE t AS SELECT k, SUM(v) AS v FROM amounts GROUP BY k;"
+        );
+        let query = run(&mut engine, &statements).expect("a query");
+        let max = &format!(r#"{{"V":{max}}}"#)[..];
+        let amounts = [(max, 1), (r#"{"V":1}"#, 2), (r#"{"V":-1}"#, 3)];
+        assert_eq!(values(&query, &amounts), [max, r#"{"V":null}"#, max]);
+        assert_eq!(reported.lock().expect("not poisoned").len(), 1);
+    }
+}
+
+#[test]
+fn integer_overflow_fails_the_expression() {
+    let (mut engine, reported) = reporting_engine();
+    let query = run(
+        &mut engine,
+        "CREATE STREAM amounts (v INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
+         CREATE STREAM s AS SELECT v * 2 AS a, -v AS b, ABS(v) AS c, v + 1 AS d FROM amounts;",
+    );
+    assert_eq!(
+        values(&query.expect("a query"), &[(r#"{"v":-2147483648}"#, 1)]),
+        [r#"{"A":null,"B":null,"C":null,"D":-2147483647}"#]
+    );
+    // A failed function call is null without a report.
+    assert_eq!(reported.lock().expect("not poisoned").len(), 2);
+}
+
+#[test]
 fn records_beyond_topic_limits_are_skipped() {
     const BYTES_MAX: usize = 2000;
     let (mut engine, reported) = limited_engine(BYTES_MAX as i64, i64::MAX);

@@ -286,8 +286,12 @@ impl Compiler<'_> {
         let kind = inner.kind.clone();
         Ok(TypedExpr::new(kind, move |scope| {
             Ok(match (inner.eval)(scope)? {
-                Datum::Integer(number) => Datum::Integer(number.wrapping_neg()),
-                Datum::Bigint(number) => Datum::Bigint(number.wrapping_neg()),
+                Datum::Integer(number) => {
+                    Datum::from_integer(-i128::from(number), &SqlType::Integer)?
+                }
+                Datum::Bigint(number) => {
+                    Datum::from_integer(-i128::from(number), &SqlType::Bigint)?
+                }
                 Datum::Double(number) => Datum::Double(-number),
                 Datum::Decimal(number) => Datum::Decimal(number.negated()),
                 _ => return Err("an operand is null".to_owned()),

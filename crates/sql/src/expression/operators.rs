@@ -113,23 +113,16 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
             calculate_decimal(operator, &a, &b, *precision, *scale)
         }
         _ => {
-            let a = a.as_i64().unwrap_or_default();
-            let b = b.as_i64().unwrap_or_default();
+            let a = i128::from(a.as_i64().unwrap_or_default());
+            let b = i128::from(b.as_i64().unwrap_or_default());
             let result = match operator {
-                Arithmetic::Add => a.wrapping_add(b),
-                Arithmetic::Subtract => a.wrapping_sub(b),
-                Arithmetic::Multiply => a.wrapping_mul(b),
-                Arithmetic::Divide if b == 0 => return Err(by_zero()),
-                Arithmetic::Modulo if b == 0 => return Err(by_zero()),
-                Arithmetic::Divide => a.wrapping_div(b),
-                Arithmetic::Modulo => a.wrapping_rem(b),
+                Arithmetic::Add => a + b,
+                Arithmetic::Subtract => a - b,
+                Arithmetic::Multiply => a * b,
+                Arithmetic::Divide => a.checked_div(b).ok_or_else(by_zero)?,
+                Arithmetic::Modulo => a.checked_rem(b).ok_or_else(by_zero)?,
             };
-            #[expect(clippy::cast_possible_truncation, reason = "integers wrap on overflow")]
-            Ok(if *kind == SqlType::Integer {
-                Datum::Integer(result as i32)
-            } else {
-                Datum::Bigint(result)
-            })
+            Datum::from_integer(result, kind)
         }
     }
 }

@@ -111,8 +111,9 @@ impl Fold for Count {
     }
 }
 
-/// Sums a column, or the elements of an array column. Integers wrap on overflow. A decimal sum is
-/// kept exactly, and its result is null while it exceeds the column's precision.
+/// Sums a column, or the elements of an array column. An integer or decimal sum is kept exactly,
+/// and its result is null while it does not fit the column. The state of such an integer sum is a
+/// decimal.
 struct Sum {
     kind: SqlType,
     is_list: bool,
@@ -122,13 +123,10 @@ impl Sum {
     fn plus(&self, left: &Datum, right: &Datum, sign: i32) -> CallResult {
         Ok(match (left, right) {
             (_, Datum::Null) => left.clone(),
-            (Datum::Integer(left), Datum::Integer(right)) => {
-                Datum::Integer(left.wrapping_add(right.wrapping_mul(sign)))
-            }
             (Datum::Double(left), _) => {
                 Datum::Double(left + right.as_f64().unwrap_or(0.0) * f64::from(sign))
             }
-            (Datum::Decimal(left), _) => {
+            (Datum::Decimal(left), _) if matches!(self.kind, SqlType::Decimal(..)) => {
                 let right = right.as_decimal().unwrap_or(Decimal::new(0, 0));
                 let sum = if sign < 0 { left.minus(&right) } else { left.plus(&right) };
                 let scale = self.kind.precision_and_scale().map_or(0, |(_, scale)| scale);
@@ -136,16 +134,25 @@ impl Sum {
                 Datum::Decimal(sum.with_scale(scale, Rounding::HalfUp))
             }
             _ => {
-                let left = left.as_i64().unwrap_or(0);
-                let right = right.as_i64().unwrap_or(0);
-                Datum::Bigint(left.wrapping_add(right.wrapping_mul(i64::from(sign))))
+                let integer = |value: &Datum| match value {
+                    Datum::Decimal(sum) => {
+                        i128::try_from(&sum.unscaled).map_err(|error| error.to_string())
+                    }
+                    other => Ok(other.as_i64().unwrap_or(0).into()),
+                };
+                let sum = integer(left)? + integer(right)? * i128::from(sign);
+                Datum::from_integer(sum, &self.kind)
+                    .unwrap_or_else(|_| Datum::Decimal(Decimal::new(sum, 0)))
             }
         })
     }
 
     fn fits(&self, state: &Datum) -> bool {
-        match (state, self.kind.precision_and_scale()) {
-            (Datum::Decimal(sum), Some((precision, scale))) => sum.fit(precision, scale).is_some(),
+        match (state, &self.kind) {
+            (Datum::Decimal(sum), SqlType::Decimal(precision, scale)) => {
+                sum.fit(*precision, *scale).is_some()
+            }
+            (Datum::Decimal(_), _) => false,
             _ => true,
         }
     }

@@ -91,8 +91,12 @@ fn register_signs(functions: &mut FunctionRegistry) {
     for kind in NUMBERS {
         functions.add_strict("ABS", kind, kind, |a| {
             Ok(match &a[0] {
-                Datum::Integer(number) => Datum::Integer(number.wrapping_abs()),
-                Datum::Bigint(number) => Datum::Bigint(number.wrapping_abs()),
+                Datum::Integer(number) => {
+                    Datum::from_integer(i128::from(*number).abs(), &SqlType::Integer)?
+                }
+                Datum::Bigint(number) => {
+                    Datum::from_integer(i128::from(*number).abs(), &SqlType::Bigint)?
+                }
                 Datum::Double(number) => Datum::Double(number.abs()),
                 Datum::Decimal(number) if number.is_negative() => Datum::Decimal(number.negated()),
                 other => other.clone(),
