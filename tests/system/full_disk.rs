@@ -211,6 +211,39 @@ fn a_full_volume_can_be_freed_after_restarts() {
     node.stop();
 }
 
+/// The indexes that recovery rebuilds need more than their share of the reserve.
+#[test]
+fn the_wal_is_replayed_on_a_full_volume() {
+    let setup = Setup::new();
+    let Some(disk) = PrivateDisk::small(&setup.data, 32) else {
+        println!("skipped: this system lets nobody mount a small file system (unshare, mount)");
+        return;
+    };
+    let setup = setup
+        .within(&disk.prefix())
+        .set("ottla.durability", "fsync")
+        .set("ottla.journal.file.bytes", "4194304");
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    let topics: Vec<String> = (0..60).map(|number| format!("topic-{number}")).collect();
+    for topic in &topics {
+        client.create_topic(topic, 1, &[]);
+        for offset in 0..2 {
+            let produced = client.produce(topic, &[&[b'v'; 5000]]).expect("the server responds");
+            assert_eq!(produced, Ok(offset));
+        }
+    }
+    node.kill();
+    take_free_space(&disk);
+
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    for topic in &topics {
+        assert_eq!(client.read_all(topic).len(), 2, "{topic}");
+    }
+    node.kill();
+}
+
 #[test]
 fn a_full_volume_affects_only_the_replicas_that_need_space() {
     let setups = [Setup::new(), Setup::new()];

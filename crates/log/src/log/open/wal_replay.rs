@@ -44,8 +44,11 @@ impl Log {
             tracing::info!(partition = %self.name, batches, log_end, "records restored from the write-ahead log");
         }
         // The WAL is about to be emptied.
-        let flushed = self.mutate(Requirement::IntactRecords, Log::sync_everything)?;
-        self.on_flushed(flushed.offset)?;
+        match self.mutate(Requirement::IntactRecords, Log::sync_everything) {
+            // A flush omits the active segment's indexes, which recovery rebuilds.
+            Err(error) if error.is_disk_full() && !error.is_failed_sync() => self.flush(now_ms)?,
+            flushed => self.on_flushed(flushed?.offset)?,
+        }
         Ok(restored)
     }
 

@@ -4,7 +4,7 @@ use ottla_wire::Uuid;
 use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::*;
-use crate::{CleanupPolicy, Error, RECOVERY_MARKER_FILE};
+use crate::{CleanupPolicy, Error, RECOVERY_MARKER_FILE, TieringConfig};
 
 fn used_bytes(disk: &MemoryDisk) -> u64 {
     let space = disk.space(Path::new("/")).unwrap();
@@ -151,6 +151,23 @@ fn deleted_records_free_full_disk_even_from_the_only_segment() {
     drop(log);
     disk.kill();
     assert_eq!(ranges(&open(&disk), 20), [(20, 20)]);
+}
+
+#[test]
+fn full_tiered_log_rolls_its_only_segment_so_that_it_can_be_copied() {
+    let disk = MemoryDisk::new(1);
+    let mut log = segments_of(&disk, 10_000, 3);
+    let tiering = TieringConfig { local_retention_ms: 1000, ..TieringConfig::default() };
+    log.set_tiering(Some(tiering)).unwrap();
+    log.set_highest_remote_offset(-1);
+    fill(&disk, 0);
+    fail(&mut log, batch(&[NOW]));
+
+    // The node's reserve provides space for everything except records.
+    disk.set_faults(Faults::default());
+    log.delete_old_segments(NOW + 2000).unwrap();
+    assert!(log.is_disk_full());
+    assert_eq!(log.closed_segments(0).count(), 1);
 }
 
 #[test]

@@ -42,8 +42,9 @@ impl Log {
         let mut deleted = 0;
         for base_offset in self.deletable(reason)? {
             let Some((&next, _)) = self.segments.range(base_offset + 1..).next() else {
-                // Only closed segments can be copied.
-                if !self.is_disk_full() {
+                // Only closed segments can be copied. On a full disk, the roll needs reserved space
+                // and may fail, so it is the last resort.
+                if !self.is_disk_full() || (deleted == 0 && !self.is_offline()) {
                     self.roll_at(self.next_base(), now_ms)?;
                 }
                 break;
