@@ -1,5 +1,7 @@
 //! Health rules for controllers, brokers and their disks. Performs no I/O.
 
+use std::net::SocketAddr;
+
 use super::format_names;
 use crate::format::{bytes, duration, pluralize};
 use crate::health::facts::StaleView;
@@ -94,6 +96,8 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
+    let spans_hosts =
+        facts.nodes.values().any(|node| node.address.is_some() && !advertises_loopback(node));
     let mut findings = Vec::new();
     for (id, node) in facts.nodes.iter().filter(|(_, node)| node.is_down()) {
         let is_running = facts.stale_views.iter().any(|view| view.broker == *id);
@@ -119,6 +123,10 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
             },
             next_step: match hosted {
                 _ if is_running => "restore its connection to the controllers".to_owned(),
+                _ if spans_hosts && !node.is_fenced && advertises_loopback(node) => {
+                    "set its advertised.listeners to an address that other hosts can reach"
+                        .to_owned()
+                }
                 0 => format!(
                     "start it; if it was removed permanently, run ottla cluster unregister \
                      --id {id}"
@@ -129,6 +137,13 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
         });
     }
     findings
+}
+
+fn advertises_loopback(node: &NodeFacts) -> bool {
+    node.address.as_ref().is_some_and(|address| {
+        address.starts_with("localhost:")
+            || address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback())
+    })
 }
 
 pub(super) fn offline_directories(facts: &Facts) -> Vec<Finding> {
@@ -301,6 +316,18 @@ mod tests {
         let fenced = "behind broker 3 is fenced: the controllers have not heard from it for 1 min";
         assert_eq!(lines(&facts)[..2], ["behind broker 2 does not answer: refused", fenced]);
         assert_eq!(facts.role(3), "broker, controller, fenced");
+    }
+
+    #[test]
+    fn broker_that_advertises_localhost_to_other_hosts_is_told_to_change_its_address() {
+        for (other, advice) in [("host-1:9092", "advertised.listeners"), ("[::1]:9092", "start it")]
+        {
+            let mut facts = cluster(2);
+            node(&mut facts, 1).address = Some(other.to_owned());
+            node(&mut facts, 2).address = Some("localhost:9093".to_owned());
+            node(&mut facts, 2).request_error = Some("refused".to_owned());
+            assert!(super::unavailable_brokers(&facts)[0].next_step.contains(advice));
+        }
     }
 
     #[test]
