@@ -24,7 +24,7 @@ use crate::coverage::{self, OFFLINE_AT_STARTUP};
 use crate::exemptions::Exemption;
 use crate::invariants::RunningNode;
 use crate::scenario::{CrashPoint, NodeSpec, Scenario};
-use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network};
+use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network, START_MS};
 use crate::{Violation, trace};
 
 /// How long the supervisor waits after the node has exited by itself.
@@ -111,7 +111,8 @@ impl Machine {
         seed: u64,
     ) -> Self {
         let random = Arc::new(SeededRandom::new(seed));
-        let disk = MemoryDisk::new(random.next_u64());
+        // Retention judges a segment that compaction has emptied by its modification time.
+        let disk = MemoryDisk::new(random.next_u64()).with_file_time(START_MS);
         let host = HostId::Node(spec.id);
         let interface = Interface { network: network.clone(), host, disk: Some(disk.clone()) };
         Self {

@@ -27,6 +27,8 @@ struct State {
     names: Namespace,
     files: BTreeMap<u64, Contents>,
     next_id: u64,
+    /// The modification time of new files.
+    file_time_ms: i64,
     /// Number of restarts so far. A restart invalidates all earlier handles.
     starts: u64,
     locks: BTreeMap<PathBuf, u64>,
@@ -46,6 +48,7 @@ impl MemoryDisk {
             names: Namespace::new(),
             files: BTreeMap::new(),
             next_id: ROOT_ID + 1,
+            file_time_ms: 0,
             starts: 0,
             locks: BTreeMap::new(),
             failed_syncs: BTreeSet::new(),
@@ -61,6 +64,13 @@ impl MemoryDisk {
     #[must_use]
     pub fn with_ordered_directory_ops(self) -> MemoryDisk {
         self.state().names.keep_order();
+        self
+    }
+
+    /// Gives new files this modification time instead of 0. Writes do not change it.
+    #[must_use]
+    pub fn with_file_time(self, wall_ms: i64) -> MemoryDisk {
+        self.state().file_time_ms = wall_ms;
         self
     }
 
@@ -243,7 +253,7 @@ impl State {
                 }
                 let id = self.next_id;
                 self.next_id += 1;
-                self.files.insert(id, Contents::default());
+                self.files.entry(id).or_default().modified_ms = self.file_time_ms;
                 self.names.change(NamespaceChange::Add(path.to_owned(), Node::File(id)));
                 id
             }
