@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
 use ottla_http_server::{BodyCharge, BodyError, body_deadline, check_json_size};
-use ottla_java::decimal::{Decimal, Rounding};
+use ottla_java::decimal::Decimal;
 use ottla_sql::Engine;
 use ottla_sql::datum::Datum;
 use ottla_sql::engine::InsertedRecord;
@@ -303,8 +303,10 @@ fn fits(value: &Json, kind: &SqlType) -> bool {
         (Json::Null, _) | (Json::Boolean(_), SqlType::Boolean) => true,
         (Json::Number(number), SqlType::Integer) => number.parse::<i32>().is_ok(),
         (Json::Number(number), SqlType::Bigint) => number.parse::<i64>().is_ok(),
-        (Json::Number(_), SqlType::Double | SqlType::Decimal(..)) => true,
-        (Json::String(text), SqlType::Decimal(..)) => Decimal::parse(text.trim()).is_some(),
+        (Json::Number(number), SqlType::Double) => number.parse().is_ok_and(f64::is_finite),
+        (Json::Number(text) | Json::String(text), SqlType::Decimal(..)) => {
+            Decimal::parse(text.trim()).is_some()
+        }
         (Json::String(_), kind) => {
             kind.is_temporal() || matches!(kind, SqlType::String | SqlType::Bytes)
         }
@@ -337,17 +339,14 @@ fn java_class(value: &Json) -> &'static str {
     }
 }
 
-/// Converts a JSON value to a literal of the given type. Unlike in `INSERT` statements, decimals
-/// are rounded.
+/// Converts a JSON value to a literal for a column of the given type. The engine then checks it
+/// like a literal in an `INSERT` statement.
 fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
     let literal = Expr::Literal;
     match (value, kind) {
         (Json::Null, _) => literal(Datum::Null),
-        (Json::Number(number) | Json::String(number), Some(SqlType::Decimal(_, scale))) => {
-            let scale = i32::try_from(*scale).unwrap_or(i32::MAX);
-            let exact = Decimal::parse(number.trim());
-            let rounded = exact.map(|exact| exact.with_scale(scale, Rounding::HalfUp));
-            literal(rounded.map_or(Datum::Null, Datum::Decimal))
+        (Json::Number(number) | Json::String(number), Some(SqlType::Decimal(..))) => {
+            literal(Decimal::parse(number.trim()).map_or(Datum::Null, Datum::Decimal))
         }
         (Json::Boolean(value), _) => literal(Datum::Boolean(*value)),
         (Json::Number(number), _) => {
@@ -430,5 +429,15 @@ mod tests {
         assert_eq!(first.next(1).now_or_never(), None);
         let mut second = unfinished(text);
         assert_eq!(second.next(1).await, Err(body_error(BodyError::Busy)));
+    }
+
+    #[test]
+    fn numbers_are_not_rounded_or_made_infinite() {
+        let number = |text: &str| Json::Number(text.into());
+        let price = SqlType::Decimal(4, 2);
+        assert!(fits(&number("1e308"), &SqlType::Double));
+        assert!(!fits(&number("1e999"), &SqlType::Double));
+        assert!(!fits(&number("1e99999"), &price));
+        assert_eq!(expression(&number("1.239"), Some(&price)).to_string(), "1.239");
     }
 }

@@ -112,6 +112,7 @@ fn widen(value: Datum, kind: &SqlType) -> Option<Datum> {
                 SqlType::Bigint => matches!(value, Datum::Integer(_)),
                 SqlType::Double => {
                     matches!(value, Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_))
+                        && value.as_f64().is_some_and(f64::is_finite)
                 }
                 SqlType::Timestamp | SqlType::Time | SqlType::Date | SqlType::Bytes => {
                     matches!(value, Datum::String(_))
