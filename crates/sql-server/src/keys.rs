@@ -249,7 +249,7 @@ pub static QUERY_KEYS: &[Key] = &[
     Key::new(
         AVRO_LEGACY_BYTES,
         Boolean,
-        "New streams and tables read and write top-level Avro bytes with a length prefix, as releases before 0.3.0 did.",
+        "New streams and tables read and write top-level Avro bytes with a length prefix, and convert between strings and Avro or Protobuf bytes with Base64, as releases before 0.3.0 did.",
     )
     .or("false"),
     Key::new(

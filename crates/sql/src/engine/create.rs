@@ -178,7 +178,7 @@ impl Engine {
         })
     }
 
-    /// Selects the encoding of top-level Avro `bytes` for the stream or table `name`. The encodings
+    /// Selects the encoding of `bytes` for the stream or table `name`. The encodings
     /// cannot be told apart, so a replacement keeps its predecessor's, and a new source gets the
     /// old one if the setting or another source on its topic requires that.
     pub(super) fn select_bytes_encoding(&self, name: &str, format: &mut TopicFormat) {

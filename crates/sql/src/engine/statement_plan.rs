@@ -113,7 +113,7 @@ impl StatementPlan {
         Self { settings, ..Self::default() }
     }
 
-    /// Makes the stream or table keep the encoding that earlier releases used for Avro `bytes`.
+    /// Makes the stream or table keep the encoding that earlier releases used for `bytes`.
     pub(super) fn keep_legacy_bytes(&mut self) {
         if let Some(source) = &mut self.source {
             source.format.key.use_legacy_bytes();

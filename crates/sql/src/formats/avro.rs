@@ -17,6 +17,7 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, TypeId};
 use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::registered::{datum_to_row, row_to_datum, writer_schema};
+use super::text_encoding::TextEncoding;
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
@@ -142,6 +143,7 @@ pub struct AvroCodec {
     columns: Vec<(String, SqlType)>,
     is_unwrapped: bool,
     top_level_bytes: TopLevelBytes,
+    encoding: TextEncoding,
     writer: Option<(u32, AvroSchema)>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
@@ -161,6 +163,7 @@ impl AvroCodec {
             columns: layout.columns.to_vec(),
             is_unwrapped: layout.is_unwrapped && layout.columns.len() == 1,
             top_level_bytes: TopLevelBytes::from_legacy(format.has_legacy_bytes()),
+            encoding: TextEncoding::for_format(format),
             writer,
             write_error,
             schemas: schemas.clone(),
@@ -186,7 +189,7 @@ impl Codec for AvroCodec {
         let (id, schema) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
         self.write_error.clone().map_or(Ok(()), Err)?;
         let value = row_to_datum(row, &self.columns, self.is_unwrapped);
-        let body = encode_payload(schema, &value, self.top_level_bytes)?;
+        let body = encode_payload(schema, &value, self.top_level_bytes, self.encoding)?;
         Ok(add_framing(*id, &body))
     }
 
@@ -215,16 +218,23 @@ impl Codec for AvroCodec {
             framed.data(),
             self.top_level_bytes,
         )?;
-        datum_to_row(value, &self.columns, self.is_unwrapped, &mut Budget::for_input(bytes.len()))
+        datum_to_row(
+            value,
+            &self.columns,
+            self.is_unwrapped,
+            self.encoding,
+            &mut Budget::for_input(bytes.len()),
+        )
     }
 }
 
 /// Serializes a value with a registered schema, without framing.
+/// As in JSON, a string for a `bytes` field is in Base64.
 pub fn encode_with(
     schema: &RegisteredSchema,
     value: &Datum,
 ) -> std::result::Result<Vec<u8>, String> {
-    encode_payload(&parse(schema)?, value, TopLevelBytes::Raw)
+    encode_payload(&parse(schema)?, value, TopLevelBytes::Raw, TextEncoding::Base64)
 }
 
 /// Deserializes a record's data, keeping the types and names of its writer schema.
@@ -310,6 +320,19 @@ mod tests {
             (PRICE, SqlType::Decimal(4, 3), decimal("1.005")),
         ] {
             assert!(codec(schema, kind, false).write(&[value]).is_err(), "{schema}");
+        }
+    }
+
+    #[test]
+    fn strings_and_bytes_keep_their_branch_of_a_union() {
+        for (schema, kind, value) in [
+            (r#"["bytes","string"]"#, SqlType::String, Datum::string("a")),
+            (r#"["string","bytes"]"#, SqlType::Bytes, Datum::Bytes("a".into())),
+        ] {
+            assert_eq!(
+                codec(schema, kind, false).write(&[value]),
+                Ok(add_framing(1, b"\x02\x02a"))
+            );
         }
     }
 }

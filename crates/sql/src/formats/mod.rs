@@ -6,6 +6,7 @@
 //! - `avro`, `protobuf`, `json_schema`: formats that use the schema registry
 //! - [`registered`]: code shared by those formats
 //! - `exact`: conversions that never change a value
+//! - `text_encoding`: conversions between strings and bytes
 //! - `infer`: inferring columns from a schema
 //! - [`support`]: the column types that each format supports
 
@@ -20,6 +21,7 @@ mod plain;
 pub mod protobuf;
 pub mod registered;
 pub mod support;
+mod text_encoding;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -110,7 +112,7 @@ pub const DELIMITER: &str = "delimiter";
 pub const SCHEMA_ID: &str = "schemaId";
 /// Format property: how Protobuf represents nulls, either `OPTIONAL` or `WRAPPER`.
 pub const NULLABLE: &str = "nullableRepresentation";
-/// Format property: top-level Avro `bytes` have a length prefix, as in releases before 0.3.0.
+/// Format property: `bytes` are encoded as in releases before 0.3.0.
 pub(crate) const LEGACY_BYTES: &str = "legacyBytes";
 /// The setting that gives new streams and tables the [`Format::has_legacy_bytes`] encoding.
 pub const AVRO_LEGACY_BYTES: &str = "ksql.avro.legacy.bytes";
@@ -136,14 +138,15 @@ impl Format {
         self.properties.get(name).map(String::as_str)
     }
 
-    /// Returns true if top-level Avro `bytes` have a length prefix, unlike in Confluent's format.
+    /// Returns true if top-level Avro `bytes` have a length prefix, unlike in Confluent's format,
+    /// and Avro and Protobuf convert between strings and bytes with Base64.
     pub fn has_legacy_bytes(&self) -> bool {
         self.properties.contains_key(LEGACY_BYTES)
     }
 
-    /// Selects the length prefix for top-level Avro `bytes`. Other formats are unaffected.
+    /// Selects the legacy encoding of Avro and Protobuf `bytes`. Other formats are unaffected.
     pub fn use_legacy_bytes(&mut self) {
-        if self.kind == FormatKind::Avro {
+        if matches!(self.kind, FormatKind::Avro | FormatKind::Protobuf) {
             self.properties.insert(LEGACY_BYTES.to_owned(), "true".to_owned());
         }
     }

@@ -19,6 +19,7 @@ use protox::prost_reflect::prost::Message as _;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::infer::root_type;
 use super::registered::{datum_to_row, row_to_datum, writer_schema};
+use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
@@ -78,6 +79,7 @@ pub struct ProtobufCodec {
     columns: Vec<(String, SqlType)>,
     structs: StructNames,
     name: Option<String>,
+    encoding: TextEncoding,
     writer: Option<(Option<u32>, MessageDescriptor)>,
     /// The message that `PROTOBUF_NOSR` records are read with.
     reader: Option<MessageDescriptor>,
@@ -117,6 +119,7 @@ impl ProtobufCodec {
             columns: layout.columns.to_vec(),
             structs: StructNames::new(layout.columns, writer.as_ref().map(|(_, message)| message)),
             name: name.map(str::to_owned),
+            encoding: TextEncoding::for_format(format),
             writer,
             reader,
             write_error,
@@ -163,7 +166,8 @@ impl Codec for ProtobufCodec {
     fn write(&self, row: &[Datum]) -> CodecResult<Bytes> {
         let (id, message) = self.writer.as_ref().ok_or(NO_SCHEMA)?;
         self.write_error.clone().map_or(Ok(()), Err)?;
-        let body = encode(message, &row_to_datum(row, &self.columns, false))?.encode_to_vec();
+        let body = encode(message, &row_to_datum(row, &self.columns, false), self.encoding)?
+            .encode_to_vec();
         Ok(match id {
             Some(id) => add_framing(*id, &[&encode_message_index(message)[..], &body].concat()),
             None => body.into(),
@@ -189,11 +193,18 @@ impl Codec for ProtobufCodec {
             }
         };
         let value = decode(&decode_message(message, body)?, &self.structs);
-        datum_to_row(value, &self.columns, false, &mut Budget::for_input(bytes.len()))
+        datum_to_row(
+            value,
+            &self.columns,
+            false,
+            self.encoding,
+            &mut Budget::for_input(bytes.len()),
+        )
     }
 }
 
 /// Serializes a value with a registered schema: the message index, followed by the message.
+/// As in JSON, a string for a `bytes` field is in Base64.
 pub fn encode_with(
     schema: &RegisteredSchema,
     name: Option<&str>,
@@ -201,7 +212,11 @@ pub fn encode_with(
 ) -> CodecResult<Vec<u8>> {
     let parsed = parse(schema)?;
     let message = find_message(&parsed, name)?;
-    Ok([encode_message_index(&message), encode(&message, value)?.encode_to_vec()].concat())
+    Ok([
+        encode_message_index(&message),
+        encode(&message, value, TextEncoding::Base64)?.encode_to_vec(),
+    ]
+    .concat())
 }
 
 /// Deserializes a record's data, keeping the types and names of its writer schema.
@@ -233,7 +248,7 @@ mod tests {
         let schema = ProtobufSchema::parse(text, &[]).expect("valid");
         let write = |name, value| {
             let message = find_message(&schema, Some(name)).expect("the message exists");
-            encode(&message, &value).map(|message| message.encode_to_vec())
+            encode(&message, &value, TextEncoding::Utf8).map(|message| message.encode_to_vec())
         };
         for name in ["T", "D"] {
             assert_eq!(write(name, Datum::Date(1)), write(name, Datum::Timestamp(86_400_000)));

@@ -12,6 +12,7 @@ use ottla_registry::schema::{ParsedSchema, SchemaType};
 
 use super::codec::{Codec, Layout};
 use super::infer::root_type;
+use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, exact, json_schema, protobuf};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
@@ -270,7 +271,12 @@ pub(crate) fn writer_schema(
 
 /// Converts a deserialized value to a column's type. Matches field names case-insensitively, and
 /// fails if a value does not fit.
-fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Result<Datum, String> {
+fn adapt(
+    value: Datum,
+    kind: &SqlType,
+    encoding: TextEncoding,
+    budget: &mut Budget,
+) -> std::result::Result<Datum, String> {
     Ok(match (value, kind) {
         (Datum::Null, _) => Datum::Null,
         (Datum::Struct(fields), SqlType::Struct(target_fields)) => {
@@ -278,27 +284,31 @@ fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Resu
                 budget.spend_values(1)?;
                 budget.spend(name.len())?;
                 let value = member(&fields, name).cloned().unwrap_or_default();
-                Ok::<_, String>((Arc::from(&name[..]), adapt(value, kind, budget)?))
+                Ok::<_, String>((Arc::from(&name[..]), adapt(value, kind, encoding, budget)?))
             };
             Datum::Struct(target_fields.iter().map(field).collect::<std::result::Result<_, _>>()?)
         }
         (Datum::Struct(fields), SqlType::Map(_, value_type)) => {
             let entry = |(name, value): &(Arc<str>, Datum)| {
-                Ok::<_, String>((Datum::string(name), adapt(value.clone(), value_type, budget)?))
+                Ok::<_, String>((
+                    Datum::string(name),
+                    adapt(value.clone(), value_type, encoding, budget)?,
+                ))
             };
             Datum::Map(Arc::new(fields.iter().map(entry).collect::<std::result::Result<_, _>>()?))
         }
         (Datum::Map(entries), SqlType::Map(key_type, value_type)) => {
             let entry = |(key, value): (&Datum, &Datum)| {
                 Ok::<_, String>((
-                    adapt(key.clone(), key_type, budget)?,
-                    adapt(value.clone(), value_type, budget)?,
+                    adapt(key.clone(), key_type, encoding, budget)?,
+                    adapt(value.clone(), value_type, encoding, budget)?,
                 ))
             };
             Datum::Map(Arc::new(entries.iter().map(entry).collect::<std::result::Result<_, _>>()?))
         }
         (Datum::Array(elements), SqlType::Array(element)) => {
-            let elements = elements.iter().map(|value| adapt(value.clone(), element, budget));
+            let elements =
+                elements.iter().map(|value| adapt(value.clone(), element, encoding, budget));
             Datum::Array(elements.collect::<std::result::Result<_, _>>()?)
         }
         (value @ (Datum::Struct(_) | Datum::Map(_) | Datum::Array(_)), kind)
@@ -307,6 +317,14 @@ fn adapt(value: Datum, kind: &SqlType, budget: &mut Budget) -> std::result::Resu
             return Err(format!("Cannot convert {value} to {kind}"));
         }
         (value @ Datum::String(_), SqlType::String) => value,
+        (Datum::Bytes(bytes), SqlType::String) if encoding == TextEncoding::Utf8 => {
+            budget.spend(bytes.len())?;
+            Datum::string(exact::text(&bytes)?)
+        }
+        (Datum::String(text), SqlType::Bytes) if encoding == TextEncoding::Utf8 => {
+            budget.spend(text.len())?;
+            Datum::Bytes(text.as_bytes().to_vec().into())
+        }
         (value, kind) => {
             let converted = exact::convert(&value, kind)?;
             if let Datum::String(text) = &converted {
@@ -329,16 +347,17 @@ pub(super) fn datum_to_row(
     value: Datum,
     columns: &[(String, SqlType)],
     is_unwrapped: bool,
+    encoding: TextEncoding,
     budget: &mut Budget,
 ) -> std::result::Result<Vec<Datum>, String> {
     match value {
         Datum::Struct(fields) if !is_unwrapped => columns
             .iter()
             .map(|(name, kind)| {
-                adapt(member(&fields, name).cloned().unwrap_or_default(), kind, budget)
+                adapt(member(&fields, name).cloned().unwrap_or_default(), kind, encoding, budget)
             })
             .collect(),
-        value if columns.len() == 1 => Ok(vec![adapt(value, &columns[0].1, budget)?]),
+        value if columns.len() == 1 => Ok(vec![adapt(value, &columns[0].1, encoding, budget)?]),
         _ => Err("expected a record with fields".to_owned()),
     }
 }

@@ -53,6 +53,7 @@ pub enum PlanVersion {
     /// `PARTITION BY NULL` has the key format `NONE`, and `*` includes only the last join's synthetic key.
     V2 = 2,
     /// A query's application ID is stored in its plan, and top-level Avro `bytes` have no length prefix.
+    /// Avro and Protobuf convert between strings and bytes with UTF-8.
     V3 = 3,
 }
 

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use ottla_java::decimal::Decimal;
 use ottla_registry::framing::write_number;
 use ottla_registry::json::Json as SchemaJson;
@@ -13,6 +11,7 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 
 use super::super::exact;
 use super::super::registered::{check_members, member};
+use super::super::text_encoding::TextEncoding;
 use super::{decimal_scale, meaning, unions};
 use crate::datum::Datum;
 use crate::time::DAY;
@@ -22,9 +21,10 @@ pub(super) fn encode_payload(
     schema: &AvroSchema,
     value: &Datum,
     top_level_bytes: TopLevelBytes,
+    encoding: TextEncoding,
 ) -> std::result::Result<Vec<u8>, String> {
     let mut body = Vec::new();
-    encode(schema, schema.root(), value, &mut body)?;
+    encode(schema, schema.root(), value, encoding, &mut body)?;
     top_level_bytes.apply(schema, &mut body, 0);
     Ok(body)
 }
@@ -34,31 +34,12 @@ fn encode(
     schema: &AvroSchema,
     id: TypeId,
     value: &Datum,
+    encoding: TextEncoding,
     out: &mut Vec<u8>,
 ) -> std::result::Result<(), String> {
-    let invalid = || format!("Invalid value for type {}: {value}", schema.kind(id).word());
+    let invalid = || invalid_value(schema, id, value);
     match (schema.kind(id), value) {
-        (Kind::Union(branches), _) => {
-            if let Some((index, value)) = unions::selected_branch(schema, branches, value) {
-                write_count(index, out);
-                return encode(schema, branches[index], value, out);
-            }
-            let mut reason = None;
-            for (number, branch) in branches.iter().enumerate() {
-                let start = out.len();
-                write_count(number, out);
-                match encode(schema, *branch, value, out) {
-                    Ok(()) => return Ok(()),
-                    Err(error) if matches!(schema.kind(*branch), Kind::Record(..)) => {
-                        reason.get_or_insert(error);
-                    }
-                    Err(_) => {}
-                }
-                out.truncate(start);
-            }
-            // A record's error names the field that does not fit.
-            return Err(reason.unwrap_or_else(invalid));
-        }
+        (Kind::Union(branches), _) => encode_union(schema, id, branches, value, encoding, out)?,
         (Kind::Primitive(Primitive::Null), Datum::Null) => {}
         (_, Datum::Null) => return Err(invalid()),
         (Kind::Primitive(Primitive::Boolean), Datum::Boolean(value)) => out.push(u8::from(*value)),
@@ -92,20 +73,22 @@ fn encode(
         }
         (Kind::Primitive(Primitive::Bytes), Datum::Bytes(bytes)) => write_sized(bytes, out),
         (Kind::Primitive(Primitive::Bytes), Datum::String(text)) => {
-            write_sized(&STANDARD.decode(&**text).map_err(|_| invalid())?, out);
+            write_sized(&encoding.to_bytes(text).ok_or_else(invalid)?, out);
         }
         (
             Kind::Primitive(Primitive::String),
             Datum::Array(_) | Datum::Map(_) | Datum::Struct(_),
         ) => return Err(invalid()),
-        (Kind::Primitive(Primitive::String), _) => write_sized(value.to_string().as_bytes(), out),
+        (Kind::Primitive(Primitive::String), _) => {
+            write_sized(encoding.to_text(value)?.as_bytes(), out)
+        }
         (Kind::Enum(_, symbols), Datum::String(text)) => {
             let index = symbols.symbols.iter().position(|symbol| **symbol == **text);
             write_count(index.ok_or_else(invalid)?, out);
         }
         (Kind::Array(element), Datum::Array(elements)) => {
             begin_block(elements.len(), out);
-            elements.iter().try_for_each(|value| encode(schema, *element, value, out))?;
+            elements.iter().try_for_each(|value| encode(schema, *element, value, encoding, out))?;
             out.push(0);
         }
         (Kind::Array(entry), Datum::Map(_) | Datum::Struct(_)) if schema.is_map_entry(*entry) => {
@@ -113,7 +96,7 @@ fn encode(
             begin_block(entries.len(), out);
             for (key, value) in entries {
                 let fields = [(Arc::from("key"), key), (Arc::from("value"), value)];
-                encode(schema, *entry, &Datum::Struct(fields.into()), out)?;
+                encode(schema, *entry, &Datum::Struct(fields.into()), encoding, out)?;
             }
             out.push(0);
         }
@@ -122,7 +105,7 @@ fn encode(
             begin_block(entries.len(), out);
             for (key, value) in entries {
                 write_sized(key.to_string().as_bytes(), out);
-                encode(schema, *value_id, &value, out)?;
+                encode(schema, *value_id, &value, encoding, out)?;
             }
             out.push(0);
         }
@@ -130,22 +113,81 @@ fn encode(
             let has_field = |name: &str| unions::has_field(schema, id, name);
             check_members(fields, schema.kind(id).simple_name(), has_field)?;
             for field in &record.fields {
-                let default = || field.default.as_ref().map(default_value);
+                let default = || {
+                    field
+                        .default
+                        .as_ref()
+                        .map(|default| field_default(schema, field.schema, default, encoding))
+                };
                 let value =
                     member(fields, &field.name).cloned().or_else(default).unwrap_or_default();
                 let start = out.len();
-                let written = encode(schema, field.schema, &value, out).or_else(|error| {
-                    // Write the default value if the field does not allow null.
-                    out.truncate(start);
-                    let default = default().filter(|_| value.is_null()).ok_or(error)?;
-                    encode(schema, field.schema, &default, out)
-                });
+                let written =
+                    encode(schema, field.schema, &value, encoding, out).or_else(|error| {
+                        // Write the default value if the field does not allow null.
+                        out.truncate(start);
+                        let default = default().filter(|_| value.is_null()).ok_or(error)?;
+                        encode(schema, field.schema, &default, encoding, out)
+                    });
                 written.map_err(|error| format!("{error} in field {}", field.name))?;
             }
         }
         _ => return Err(invalid()),
     }
     Ok(())
+}
+
+fn invalid_value(schema: &AvroSchema, id: TypeId, value: &Datum) -> String {
+    format!("Invalid value for type {}: {value}", schema.kind(id).word())
+}
+
+/// Serializes a value with the branch that it selects, or else with the first one that it fits.
+fn encode_union(
+    schema: &AvroSchema,
+    id: TypeId,
+    branches: &[TypeId],
+    value: &Datum,
+    encoding: TextEncoding,
+    out: &mut Vec<u8>,
+) -> std::result::Result<(), String> {
+    if let Some((index, value)) = unions::selected_branch(schema, branches, value) {
+        write_count(index, out);
+        return encode(schema, branches[index], value, encoding, out);
+    }
+    let mut reason = None;
+    for (number, branch) in branches.iter().enumerate() {
+        if encoding == TextEncoding::Utf8 && has_closer_branch(schema, branches, *branch, value) {
+            continue;
+        }
+        let start = out.len();
+        write_count(number, out);
+        match encode(schema, *branch, value, encoding, out) {
+            Ok(()) => return Ok(()),
+            Err(error) if matches!(schema.kind(*branch), Kind::Record(..)) => {
+                reason.get_or_insert(error);
+            }
+            Err(_) => {}
+        }
+        out.truncate(start);
+    }
+    // A record's error names the field that does not fit.
+    Err(reason.unwrap_or_else(|| invalid_value(schema, id, value)))
+}
+
+/// Returns true if `branch` would convert between a string and bytes, although the union has a
+/// branch of the value's own type.
+fn has_closer_branch(
+    schema: &AvroSchema,
+    branches: &[TypeId],
+    branch: TypeId,
+    value: &Datum,
+) -> bool {
+    let own = match (schema.kind(branch), value) {
+        (Kind::Primitive(Primitive::Bytes), Datum::String(_)) => Primitive::String,
+        (Kind::Primitive(Primitive::String), Datum::Bytes(_)) => Primitive::Bytes,
+        _ => return false,
+    };
+    branches.iter().any(|id| matches!(schema.kind(*id), Kind::Primitive(other) if *other == own))
 }
 
 /// Converts a value for an `int` or a `long`. A date or time is converted to the unit of the type.
@@ -184,6 +226,27 @@ fn map_entries(value: &Datum) -> Vec<(Datum, Datum)> {
             fields.iter().map(|(key, value)| (Datum::string(key), value.clone())).collect()
         }
         _ => Vec::new(),
+    }
+}
+
+/// Converts a field's default. The default of a `bytes` field has one character for each byte.
+fn field_default(
+    schema: &AvroSchema,
+    id: TypeId,
+    default: &SchemaJson,
+    encoding: TextEncoding,
+) -> Datum {
+    match (schema.kind(id), default) {
+        (Kind::Union(branches), _) if !branches.is_empty() => {
+            field_default(schema, branches[0], default, encoding)
+        }
+        (Kind::Primitive(Primitive::Bytes), SchemaJson::Text(text))
+            if encoding == TextEncoding::Utf8 && decimal_scale(schema, id).is_none() =>
+        {
+            let bytes: Result<_, _> = text.chars().map(u8::try_from).collect();
+            bytes.map_or(Datum::Null, Datum::Bytes)
+        }
+        _ => default_value(default),
     }
 }
 

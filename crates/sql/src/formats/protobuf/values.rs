@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use num_bigint::BigInt;
 use ottla_java::calendar::{DateTime, days};
 use ottla_java::decimal::Decimal;
@@ -15,6 +13,7 @@ use protox::prost_reflect::{
 
 use super::super::exact;
 use super::super::registered::{check_members, decimal, member};
+use super::super::text_encoding::TextEncoding;
 use super::oneof::{StructNames, oneofs};
 use super::{COLLECTION, CodecResult, LIST_VALUE};
 use crate::datum::Datum;
@@ -39,7 +38,11 @@ fn is_wrapper(message: &MessageDescriptor) -> bool {
 }
 
 /// Converts a value to a message.
-pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> CodecResult<DynamicMessage> {
+pub(super) fn encode(
+    message: &MessageDescriptor,
+    value: &Datum,
+    encoding: TextEncoding,
+) -> CodecResult<DynamicMessage> {
     let mut encoded = DynamicMessage::new(message.clone());
     let invalid = || format!("Invalid value for message {}: {value}", message.full_name());
     if let Some(fields) = well_known_fields(message, value)? {
@@ -50,12 +53,12 @@ pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> CodecResult<
     }
     if is_wrapper(message) || !matches!(value, Datum::Struct(_)) {
         let field = message.fields().next().ok_or_else(invalid)?;
-        set_field(&mut encoded, &field, value)?;
+        set_field(&mut encoded, &field, value, encoding)?;
         return Ok(encoded);
     }
     let Datum::Struct(fields) = value else { return Err(invalid()) };
     check_members(fields, message.name(), |name| has_field(message, name))?;
-    set_fields(&mut encoded, message.fields(), fields)?;
+    set_fields(&mut encoded, message.fields(), fields, encoding)?;
     for (name, oneof) in oneofs(message) {
         if let Some(Datum::Struct(members)) = member(fields, &name)
             && message.get_field_by_name(&name).is_none()
@@ -63,7 +66,7 @@ pub(super) fn encode(message: &MessageDescriptor, value: &Datum) -> CodecResult<
             let is_member =
                 |name: &str| oneof.fields().any(|field| field.name().eq_ignore_ascii_case(name));
             check_members(members, oneof.name(), is_member)?;
-            set_fields(&mut encoded, oneof.fields(), members)?;
+            set_fields(&mut encoded, oneof.fields(), members, encoding)?;
         }
     }
     let is_missing = |field: &FieldDescriptor| {
@@ -85,6 +88,7 @@ fn set_fields(
     message: &mut DynamicMessage,
     fields: impl Iterator<Item = FieldDescriptor>,
     values: &[(Arc<str>, Datum)],
+    encoding: TextEncoding,
 ) -> CodecResult<()> {
     for field in fields {
         if let Some(value) = member(values, field.name()).filter(|value| !value.is_null()) {
@@ -94,7 +98,7 @@ fn set_fields(
             {
                 return Err(format!("The oneof {} has more than one value", oneof.full_name()));
             }
-            set_field(message, &field, value)?;
+            set_field(message, &field, value, encoding)?;
         }
     }
     Ok(())
@@ -104,8 +108,9 @@ fn set_field(
     message: &mut DynamicMessage,
     field: &FieldDescriptor,
     value: &Datum,
+    encoding: TextEncoding,
 ) -> CodecResult<()> {
-    let set = message.try_set_field(field, field_value(field, value)?);
+    let set = message.try_set_field(field, field_value(field, value, encoding)?);
     set.map_err(|_| format!("Invalid value for field {}: {value}", field.name()))
 }
 
@@ -160,7 +165,11 @@ fn well_known_fields(
     }))
 }
 
-fn field_value(field: &FieldDescriptor, value: &Datum) -> CodecResult<Value> {
+fn field_value(
+    field: &FieldDescriptor,
+    value: &Datum,
+    encoding: TextEncoding,
+) -> CodecResult<Value> {
     let invalid = || format!("Invalid value for field {}: {value}", field.name());
     if let (true, Kind::Message(entry)) = (field.is_map(), field.kind()) {
         let entries: Vec<(Datum, Datum)> = match value {
@@ -174,7 +183,7 @@ fn field_value(field: &FieldDescriptor, value: &Datum) -> CodecResult<Value> {
         };
         let kind = entry.map_entry_value_field().kind();
         let entry = |(key, value): &(Datum, Datum)| {
-            Ok::<_, String>((MapKey::String(key.to_string()), kind_value(&kind, value)?))
+            Ok::<_, String>((MapKey::String(key.to_string()), kind_value(&kind, value, encoding)?))
         };
         return Ok(Value::Map(entries.iter().map(entry).collect::<CodecResult<_>>()?));
     }
@@ -183,14 +192,14 @@ fn field_value(field: &FieldDescriptor, value: &Datum) -> CodecResult<Value> {
         return Ok(Value::List(
             elements
                 .iter()
-                .map(|value| kind_value(&field.kind(), value))
+                .map(|value| kind_value(&field.kind(), value, encoding))
                 .collect::<CodecResult<_>>()?,
         ));
     }
-    kind_value(&field.kind(), value)
+    kind_value(&field.kind(), value, encoding)
 }
 
-fn kind_value(kind: &Kind, value: &Datum) -> CodecResult<Value> {
+fn kind_value(kind: &Kind, value: &Datum, encoding: TextEncoding) -> CodecResult<Value> {
     let invalid = || format!("Invalid value for type {kind:?}: {value}");
     if value.is_null() {
         return Ok(Value::default_value(kind));
@@ -207,10 +216,10 @@ fn kind_value(kind: &Kind, value: &Datum) -> CodecResult<Value> {
         (Kind::Uint32 | Kind::Fixed32, _) => Value::U32(exact::integer(value).ok_or_else(invalid)?),
         (Kind::Uint64 | Kind::Fixed64, _) => Value::U64(exact::integer(value).ok_or_else(invalid)?),
         (Kind::Bool, Datum::Boolean(value)) => Value::Bool(*value),
-        (Kind::String, _) => Value::String(value.to_string()),
+        (Kind::String, _) => Value::String(encoding.to_text(value)?),
         (Kind::Bytes, Datum::Bytes(bytes)) => Value::Bytes(bytes.clone()),
         (Kind::Bytes, Datum::String(text)) => {
-            Value::Bytes(STANDARD.decode(&**text).map_err(|_| invalid())?.into())
+            Value::Bytes(encoding.to_bytes(text).ok_or_else(invalid)?)
         }
         (Kind::Enum(symbols), Datum::String(text)) => {
             Value::EnumNumber(symbols.get_value_by_name(text).ok_or_else(invalid)?.number())
@@ -221,7 +230,7 @@ fn kind_value(kind: &Kind, value: &Datum) -> CodecResult<Value> {
         {
             return Err(invalid());
         }
-        (Kind::Message(message), _) => Value::Message(encode(message, value)?),
+        (Kind::Message(message), _) => Value::Message(encode(message, value, encoding)?),
         _ => return Err(invalid()),
     })
 }
