@@ -21,7 +21,7 @@ pub(super) const JOB_RULE: &str = "job-failing";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 27] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 28] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
@@ -31,6 +31,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 27] = [
     partitions::under_min_isr,
     servers::failed_connectors,
     servers::failed_queries,
+    servers::waiting_queries,
     clients::stuck_transactions,
     nodes::unavailable_brokers,
     partitions::out_of_sync,

@@ -7,7 +7,7 @@ use crate::groups::Group;
 use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::services::connect::Connector;
-use crate::services::sql::Query;
+use crate::services::sql::{Query, RUNNING};
 use crate::traffic::DAY_MS;
 
 /// How long a gap in a query's input is reported.
@@ -82,6 +82,24 @@ fn with_repair(failed: Finding) -> Finding {
         next_step: repair.to_owned(),
         ..failed
     }
+}
+
+/// Reports queries that are blocked. Their state remains `RUNNING`, but they have a cause.
+pub(super) fn waiting_queries(facts: &Facts) -> Vec<Finding> {
+    let finding = |query: &Query| {
+        Some(Finding {
+            urgency: Urgency::Now,
+            rule: "query-waiting",
+            subject: Subject::Query(query.id.clone()),
+            summary: "is waiting".to_owned(),
+            cause: query.cause.as_deref()?.lines().next()?.to_owned(),
+            impact: describe_lag(facts, Some(&query.group))
+                .unwrap_or_else(|| "its results are not written".to_owned()),
+            next_step: "fix the cause; the query continues automatically".to_owned(),
+            record: None,
+        })
+    };
+    facts.queries.iter().filter(|query| query.state == RUNNING).filter_map(finding).collect()
 }
 
 pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
@@ -200,5 +218,18 @@ mod tests {
             Facts { queries, skipped_records: [("B".to_owned(), skipped)].into(), ..cluster(1) };
         let look = "look query B has skipped 2 records within the last hour: no JSON";
         assert_eq!(lines(&facts), ["failed query A has failed: no topic", look]);
+    }
+
+    #[test]
+    fn waiting_query_is_reported_unless_it_is_paused() {
+        let query = |id: &str, state: &str| Query {
+            id: id.to_owned(),
+            state: state.to_owned(),
+            cause: Some("no topic\ntrace".to_owned()),
+            ..Query::default()
+        };
+        let facts =
+            Facts { queries: vec![query("A", RUNNING), query("B", "PAUSED")], ..cluster(1) };
+        assert_eq!(lines(&facts), ["failed query A is waiting: no topic"]);
     }
 }
