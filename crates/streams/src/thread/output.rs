@@ -7,18 +7,23 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use ottla_client::admin::TopicOffset;
+use ottla_client::cluster::Cluster;
 use ottla_client::producer::{Delivery, RecordRef};
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::wire::records::HeaderView;
 use ottla_client::{Error as ClientError, ErrorCode, GroupMetadata, Producer, ProducerConfig};
 use ottla_streams_core::handlers::refused_record;
-use ottla_streams_core::{ErrorKind, Result, StreamsConfig, task};
+use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig, task};
 
+use super::ThreadHandle;
 use crate::errors::{client_error, record_error};
 use crate::state_dir::Positions;
 
 /// Maximum number of pending deliveries. At this limit, the thread waits for the oldest.
 const DELIVERIES_MAX: usize = 100_000;
+
+/// How long a write can wait for a missing topic while its thread is stopping.
+const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Offsets to commit, by partition.
 pub(super) type CommitOffsets = Vec<TopicOffset>;
@@ -40,6 +45,9 @@ struct PendingSend {
 
 pub(super) struct RecordCollector {
     producer: Producer,
+    thread: Arc<ThreadHandle>,
+    /// The producer's `max.block.ms`.
+    max_block: Duration,
     is_transactional: bool,
     is_initialized: bool,
     in_transaction: bool,
@@ -58,14 +66,21 @@ pub(super) struct RecordCollector {
 }
 
 impl RecordCollector {
-    pub fn new(config: ProducerConfig, streams: &StreamsConfig) -> Result<Self> {
+    pub fn new(
+        config: ProducerConfig,
+        streams: &StreamsConfig,
+        thread: Arc<ThreadHandle>,
+    ) -> Result<Self> {
         let is_transactional = config.transactional_id.is_some();
         // A transaction cannot be committed once a record has failed.
         let has_handler =
             !is_transactional && streams.get("production.exception.handler").is_some();
+        let max_block = config.max_block;
         let producer = Producer::new(config).map_err(|error| client_error(&error))?;
         Ok(Self {
             producer,
+            thread,
+            max_block,
             is_transactional,
             is_initialized: false,
             in_transaction: false,
@@ -97,6 +112,10 @@ impl RecordCollector {
         if records.is_empty() && self.dead_letters.is_empty() {
             return Ok(());
         }
+        or_interrupted(self.interruption(), self.send_all(records)).await
+    }
+
+    async fn send_all(&mut self, records: &mut Vec<task::ProducerRecord>) -> Result<()> {
         self.begin()?;
         for record in records.drain(..) {
             if let Err(error) = self.send_record(&record, false).await {
@@ -258,6 +277,10 @@ impl RecordCollector {
 
     /// Waits until all records are acknowledged, including any resulting dead-letter records.
     pub async fn flush(&mut self) -> Result<()> {
+        or_interrupted(self.interruption(), self.flush_all()).await
+    }
+
+    async fn flush_all(&mut self) -> Result<()> {
         loop {
             self.producer.flush().await;
             while let Some(mut sent) = self.deliveries.pop_front() {
@@ -277,11 +300,17 @@ impl RecordCollector {
             return Ok(());
         }
         self.begin()?;
-        let committed = async {
-            self.producer.send_topic_offsets_to_transaction(offsets, group).await?;
-            self.producer.commit_transaction().await
+        // Request the commit only when no record is pending. A requested commit cannot be withdrawn,
+        // and closing the producer discards its pending records.
+        let written = async {
+            let sent = self.producer.send_topic_offsets_to_transaction(offsets, group).await;
+            sent.map_err(|error| client_error(&error))?;
+            let flushed = tokio::time::timeout(self.max_block, self.producer.flush()).await;
+            let message = "The transaction's records were not written within max.block.ms.";
+            flushed.map_err(|_| Error::new(ErrorKind::Timeout, message))
         };
-        committed.await.map_err(|error| client_error(&error))?;
+        or_interrupted(self.interruption(), written).await?;
+        self.producer.commit_transaction().await.map_err(|error| client_error(&error))?;
         self.in_transaction = false;
         self.flush().await
     }
@@ -302,18 +331,57 @@ impl RecordCollector {
         if self.handler.is_some() {
             return Vec::new();
         }
-        let image = self.producer.cluster().metadata();
-        let missing =
-            image.refused.iter().filter(|(_, code)| **code == ErrorCode::UnknownTopicOrPartition);
-        missing.map(|(topic, _)| Arc::clone(topic)).collect()
+        missing_topics(self.producer.cluster())
+    }
+
+    /// Completes when the thread is stopping and has [missing topics](Self::missing_topics). A write
+    /// to one of them would delay the shutdown for `delivery.timeout.ms`.
+    fn interruption(&self) -> impl Future<Output = Error> + use<> {
+        let cluster = self.producer.cluster().clone();
+        let thread = Arc::clone(&self.thread);
+        let has_handler = self.handler.is_some();
+        async move {
+            loop {
+                tokio::time::sleep(MISSING_TOPIC_TIMEOUT).await;
+                if thread.is_stopping()
+                    && !has_handler
+                    && let Some(topic) = missing_topics(&cluster).first()
+                {
+                    let message = format!("The output topic {topic} does not exist.");
+                    return Error::new(ErrorKind::TaskCorrupted, message);
+                }
+            }
+        }
     }
 
     /// Closes the producer. Records that are unsent or uncommitted after `timeout` are discarded.
+    /// Does not wait if a topic is missing.
     pub async fn close(&mut self, timeout: Duration) {
         self.in_transaction = false;
         self.deliveries.clear();
+        let timeout = if self.missing_topics().is_empty() { timeout } else { Duration::ZERO };
         if let Err(error) = self.producer.close(timeout).await {
             tracing::warn!(%error, "the producer of a stream thread did not close in time");
         }
+    }
+}
+
+fn missing_topics(cluster: &Cluster) -> Vec<Arc<str>> {
+    let image = cluster.metadata();
+    let missing =
+        image.refused.iter().filter(|(_, code)| **code == ErrorCode::UnknownTopicOrPartition);
+    missing.map(|(topic, _)| Arc::clone(topic)).collect()
+}
+
+/// Runs a write, unless it is interrupted first. As after any failed write, the thread must then
+/// close its tasks without committing.
+async fn or_interrupted(
+    interruption: impl Future<Output = Error>,
+    write: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    tokio::select! {
+        biased;
+        outcome = write => outcome,
+        error = interruption => Err(error),
     }
 }

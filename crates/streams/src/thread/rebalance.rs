@@ -147,9 +147,12 @@ mod tests {
                 transactional_id: exactly_once.then(|| "thread".to_owned()),
                 ..ProducerConfig::new(&address)
             };
-            let output =
-                RecordCollector::new(config, &StreamsConfig::new([("application.id", "app")]));
             let thread = Arc::new(ThreadHandle::new("thread".to_owned(), 1, 0));
+            let output = RecordCollector::new(
+                config,
+                &StreamsConfig::new([("application.id", "app")]),
+                Arc::clone(&thread),
+            );
             let shared = Shared {
                 tasks: Arc::clone(&thread.tasks),
                 output: tokio::sync::Mutex::new(output.expect("valid")),

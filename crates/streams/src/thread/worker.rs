@@ -567,11 +567,16 @@ impl<'a> Worker<'a> {
     /// rejected until then.
     async fn commit_on_shutdown(&mut self) -> Result<()> {
         let started_at = Instant::now();
-        // After a failure, the tasks may not have received all polled records.
-        if !self.must_join {
-            self.advance_idle_partitions().await?;
+        // After a failure, the tasks may not have received all polled records, and their output may
+        // not have been written.
+        if self.must_join {
+            return Ok(());
         }
+        self.advance_idle_partitions().await?;
         while !self.shared.tasks.lock().running_ids().is_empty() {
+            if let Some(error) = self.shared.error.lock().take() {
+                return Err(error);
+            }
             let is_late = started_at.elapsed() >= CLOSE_TIMEOUT;
             let is_possible = is_late || !self.consumer.is_rebalancing();
             if is_possible && (self.commit().await? != CommitOutcome::Rebalancing || is_late) {
@@ -671,7 +676,7 @@ fn is_transient(error: &Error) -> bool {
 /// previous producer, and so fences it.
 fn create_record_collector(
     application: &Application,
-    handle: &ThreadHandle,
+    handle: &Arc<ThreadHandle>,
 ) -> Result<RecordCollector> {
     let settings = &application.settings;
     let mut config = settings.producer.clone();
@@ -681,5 +686,5 @@ fn create_record_collector(
         let application = &settings.application_id;
         config.transactional_id = Some(format!("{application}-{process}-{}", handle.index));
     }
-    RecordCollector::new(config, &application.config)
+    RecordCollector::new(config, &application.config, Arc::clone(handle))
 }
