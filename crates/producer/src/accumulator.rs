@@ -364,7 +364,8 @@ impl Accumulator {
         next
     }
 
-    /// Takes the failure of a batch that expired or could not be encoded since the last call.
+    /// Takes the failure of a batch that expired, could not be encoded or was discarded since the
+    /// last call.
     pub(super) fn take_failure(&mut self) -> Option<Error> {
         self.failure.take()
     }
@@ -399,6 +400,15 @@ impl Accumulator {
                 completion.fail(error.clone());
             }
         }
+    }
+
+    /// Fails all batches because the producer is closed. The failure keeps a pending commit from
+    /// completing without them.
+    pub(super) fn close(&mut self) {
+        if !self.is_empty() {
+            self.failure = Some(Error::Closed);
+        }
+        self.fail_all(&Error::Closed);
     }
 
     fn ratio(&self, topic: &Arc<str>) -> f32 {

@@ -226,7 +226,8 @@ impl Producer {
     }
 
     /// Stops accepting records, flushes, aborts any open transaction and disconnects. If `timeout`
-    /// expires first, the remaining records fail and `Error::Timeout` is returned.
+    /// expires first, the remaining records fail, as does a commit that is waiting for them, and
+    /// `Error::Timeout` is returned.
     pub async fn close(&self, timeout: Duration) -> Result<(), Error> {
         begin_closing(&self.shared);
         let ending = async {
@@ -235,7 +236,7 @@ impl Producer {
         };
         let finished = tokio::time::timeout(timeout, ending).await;
         if finished.is_err() {
-            self.shared.accumulator.lock().fail_all(&Error::Closed);
+            self.shared.accumulator.lock().close();
             self.shared.wake.notify_one();
         }
         self.shared.cluster.close().await;

@@ -195,3 +195,34 @@ fn existing_command_topic_gets_unlimited_retention() {
     sql.stop();
     cluster.stop();
 }
+
+#[test]
+fn deleted_output_topic_does_not_delay_a_stop_or_lose_rows() {
+    stop_without_output_topic("at_least_once");
+    stop_without_output_topic("exactly_once_v2");
+}
+
+fn stop_without_output_topic(guarantee: &str) {
+    let cluster = Cluster::start();
+    let mut sql = latest(&cluster, "blocked_");
+    sql.run(&format!(
+        "SET 'processing.guarantee'='{guarantee}';
+         CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='blocked', VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE TABLE c WITH (KAFKA_TOPIC='C') AS SELECT x, MAX(v) AS n FROM a GROUP BY x;
+         CREATE STREAM written (x INT KEY, n INT) WITH (KAFKA_TOPIC='C', VALUE_FORMAT='JSON', PARTITIONS=1);
+         INSERT INTO a VALUES (1, 1);",
+    ));
+    sql.wait_for("SELECT n FROM written;", "[1]");
+    delete(&cluster, "C");
+    sql.run("INSERT INTO a VALUES (1, 2);");
+    sql.wait_for("SELECT n FROM c WHERE x = 1;", "[2]");
+    let started_at = Instant::now();
+    sql.stop();
+    assert!(started_at.elapsed() < Duration::from_secs(30), "the query did not stop");
+
+    create(&cluster, NewTopic { name: "C".to_owned(), partitions: Some(1), ..NewTopic::default() });
+    sql.start();
+    sql.wait_for("SELECT n FROM written;", "[2]");
+    sql.stop();
+    cluster.stop();
+}

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, TryFutureExt};
 use ottla_client::admin::TopicOffset;
 use ottla_client::cluster::Cluster;
 use ottla_client::producer::{Delivery, RecordRef};
@@ -46,8 +46,6 @@ struct PendingSend {
 pub(super) struct RecordCollector {
     producer: Producer,
     thread: Arc<ThreadHandle>,
-    /// The producer's `max.block.ms`.
-    max_block: Duration,
     is_transactional: bool,
     is_initialized: bool,
     in_transaction: bool,
@@ -75,12 +73,10 @@ impl RecordCollector {
         // A transaction cannot be committed once a record has failed.
         let has_handler =
             !is_transactional && streams.get("production.exception.handler").is_some();
-        let max_block = config.max_block;
         let producer = Producer::new(config).map_err(|error| client_error(&error))?;
         Ok(Self {
             producer,
             thread,
-            max_block,
             is_transactional,
             is_initialized: false,
             in_transaction: false,
@@ -300,17 +296,12 @@ impl RecordCollector {
             return Ok(());
         }
         self.begin()?;
-        // Request the commit only when no record is pending. A requested commit cannot be withdrawn,
-        // and closing the producer discards its pending records.
-        let written = async {
-            let sent = self.producer.send_topic_offsets_to_transaction(offsets, group).await;
-            sent.map_err(|error| client_error(&error))?;
-            let flushed = tokio::time::timeout(self.max_block, self.producer.flush()).await;
-            let message = "The transaction's records were not written within max.block.ms.";
-            flushed.map_err(|_| Error::new(ErrorKind::Timeout, message))
+        let committed = async {
+            self.producer.send_topic_offsets_to_transaction(offsets, group).await?;
+            self.producer.commit_transaction().await
         };
-        or_interrupted(self.interruption(), written).await?;
-        self.producer.commit_transaction().await.map_err(|error| client_error(&error))?;
+        or_interrupted(self.interruption(), committed.map_err(|error| client_error(&error)))
+            .await?;
         self.in_transaction = false;
         self.flush().await
     }
