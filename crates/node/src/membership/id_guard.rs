@@ -49,7 +49,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Looks for a running node with this node's ID.
 pub(crate) struct IdGuard {
     node_id: NodeId,
-    /// What this process's controller listeners report.
+    /// The identity that this process's controller listeners report.
     pub(crate) identity: ControllerIdentity,
     /// A standalone node may be a copy of a node that is still running, and disturbs nobody.
     is_standalone: bool,
