@@ -42,10 +42,13 @@ impl Log {
         let mut deleted = 0;
         for base_offset in self.deletable(reason)? {
             let Some((&next, _)) = self.segments.range(base_offset + 1..).next() else {
-                // Only closed segments can be copied. On a full disk, the roll needs reserved space
-                // and may fail, so it is the last resort.
-                if !self.is_disk_full() || (deleted == 0 && !self.is_offline()) {
-                    self.roll_at(self.next_base(), now_ms)?;
+                // Only closed segments can be copied. On a full disk, the roll needs reserved space.
+                // Without it, the next retention check tries again.
+                if !self.is_offline()
+                    && let Err(error) = self.roll_at(self.next_base(), now_ms)
+                    && !(error.is_disk_full() && self.handle_disk_full(&error))
+                {
+                    return Err(error);
                 }
                 break;
             };
