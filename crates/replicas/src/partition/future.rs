@@ -254,16 +254,13 @@ impl FutureReplica {
     /// Truncates either end of the future log to match the current log.
     fn align_with(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyError> {
         let log_start = log.log_start_offset();
-        let log_end = log.log_end_offset();
         let local_start = log.local_log_start_offset();
         let tiering = log.tiering().copied();
         if self.log.tiering() != tiering.as_ref() {
             self.with_log(|copy| copy.set_tiering(tiering))?;
         }
-        let known = self.log.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch));
-        let common = known.map_or(log_end, |known| known.end_offset).min(log_end);
-        if self.log.log_end_offset() > common {
-            self.with_log(|copy| copy.truncate_to(common, now_ms).map(drop))?;
+        while let Some(offset) = self.diverging_offset(log) {
+            self.with_log(|copy| copy.truncate_to(offset, now_ms).map(drop))?;
         }
         let lacks_remote = tiering.is_some() && self.log.log_start_offset() > log_start;
         if self.log.log_end_offset() < local_start || lacks_remote {
@@ -283,6 +280,20 @@ impl FutureReplica {
             })?;
         }
         Ok(())
+    }
+
+    /// Returns an offset from which the future log's records are not in the current log. As for a
+    /// follower (KIP-279), truncating there can expose an earlier epoch that diverges too.
+    fn diverging_offset(&self, log: &Log) -> Option<i64> {
+        let common_end = || {
+            // Unlike a leader, the current log may have been truncated to an older epoch.
+            let epoch = self.log.latest_epoch()?.min(log.latest_epoch()?);
+            let current = log.end_offset_for_epoch(epoch)?;
+            let own = self.log.end_offset_for_epoch(current.leader_epoch)?;
+            Some(own.end_offset.min(current.end_offset))
+        };
+        let offset = common_end().unwrap_or(i64::MAX).min(log.log_end_offset());
+        (offset < self.log.log_end_offset()).then_some(offset)
     }
 
     /// Locates the next records to copy, or returns `None` if there are none.

@@ -140,6 +140,36 @@ async fn copies_are_truncated_with_their_log() {
     assert_eq!(partition.log_offsets().expect("online").log_end, 4);
 }
 
+/// Each list has the leader epochs of the records that follow the common ones.
+#[tokio::test]
+async fn copies_lose_the_epochs_that_their_log_has_lost() {
+    let cases: [(&[i32], &[i32]); 3] =
+        [(&[2], &[1, 1]), (&[2, 2], &[1, 1, 3]), (&[1, 3], &[2, 2, 4])];
+    for (lost, kept) in cases {
+        let fixture = fixture();
+        let partition = fixture.partition("t", 0);
+        let replace_tail = |epochs: &[i32]| {
+            partition.with_log(|log| {
+                log.truncate_to(3, START_MS).expect("truncated");
+                for (base_offset, &partition_leader_epoch) in (3..).zip(epochs) {
+                    let options =
+                        BatchOptions { base_offset, partition_leader_epoch, ..Default::default() };
+                    log.append_fetched(batch_with(options, &["v"]), LeaderEpoch(9), START_MS)
+                        .expect("appended");
+                }
+            });
+            partition.copy_chunk(1 << 20, START_MS).expect("copied");
+        };
+        assert_eq!(request_move(&fixture, "/b"), Ok(()));
+        replace_tail(lost);
+        replace_tail(kept);
+        let (copy, _) = partition.take_future(|_| true).expect("a copy");
+        let batches = copy.scan_batches(0, 0).expect("readable");
+        let epochs: Vec<i32> = batches.iter().map(|batch| batch.partition_leader_epoch).collect();
+        assert_eq!(&epochs[3..], kept, "after losing {lost:?}");
+    }
+}
+
 #[tokio::test]
 async fn move_starts_the_current_epoch_only_on_the_leader() {
     for leader in [BROKER, BROKER + 1] {
