@@ -2,7 +2,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use ottla_ids::ProducerEpoch;
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchError, BatchView, RecordView, retain};
 
 use super::offset_map::OffsetMap;
@@ -23,6 +23,8 @@ pub(super) struct Filter<'a> {
     /// The batch that ends at this offset is retained, even if empty, so that the log never ends
     /// below the high watermark.
     pub(super) high_watermark: i64,
+    /// The leader epoch of the previous batch, or 0, which no other epoch can precede.
+    pub(super) leader_epoch: LeaderEpoch,
     /// `max.decompressed.message.bytes`.
     pub(super) record_bytes_max: usize,
     pub(super) now_ms: i64,
@@ -56,12 +58,22 @@ impl Filter<'_> {
         } else {
             (self.transactions.is_aborted(batch), false)
         };
-        let keeps_empty =
-            self.is_last_of_producer(batch) || batch.next_offset() == self.high_watermark;
+        let keeps_empty = self.enter_epoch(batch)
+            || self.is_last_of_producer(batch)
+            || batch.next_offset() == self.high_watermark;
         if is_aborted && !keeps_empty {
             return Ok(FilterOutcome::Dropped);
         }
         self.filter_records(batch, is_aborted, is_marker_obsolete, keeps_empty)
+    }
+
+    /// Returns true for the first batch of a leader epoch. It is retained, even if empty, because a
+    /// follower learns from it where the epoch starts. A follower that assumed a later start would,
+    /// as the next leader, let a former leader keep uncommitted records up to that offset.
+    fn enter_epoch(&mut self, batch: &BatchView<'_>) -> bool {
+        let previous = self.leader_epoch;
+        self.leader_epoch = previous.max(LeaderEpoch(batch.partition_leader_epoch));
+        self.leader_epoch > previous
     }
 
     /// Returns true for a producer's last batch, and for the batch that would become its last after

@@ -3,7 +3,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ottla_ids::ProducerEpoch;
+use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchHeader, BatchView};
 use ottla_world::{DescriptorCache, Disk, worker};
 
@@ -153,6 +153,7 @@ impl Compaction {
             last_safe: self.last_safe()?,
             end_offset: cleaned_to,
             high_watermark: self.high_watermark,
+            leader_epoch: LeaderEpoch(0),
             record_bytes_max: self.config.record_bytes_max(),
             now_ms,
             delete_retention_ms: self.config.delete_retention_ms,

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{
     BatchBuilder, BatchOptions, BatchViews, Compression, CompressionType, EndTransactionMarker,
 };
@@ -118,6 +119,31 @@ fn install(log: &mut Log, plan: &Compaction, now_ms: i64) -> Option<i64> {
 fn latest(records: &[ReadRecord]) -> BTreeMap<String, (i64, Option<String>)> {
     let by_key = |(offset, key, value): &ReadRecord| (key.clone(), (*offset, value.clone()));
     records.iter().map(by_key).collect()
+}
+
+#[test]
+fn replica_of_a_compacted_log_learns_where_each_epoch_starts() {
+    let mut log = open(&disk(1), false, 0);
+    for epoch in [1, 2, 4] {
+        for _ in 0..20 {
+            let records = batch(BatchOptions::default(), &[pair("key", Some("value"))]);
+            log.append(records, AppendOrigin::Client, leader(epoch)).unwrap();
+        }
+    }
+    log.update_high_watermark(log.log_end_offset()).unwrap();
+    for _ in 0..2 {
+        compact(&mut log, NOW).unwrap();
+    }
+    assert!(records(&log).len() < 20);
+
+    let mut replica = open(&disk(2), false, 0);
+    while replica.log_end_offset() < log.log_end_offset() {
+        let read = log.read(everything(replica.log_end_offset())).unwrap();
+        replica.append_fetched(read.slice.read().unwrap(), LeaderEpoch(4), NOW).unwrap();
+    }
+    for epoch in (0..5).map(LeaderEpoch) {
+        assert_eq!(replica.end_offset_for_epoch(epoch), log.end_offset_for_epoch(epoch));
+    }
 }
 
 #[test]
