@@ -36,6 +36,7 @@ impl Log {
             } else {
                 log.truncate_segments(offset, now_ms)?;
             }
+            assert!(log.cleaned_to <= log.log_end, "{} is cleaned beyond its end", log.name);
             log.sync_truncation()?;
             Ok(true)
         })

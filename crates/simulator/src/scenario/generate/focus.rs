@@ -14,6 +14,8 @@ pub(super) enum Focus {
     Crashes,
     /// Large records meet small volumes, small limits and quotas.
     Limits,
+    /// Compacted logs lose their tails, to unclean elections or to power failures.
+    Compaction,
 }
 
 impl Focus {
@@ -23,6 +25,7 @@ impl Focus {
             1 | 6 => Self::Failovers,
             2 | 7 => Self::Crashes,
             3 => Self::Limits,
+            4 => Self::Compaction,
             _ => Self::None,
         }
     }
@@ -39,6 +42,7 @@ impl Focus {
                 is_replicated && !cluster.uses_fsync && cluster.internal_min_insync_replicas > 1
             }
             Self::Limits => is_small,
+            Self::Compaction => Self::Failovers.suits_cluster(cluster) && !cluster.uses_fsync,
         }
     }
 
@@ -51,6 +55,12 @@ impl Focus {
         match self {
             Self::None | Self::Limits => true,
             Self::Failovers | Self::Crashes => topics.iter().all(is_busy_and_replicated),
+            Self::Compaction => topics.iter().all(|topic| {
+                // The bucket would restore the tail of a diskless log.
+                is_busy_and_replicated(topic)
+                    && topic.is_compacted
+                    && !topic.enables("ottla.diskless.enable")
+            }),
         }
     }
 
@@ -61,13 +71,15 @@ impl Focus {
             Self::None => rng.one_in(if has_diskless { 3 } else { 16 }),
             Self::Failovers => rng.one_in(3),
             Self::Crashes | Self::Limits => false,
+            // A leader that commits alone can compact records that no other replica has.
+            Self::Compaction => topics.iter().all(|topic| topic.min_insync_replicas == 1),
         }
     }
 
     pub fn write_pause_max_ms(self) -> u64 {
         match self {
             Self::None | Self::Limits => 600,
-            Self::Failovers | Self::Crashes => 200,
+            Self::Failovers | Self::Crashes | Self::Compaction => 200,
         }
     }
 }

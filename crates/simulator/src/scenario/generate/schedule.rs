@@ -173,6 +173,8 @@ fn enabled_faults(rng: &SimRng, scenario: &Scenario, focus: Focus) -> Vec<Kind> 
             kinds.extend([PowerLoss, rng.pick(&[PowerLoss, Blackout, DisturbedStartup])])
         }
         Focus::Limits => kinds.push(rng.pick(&[Stop, Kill])),
+        Focus::Compaction if scenario.permits_loss => kinds.push(Failovers),
+        Focus::Compaction => kinds.push(PowerLoss),
         Focus::None if scenario.permits_loss => {
             kinds.extend([LoseDisk, rng.pick(&[LoseDisk, PowerLoss])]);
         }
@@ -217,6 +219,7 @@ fn enabled_operations(rng: &SimRng, scenario: &Scenario, focus: Focus) -> Vec<Ki
         }
         Focus::Crashes => kinds.push(rng.pick(&[RecreateTopic, DeleteRecords, CleanupPolicy])),
         Focus::Limits => kinds.extend([InternalLimits, Quota]),
+        Focus::Compaction => {}
         Focus::None => kinds.extend(rng.one_in(8).then_some(PauseWrites)),
     }
     kinds
