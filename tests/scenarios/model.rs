@@ -175,8 +175,11 @@ impl Model {
 
     fn add_to_session(&mut self, record: &Record, stream_time: i64) {
         let time = record.timestamp;
+        let close_time = stream_time - GRACE_MS - SESSION_GAP_MS;
+        // A closed session is final, so a late record cannot join it to an open one.
         let is_near = |session: &Session| {
-            session.end >= time - SESSION_GAP_MS && session.start <= time + SESSION_GAP_MS
+            session.end >= close_time.max(time - SESSION_GAP_MS)
+                && session.start <= time + SESSION_GAP_MS
         };
         let sessions = self.sessions.entry(record.key.clone()).or_default();
         let mut merged = Session { start: time, end: time, items: vec![record.item()] };
@@ -185,7 +188,7 @@ impl Model {
             merged.end = merged.end.max(session.end);
             merged.items.extend_from_slice(&session.items);
         }
-        if merged.end >= stream_time - GRACE_MS - SESSION_GAP_MS {
+        if merged.end >= close_time {
             sessions.retain(|session| !is_near(session));
             sessions.push(merged);
         }

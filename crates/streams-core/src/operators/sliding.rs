@@ -61,7 +61,9 @@ impl SlidingAggregate {
     ) -> Result<Vec<(i64, Stamped)>> {
         let id = self.emitter.store(context)?;
         let to = incoming.record.timestamp + 1;
-        let found = context.windows(id).fetch_range(incoming.key, from, to)?;
+        // The window after the previous record stays open for up to 2 ms after the store has
+        // expired the window that reveals that record.
+        let found = context.windows(id).fetch_range_with_margin(incoming.key, from, to, 2)?;
         let stamped = |(start, row): (i64, crate::value::Row)| {
             (start, Stamped { value: row.value, timestamp: row.timestamp.unwrap_or(-1) })
         };

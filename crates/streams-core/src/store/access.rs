@@ -318,7 +318,13 @@ impl ProcessorContext<'_> {
             return self.write_through(store, &row.key, bytes);
         };
         let needs_old = row.value.is_none() || listener.sends_old;
-        let old = if needs_old { self.slot(store).stored(&row.key)? } else { None };
+        let slot = self.slot(store);
+        let old = match slot.shape {
+            _ if !needs_old => None,
+            // A merged session must be retracted downstream even if it has expired since.
+            StoreShape::Session { .. } => slot.rows.get(&row.key)?,
+            _ => slot.stored(&row.key)?,
+        };
         if row.value.is_none() && old.is_none() {
             return Ok(());
         }

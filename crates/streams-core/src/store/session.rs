@@ -62,11 +62,38 @@ impl SessionStore<'_, '_> {
         earliest_end: i64,
         latest_start: i64,
     ) -> Result<Vec<(WindowedKey, Value)>> {
+        self.find_with_margin(key, earliest_end, latest_start, 0)
+    }
+
+    /// Like `find_sessions`, but returns exactly the sessions that are retained at `stream_time`.
+    ///
+    /// The store's own time advances only when the cache is flushed, and the cache keeps expired
+    /// sessions, so a result that relied on them would depend on commits and restarts.
+    pub(crate) fn find_retained_sessions(
+        &mut self,
+        key: &Value,
+        earliest_end: i64,
+        latest_start: i64,
+        stream_time: i64,
+    ) -> Result<Vec<(WindowedKey, Value)>> {
+        let windows = self.context.slot(self.id).windows();
+        let retained_from = windows.map_or(0, |(_, retention)| stream_time - retention);
+        // A session is still open in the millisecond in which the store expires it.
+        self.find_with_margin(key, earliest_end.max(retained_from), latest_start, 1)
+    }
+
+    fn find_with_margin(
+        &mut self,
+        key: &Value,
+        earliest_end: i64,
+        latest_start: i64,
+        margin_ms: i64,
+    ) -> Result<Vec<(WindowedKey, Value)>> {
         let layout = self.layout()?;
         let key = self.context.slot(self.id).key_bytes(key)?;
         let entries = self
             .context
-            .fetch_key(self.id, layout, &key, earliest_end.max(0), i64::MAX)?
+            .fetch_key(self.id, layout, &key, earliest_end.max(0), i64::MAX, margin_ms)?
             .into_iter()
             .map(|(entry, value)| (layout.encode(&entry), value));
         self.sessions(entries.collect(), |window| window.start <= latest_start)

@@ -123,8 +123,25 @@ impl WindowStore<'_, '_> {
         let entries = if can_probe && from <= to {
             self.probe(&key, from, to)?
         } else {
-            self.scan_key(&key, from, to)?
+            self.scan_key(&key, from, to, 0)?
         };
+        self.decode_rows(entries)
+    }
+
+    /// Like `fetch_range`, but includes the windows that expired within the last `margin_ms`.
+    pub(crate) fn fetch_range_with_margin(
+        &mut self,
+        key: &Value,
+        from: i64,
+        to: i64,
+        margin_ms: i64,
+    ) -> Result<Vec<(i64, Row)>> {
+        let key = self.context.slot(self.id).key_bytes(key)?;
+        let entries = self.scan_key(&key, from.max(0), to, margin_ms)?;
+        self.decode_rows(entries)
+    }
+
+    fn decode_rows(&mut self, entries: Vec<(i64, RowValue)>) -> Result<Vec<(i64, Row)>> {
         let slot = self.context.slot(self.id);
         let row = |(time, value): (i64, RowValue)| {
             let (value, timestamp) = slot.decode_row(&value)?;
@@ -145,16 +162,22 @@ impl WindowStore<'_, '_> {
         // A join's range moves forward with each record, so read ahead. The extra range is usually
         // in the future and therefore empty.
         let scan_to = to.saturating_add((to - from) / 2);
-        let mut entries = self.scan_key(key, from, scan_to)?;
+        let mut entries = self.scan_key(key, from, scan_to, 0)?;
         self.context.slot(self.id).probes.insert(key, from, scan_to, &entries);
         entries.retain(|(time, _)| *time <= to);
         Ok(entries)
     }
 
     /// Returns the start times and values of a key's windows that start in `from..=to`.
-    fn scan_key(&mut self, key: &Bytes, from: i64, to: i64) -> Result<Vec<(i64, RowValue)>> {
+    fn scan_key(
+        &mut self,
+        key: &Bytes,
+        from: i64,
+        to: i64,
+        margin_ms: i64,
+    ) -> Result<Vec<(i64, RowValue)>> {
         let layout = self.shape()?.layout;
-        let entries = self.context.fetch_key(self.id, layout, key, from, to)?;
+        let entries = self.context.fetch_key(self.id, layout, key, from, to, margin_ms)?;
         Ok(entries.into_iter().map(|(entry, value)| (entry.time, value)).collect())
     }
 
@@ -224,7 +247,8 @@ impl KeyLayout {
 }
 
 impl ProcessorContext<'_> {
-    /// Returns the entries for a key within a time range, in store order.
+    /// Returns the entries for a key within a time range, in store order. Entries that expired
+    /// within the last `margin_ms` are included, unless their segment has been dropped.
     pub(super) fn fetch_key(
         &mut self,
         store: usize,
@@ -232,16 +256,19 @@ impl ProcessorContext<'_> {
         key: &Bytes,
         from: i64,
         to: i64,
+        margin_ms: i64,
     ) -> Result<Vec<(EntryKey, RowValue)>> {
         if from > to {
             return Ok(Vec::new());
         }
         let is_match =
             |entry: &EntryKey| entry.key == *key && entry.time >= from && entry.time <= to;
+        let oldest = self.slot(store).oldest();
+        let oldest = oldest.map(|(layout, time)| (layout, time.saturating_sub(margin_ms)));
         let mut found = Vec::new();
         for bounds in self.key_ranges(store, layout, key, from, to)? {
             let entries = self
-                .scan(store, &bounds)?
+                .scan_from(store, &bounds, oldest)?
                 .into_iter()
                 .map(|(bytes, value)| (layout.decode(&bytes), value));
             found.extend(entries.filter(|(entry, _)| is_match(entry)));

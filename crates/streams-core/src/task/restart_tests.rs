@@ -28,8 +28,12 @@ struct Run<'a> {
 
 impl<'a> Run<'a> {
     fn new(topology: &'a Topology) -> Self {
+        Self::with_cache(topology, "0")
+    }
+
+    fn with_cache(topology: &'a Topology, bytes: &str) -> Self {
         let config =
-            StreamsConfig::new([("application.id", "app"), ("statestore.cache.max.bytes", "0")]);
+            StreamsConfig::new([("application.id", "app"), ("statestore.cache.max.bytes", bytes)]);
         let task = topology.start(&config, &TaskOptions::default()).expect("a task");
         let changelogs = BTreeMap::new();
         let output = Vec::new();
@@ -37,12 +41,20 @@ impl<'a> Run<'a> {
     }
 
     fn feed(&mut self, topic: &str, key: &str, time: i64) {
+        self.process(topic, key, time);
+        self.commit();
+    }
+
+    fn process(&mut self, topic: &str, key: &str, time: i64) {
         self.now += 2000;
         self.task.set_time(self.now);
         self.task.add_record(input(topic, key, time)).expect("accepted");
         while self.task.process().expect("processed") {
             self.task.punctuate(PunctuationType::StreamTime).expect("punctuated");
         }
+    }
+
+    fn commit(&mut self) {
         self.task.commit().expect("committed");
         for record in self.task.take_produced() {
             if record.topic.ends_with("-changelog") {
@@ -51,6 +63,14 @@ impl<'a> Run<'a> {
                 self.output.push(record)
             }
         }
+    }
+
+    /// Returns the output as a reader of a table sees it.
+    fn table(&self) -> BTreeMap<&Option<Bytes>, &Option<Bytes>> {
+        let mut rows = BTreeMap::new();
+        rows.extend(self.output.iter().map(|record| (&record.key, &record.value)));
+        rows.retain(|_, value| value.is_some());
+        rows
     }
 
     fn restart(&mut self) {
@@ -266,6 +286,76 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
     for (name, topology) in topologies {
         assert_restarts_change_nothing(name, &topology);
     }
+}
+
+/// Requires that a table is the same with and without a cache, wherever commits and restarts fall.
+fn assert_the_cache_changes_nothing(topology: &Topology) {
+    for seed in 0..200 {
+        let _shown = SeedGuard(seed);
+        let dice = SimRng::new(seed);
+        let mut uncached = Run::new(topology);
+        let mut cached = Run::with_cache(topology, dice.pick(&["1000", "1000000"]));
+        let mut latest = 100;
+        for _ in 0..40 {
+            latest += dice.between(0, 6);
+            let time = if dice.one_in(3) { latest - dice.between(0, 20) } else { latest };
+            let key = dice.pick(&["a", "b"]);
+            uncached.feed("left", key, time);
+            cached.process("left", key, time);
+            if dice.one_in(4) {
+                cached.commit();
+                assert_eq!(cached.table(), uncached.table(), "time {time} of {latest}");
+                if dice.one_in(3) {
+                    cached.restart();
+                }
+            }
+        }
+    }
+}
+
+fn concatenate(first: &str, second: &str) -> String {
+    format!("{first},{second}")
+}
+
+fn concatenated_sessions() -> Topology {
+    build_topology(|left, right| {
+        let windows = SessionWindows::of_inactivity_gap_and_grace(5_i64, 5_i64).expect("valid");
+        let sessions = left.merge(right).group_by_key().windowed_by(windows);
+        sessions.reduce(concatenate).to_stream().to("out");
+    })
+}
+
+#[test]
+fn session_windows_do_not_depend_on_the_cache() {
+    assert_the_cache_changes_nothing(&concatenated_sessions());
+}
+
+#[test]
+fn session_keeps_its_records_in_its_last_open_millisecond() {
+    let topology = concatenated_sessions();
+    let mut run = Run::new(&topology);
+    for (key, time) in [("a", 100), ("b", 110), ("a", 100)] {
+        run.feed("left", key, time);
+    }
+    assert_eq!(run.output.last().unwrap().value, Some("a100,a100".into()));
+}
+
+#[test]
+fn time_windows_do_not_depend_on_the_cache() {
+    assert_the_cache_changes_nothing(&build_topology(|left, right| {
+        let windows = TimeWindows::of_size_and_grace(10_i64, 5_i64).expect("valid");
+        let windows = left.merge(right).group_by_key().windowed_by(windows);
+        windows.reduce(concatenate).to_stream().to("out");
+    }));
+}
+
+#[test]
+fn sliding_windows_do_not_depend_on_the_cache() {
+    assert_the_cache_changes_nothing(&build_topology(|left, right| {
+        let windows = SlidingWindows::of_time_difference_and_grace(5_i64, 5_i64).expect("valid");
+        let windows = left.merge(right).group_by_key().windowed_by(windows);
+        windows.reduce(concatenate).to_stream().to("out");
+    }));
 }
 
 /// Returns the output of a task that processes all `events`, crashes, and processes them again
