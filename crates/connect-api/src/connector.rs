@@ -91,6 +91,23 @@ pub trait SourceConnector: Connector {
         offsets: &'a dyn SourceOffsets,
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>>;
 
+    /// Checks whether a task that starts from `offsets` would deliver the selected data unchanged.
+    /// The worker calls it for a configuration that passed [`Connector::validate`]. It may read
+    /// from the external system, but must not change it, and may be dropped while it is pending.
+    ///
+    /// Returns the problems that would fail the task, as pairs of a setting name and a message.
+    ///
+    /// # Errors
+    /// Fails if the check could not be made, for example because the system is unreachable.
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        let _ = (config, offsets);
+        Box::pin(ready(Ok(Vec::new())))
+    }
+
     /// Returns whether, with this configuration, committing records and offsets atomically delivers
     /// each record exactly once. `None` means unknown.
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
@@ -229,6 +246,19 @@ pub trait SinkConnector: Connector {
         &'a self,
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>>;
+
+    /// Checks whether the external system would accept the selected topics, under the same rules
+    /// as [`SourceConnector::preflight`].
+    ///
+    /// # Errors
+    /// Fails if the check could not be made, for example because the system is unreachable.
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        let _ = config;
+        Box::pin(ready(Ok(Vec::new())))
+    }
 }
 
 /// A topic partition that a sink task consumes.
@@ -292,6 +322,14 @@ pub trait SinkTask: Send {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         let _ = (provided, taken);
         Box::pin(ready(Ok(())))
+    }
+
+    /// Called with the ID of a partition's topic, in Kafka's text form, after the partition is
+    /// [`assigned`](Self::assigned) and before its first records arrive. A topic that was deleted
+    /// and created again has a new ID and reuses the old offsets. The method is not called if the
+    /// cluster has no topic IDs.
+    fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
+        let _ = (partition, topic_id);
     }
 
     /// Performs time-based work. Called about once per second, whether or not records arrive.

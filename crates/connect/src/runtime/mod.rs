@@ -27,6 +27,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ottla_config_providers::ConfigProviders;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{BoxFuture, ConnectError, unread};
+use ottla_connect_warnings::Warnings;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError, JoinHandle};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -210,8 +211,9 @@ impl Tasks {
         self.context.statuses.set_task(&id, status);
         let first = if spec.is_paused { TaskTarget::Pause } else { TaskTarget::Run };
         let (target, target_receiver) = watch::channel(first);
-        let work =
-            tokio::spawn(run(Arc::clone(&self.context), id.clone(), spec.clone(), target_receiver));
+        let warnings = Warnings::new(&id.to_string());
+        let work = run(Arc::clone(&self.context), id.clone(), spec.clone(), target_receiver);
+        let work = tokio::spawn(warnings.scope(work));
         let abort = work.abort_handle();
         let context = Arc::clone(&self.context);
         let task_id = id.clone();

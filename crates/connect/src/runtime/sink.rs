@@ -206,7 +206,7 @@ impl SinkRunner {
                 };
                 self.revoke_recreated();
                 self.follow_assignment(&mut *task).await?;
-                self.convert_records(polled).await?;
+                self.convert_records(&mut *task, polled).await?;
                 if target == TaskTarget::Run {
                     self.deliver(&mut *task).await?;
                     self.tick(&mut *task).await?;
@@ -304,7 +304,11 @@ impl SinkRunner {
     }
 
     /// Converts and transforms the polled records.
-    async fn convert_records(&mut self, polled: Vec<ConsumerRecord>) -> Result<(), ConnectError> {
+    async fn convert_records(
+        &mut self,
+        sink: &mut dyn SinkTask,
+        polled: Vec<ConsumerRecord>,
+    ) -> Result<(), ConnectError> {
         let mut dlq_records = Vec::new();
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
@@ -315,7 +319,11 @@ impl SinkRunner {
                 _ => {
                     let key = record.topic_partition();
                     topic_id = self.consumer.topic_id(&key);
-                    self.topic_ids.extend(topic_id.map(|id| (key.clone(), id)));
+                    if let Some(id) = topic_id
+                        && self.topic_ids.insert(key.clone(), id) != Some(id)
+                    {
+                        sink.topic_identified(&to_sink_partition(&key), &id.to_string());
+                    }
                     self.reached.extend(last.replace((key, record.offset + 1)));
                 }
             }
