@@ -181,7 +181,8 @@ pub trait SourceTask: Send {
     ///
     /// # Errors
     /// An error fails the task, except that the task is polled again after a
-    /// [`ConnectError::retriable`] error.
+    /// [`ConnectError::retriable`] error. The task's status shows that error until a poll succeeds,
+    /// so a task that has recovered should return at once, even without records.
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>>;
 
     /// Returns the source partitions that have ended, such as deleted files. Their offsets are
@@ -322,6 +323,12 @@ pub trait SinkTask: Send {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         let _ = (provided, taken);
         Box::pin(ready(Ok(())))
+    }
+
+    /// Called before [`assigned`](Self::assigned) with all topics that `topics.regex` has matched
+    /// since the task started, including those that the connector's other tasks read.
+    fn topics_matched(&mut self, topics: &[String]) {
+        let _ = topics;
     }
 
     /// Called with the ID of a partition's topic, in Kafka's text form, after the partition is

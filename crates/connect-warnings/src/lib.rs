@@ -14,10 +14,13 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use tokio::sync::watch;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 
-/// Number of subjects that a task keeps. Further subjects share one warning of each kind.
+/// Number of subjects that a task keeps for each kind.
 const SUBJECTS_MAX: usize = 1000;
+/// The subject that all further subjects share. It is resolved when all the others are.
+const OVERFLOW: &str = "";
 
 tokio::task_local! {
     static CURRENT: Warnings;
@@ -34,6 +37,20 @@ pub enum Kind {
     Condition,
 }
 
+impl Kind {
+    /// All kinds, in order.
+    pub const ALL: [Kind; 3] = [Kind::Retrying, Kind::Skipped, Kind::Condition];
+
+    /// Returns the name used in statuses and metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Retrying => "retrying",
+            Kind::Skipped => "skipped",
+            Kind::Condition => "condition",
+        }
+    }
+}
+
 /// The latest report about one subject.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
@@ -47,15 +64,20 @@ pub struct Warning {
 
 /// One task's warnings. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Warnings {
-    task: Arc<str>,
-    entries: watch::Sender<BTreeMap<(Kind, String), Warning>>,
+pub struct Warnings(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    task: String,
+    /// The warnings by kind and subject.
+    entries: Mutex<BTreeMap<Kind, BTreeMap<String, Warning>>>,
+    changed: Notify,
 }
 
 impl Warnings {
     /// Creates an empty set. `task` identifies the task in the log.
     pub fn new(task: &str) -> Self {
-        Self { task: task.into(), entries: watch::Sender::default() }
+        Self(Arc::new(Shared { task: task.to_owned(), ..Shared::default() }))
     }
 
     /// Runs `future`, and collects the warnings that it reports.
@@ -65,29 +87,44 @@ impl Warnings {
 
     /// Returns the warnings, the most urgent kind first.
     pub fn list(&self) -> Vec<Warning> {
-        self.entries.borrow().values().cloned().collect()
+        self.0.entries.lock().values().flat_map(BTreeMap::values).cloned().collect()
     }
 
-    /// Stores a report, and returns whether it changed anything.
+    /// Waits until the warnings have changed since the last call. Only one caller may wait.
+    pub async fn changed(&self) {
+        self.0.changed.notified().await;
+    }
+
+    /// Stores a report, and returns whether its message is new.
     fn add(&self, kind: Kind, subject: &str, message: &str) -> bool {
-        self.entries.send_if_modified(|entries| {
-            let mut key = (kind, subject.to_owned());
-            if entries.len() >= SUBJECTS_MAX && !entries.contains_key(&key) {
-                key.1.clear();
-            }
-            let warning = entries.entry(key).or_insert_with(|| Warning {
-                kind,
-                message: String::new(),
-                count: 0,
-                since: SystemTime::now(),
-            });
-            if kind == Kind::Condition && warning.message == message {
-                return false;
-            }
+        let mut entries = self.0.entries.lock();
+        let subjects = entries.entry(kind).or_default();
+        let has_room = subjects.len() < SUBJECTS_MAX || subjects.contains_key(subject);
+        let subject = if has_room { subject } else { OVERFLOW };
+        let warning = subjects.entry(subject.to_owned()).or_insert_with(|| Warning {
+            kind,
+            message: String::new(),
+            count: 0,
+            since: SystemTime::now(),
+        });
+        let is_new = warning.message != message;
+        if is_new || kind != Kind::Condition {
             message.clone_into(&mut warning.message);
             warning.count += 1;
-            true
-        })
+            self.0.changed.notify_one();
+        }
+        is_new
+    }
+
+    fn remove(&self, subject: &str) {
+        for (kind, subjects) in self.0.entries.lock().iter_mut() {
+            if *kind != Kind::Skipped && subjects.remove(subject).is_some() {
+                if subjects.len() == 1 {
+                    subjects.remove(OVERFLOW);
+                }
+                self.0.changed.notify_one();
+            }
+        }
     }
 }
 
@@ -102,7 +139,8 @@ pub fn retrying(subject: &str, message: impl Display) {
     report(Kind::Retrying, subject, &message);
 }
 
-/// Reports that a record or value was left out. The warning stays until the task stops.
+/// Reports that a record or value was left out. The warning stays until the task stops. A repeated
+/// message is counted, but not logged again.
 pub fn skipped(subject: &str, message: impl Display) {
     report(Kind::Skipped, subject, &message);
 }
@@ -110,18 +148,18 @@ pub fn skipped(subject: &str, message: impl Display) {
 /// Removes the subject's condition and retried failure. It is cheap enough to call for each batch.
 pub fn resolve(subject: &str) {
     // Outside a scope, there is nothing to remove.
-    let _ = CURRENT.try_with(|warnings| {
-        warnings.entries.send_if_modified(|entries| {
-            let count = entries.len();
-            entries.retain(|(kind, other), _| *kind == Kind::Skipped || other != subject);
-            entries.len() < count
-        })
-    });
+    let _ = CURRENT.try_with(|warnings| warnings.remove(subject));
 }
 
 /// Makes a future that is about to be spawned report to the current task.
 pub fn inherit<F: Future>(future: F) -> impl Future<Output = F::Output> {
     current().scope(future)
+}
+
+/// Makes a closure that is about to run on another thread report to the current task.
+pub fn inherit_blocking<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let warnings = current();
+    move || CURRENT.sync_scope(warnings, work)
 }
 
 fn current() -> Warnings {
@@ -131,7 +169,16 @@ fn current() -> Warnings {
 fn report(kind: Kind, subject: &str, message: &dyn Display) {
     let warnings = current();
     let message = message.to_string();
-    if warnings.add(kind, subject, &message) {
-        tracing::warn!(task = %warnings.task, "{message}");
+    let is_new = warnings.add(kind, subject, &message);
+    let task = &warnings.0.task;
+    // The log limits the rate of each statement, so a flood of one kind does not hide the others.
+    match kind {
+        Kind::Retrying => tracing::warn!(%task, "{message}"),
+        Kind::Skipped if is_new => tracing::warn!(%task, "{message}"),
+        Kind::Condition if is_new => tracing::warn!(%task, "{message}"),
+        Kind::Skipped | Kind::Condition => {}
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -16,6 +16,7 @@
 //! - `store`: storage for configurations, statuses and offsets
 //! - `rest`: the REST API
 //! - `internal_server`: the internal REST endpoints that MirrorMaker's workers share
+//! - `redactor`: hides secrets in the messages of connectors
 //! - `json_syntax`: line and column numbers for JSON errors
 
 mod client_settings;
@@ -27,6 +28,7 @@ mod internal_server;
 mod json_syntax;
 mod plugins;
 mod programs;
+mod redactor;
 mod rest;
 mod runtime;
 mod settings;

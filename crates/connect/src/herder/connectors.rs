@@ -54,6 +54,10 @@ fn with_name(name: &str, mut submitted: SubmittedConfig) -> RestResult<Submitted
     }
 }
 
+fn without_nulls(submitted: SubmittedConfig) -> Properties {
+    submitted.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+}
+
 impl Herder {
     /// Returns the plugin that `connector.class` selects.
     fn plugin(&self, config: &Properties) -> RestResult<&ConnectorPlugin> {
@@ -65,14 +69,23 @@ impl Herder {
         plugin.ok_or_else(|| RestError::bad_request(self.context.plugins.unknown(class)))
     }
 
-    /// Validates a configuration. Null values are reported as validation errors.
+    /// Validates a configuration, and runs the connector's preflight checks if a connector could
+    /// be created from it. Null values are reported as validation errors.
     ///
     /// # Errors
     /// Fails if the configuration does not name a known connector class.
-    pub fn validate(&self, submitted: &SubmittedConfig) -> RestResult<Validation> {
+    pub async fn validate(&self, submitted: &SubmittedConfig) -> RestResult<Validation> {
         let name = submitted.iter().rev().find(|(key, _)| key == "name");
         let name = name.and_then(|(_, name)| name.as_deref()).unwrap_or_default();
-        self.validate_from(Origin::Request, name, submitted)
+        let mut validation = self.validate_from(Origin::Request, name, submitted)?;
+        // The errors include the restrictions on files and credentials, which apply to the checks too.
+        if validation.error_count() == 0 {
+            let config = without_nulls(submitted.clone());
+            for (setting, problem) in self.preflight(self.plugin(&config)?, name, &config).await {
+                validation.add_problem(&setting, problem);
+            }
+        }
+        Ok(validation)
     }
 
     fn validate_from(
@@ -145,8 +158,7 @@ impl Herder {
             .into_result()
             .map_err(RestError::bad_request)?;
         // Validation has already rejected null values.
-        let config: Properties =
-            submitted.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        let config = without_nulls(submitted);
         // Do this before taking the lock, so that other requests are not blocked. A connector
         // failure shows up in the connector's status, whereas a timeout fails the request and
         // changes nothing.

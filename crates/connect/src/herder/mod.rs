@@ -4,6 +4,7 @@
 //! # Layout
 //! - `connectors`: create, reconfigure, delete, pause and restart
 //! - `offsets`: read, alter and reset offsets
+//! - `preflight`: checks of a configuration against the external system
 //! - `fencing`: zombie fencing for exactly-once sources
 //! - `states`: connector states and task configurations
 //! - `responses`: REST responses about connectors and tasks
@@ -11,6 +12,7 @@
 mod connectors;
 mod fencing;
 mod offsets;
+mod preflight;
 mod responses;
 mod states;
 

@@ -41,7 +41,7 @@ impl Herder {
         Ok(Json::object([("offsets", Json::Array(pairs.into_iter().map(pair).collect()))]))
     }
 
-    async fn source_offsets(
+    pub(super) async fn source_offsets(
         &self,
         name: &str,
         config: &Properties,

@@ -17,6 +17,7 @@ fn status_members(status: &Status) -> Vec<(String, Json)> {
         ("version".to_owned(), Json::text_or_null(status.version.as_deref())),
     ];
     members.extend(status.trace.as_ref().map(|trace| ("trace".to_owned(), trace.as_str().into())));
+    members.extend(status.warnings_json().map(|warnings| ("warnings".to_owned(), warnings)));
     members
 }
 
@@ -149,6 +150,12 @@ impl Herder {
                         id.is_some_and(|id| restarted.contains(&(id as usize)))
                     };
                     tasks.iter_mut().filter(is_restarted).for_each(restart);
+                    // A Kafka worker that forwarded the request rejects unknown fields.
+                    for task in tasks {
+                        if let Json::Object(members) = task {
+                            members.retain(|(name, _)| name != "warnings");
+                        }
+                    }
                 }
                 status if name == "connector" && connector => restart(status),
                 _ => {}

@@ -7,11 +7,13 @@
 //! - `bodies`: parses request bodies
 //! - `audit`: records changes in the audit log
 //! - `loggers`: log levels
+//! - `metrics`: metrics for Prometheus
 
 mod audit;
 mod bodies;
 mod config;
 mod loggers;
+mod metrics;
 mod routes;
 mod server;
 

@@ -1,7 +1,6 @@
 //! Dispatches REST requests, with one match arm per endpoint.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ottla_audit::Resource;
 use ottla_client::admin::DescribeClusterOptions;
@@ -11,7 +10,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use super::audit::connector;
 use super::loggers::Loggers;
-use super::{Request, RestResponse, bodies, health};
+use super::{Request, RestResponse, bodies, health, metrics};
 use crate::group::{Membership, check_signature, forward};
 use crate::herder::{Herder, PutResult, RestError, RestResult, RestartResult};
 use crate::plugins::VERSION;
@@ -127,7 +126,7 @@ impl Api {
                 "healthy",
                 "Worker has completed startup and is ready to handle requests.",
             )),
-            ("GET", ["metrics"]) => self.metrics(),
+            ("GET", ["metrics"]) => metrics::response(&herder.context),
             ("GET", ["connectors"]) => RestResponse::ok(herder.list(&request.parameters("expand"))),
             ("POST", ["connectors"]) => {
                 let new = bodies::new_connector(body)?;
@@ -216,25 +215,13 @@ impl Api {
             }
             ("GET", ["connector-plugins", plugin, "config"]) => self.definition(plugin, request)?,
             ("PUT", ["connector-plugins", plugin, "config", "validate"]) => {
-                self.validate(plugin, request)?
+                self.validate(plugin, request).await?
             }
             ("GET", ["admin", "loggers"]) => self.loggers.list(),
             ("GET", ["admin", "loggers", logger]) => self.loggers.get(logger)?,
             ("PUT", ["admin", "loggers", logger]) => self.set_logger(logger, request).await?,
             _ => return Err(RestError::not_found("HTTP 404 Not Found")),
         })
-    }
-
-    /// Returns the worker's metrics in the Prometheus text format. Kafka's worker has no such
-    /// endpoint.
-    fn metrics(&self) -> RestResponse {
-        let panics = self.herder.context.task_panics.load(Ordering::Relaxed);
-        let text = format!(
-            "# HELP ottla_panics_total Panics that ended one task and not the worker.\n\
-             # TYPE ottla_panics_total counter\n\
-             ottla_panics_total{{scope=\"connector\"}} {panics}\n"
-        );
-        RestResponse { status: 200, text: Some(text), ..RestResponse::default() }
     }
 
     async fn root(&self) -> RestResult<RestResponse> {
@@ -290,7 +277,7 @@ impl Api {
         }
     }
 
-    fn validate(&self, plugin: &str, request: &Request) -> RestResult<RestResponse> {
+    async fn validate(&self, plugin: &str, request: &Request) -> RestResult<RestResponse> {
         const CLASS: &str = "org.apache.kafka.connect.runtime.rest.errors.BadRequestException";
         let submitted = bodies::config(&request.body)?;
         let normal = |name: &str| match name.strip_suffix("Connector") {
@@ -309,7 +296,7 @@ impl Api {
                 "Included connector type {included} does not match request type {plugin}"
             )));
         }
-        let validation = self.herder.validate(&submitted);
+        let validation = self.herder.validate(&submitted).await;
         // Kafka prefixes this message with its exception class, or with two classes for an unknown
         // connector.
         let wrapped = |error: RestError| {

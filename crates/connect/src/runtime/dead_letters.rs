@@ -11,6 +11,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 
 use super::errors::RecordFailure;
+use super::stall::StallWatch;
 use crate::client_settings;
 use crate::settings::WorkerConfig;
 use crate::store::TaskId;
@@ -134,12 +135,13 @@ impl DeadLetterQueue {
                 self.topic
             ))
         };
+        let mut stall = StallWatch::new("the dead-letter records");
         let mut deliveries = Vec::with_capacity(records.len());
         for record in records {
-            deliveries.push(self.producer.send(record).await.map_err(failed)?);
+            deliveries.push(stall.wait(self.producer.send(record)).await.map_err(failed)?);
         }
         for delivery in deliveries {
-            delivery.await.map_err(failed)?;
+            stall.wait(delivery).await.map_err(failed)?;
         }
         Ok(())
     }

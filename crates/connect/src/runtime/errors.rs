@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_client::ConsumerRecord;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{BoxFuture, ConnectError, SourceRecord};
+use ottla_connect_warnings::{resolve, retrying, skipped};
 use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep};
 
@@ -71,6 +72,20 @@ impl fmt::Display for FailedRecord<'_> {
 /// The initial retry backoff, which doubles after each attempt.
 const DELAY_MIN: Duration = Duration::from_millis(300);
 
+/// The subject of the warning about a converter or transform that is being retried.
+const RETRY: &str = "record processing";
+
+/// Formats an error and its causes on one line, without the exception classes.
+pub fn with_causes(error: &ConnectError) -> String {
+    let mut text = error.message.clone();
+    for cause in std::iter::successors(error.cause.as_deref(), |error| error.cause.as_deref()) {
+        if !text.contains(&cause.message) {
+            text.extend([": ", cause.message.as_str()]);
+        }
+    }
+    text
+}
+
 /// The `errors.*` settings.
 #[derive(Clone, Debug)]
 pub struct ErrorPolicy {
@@ -78,6 +93,7 @@ pub struct ErrorPolicy {
     retry_timeout: Option<Duration>,
     retry_delay_max: Duration,
     pub tolerates_all: bool,
+    dead_letter_topic: Option<String>,
     logs: bool,
     logs_records: bool,
 }
@@ -97,14 +113,25 @@ impl ErrorPolicy {
             retry_delay_max: Duration::from_millis(
                 number("errors.retry.delay.max.ms", 60_000).max(0).unsigned_abs(),
             ),
-            tolerates_all: config.get("errors.tolerance").is_some_and(|value| value == "all"),
+            tolerates_all: config
+                .get("errors.tolerance")
+                .is_some_and(|value| value.trim() == "all"),
+            dead_letter_topic: config
+                .get("errors.deadletterqueue.topic.name")
+                .map(|name| name.trim().to_owned())
+                .filter(|name| !name.is_empty()),
             logs: flag("errors.log.enable"),
             logs_records: flag("errors.log.include.messages"),
         }
     }
 
-    /// Logs a failed record if `errors.log.enable` is set.
-    pub fn log(&self, task: &TaskId, failure: &RecordFailure<'_>, record: FailedRecord<'_>) {
+    /// Counts a failed record as skipped if errors are tolerated, and logs it if
+    /// `errors.log.enable` is set.
+    pub fn report(&self, task: &TaskId, failure: &RecordFailure<'_>, record: FailedRecord<'_>) {
+        if self.tolerates_all {
+            let message = self.skip_message(failure, &record);
+            skipped(&message, &message);
+        }
         if !self.logs {
             return;
         }
@@ -117,7 +144,24 @@ impl ErrorPolicy {
         );
     }
 
-    /// Copies a source record before it is transformed, if [`log`](Self::log) would need it.
+    /// Describes a skipped record without its error, which may quote the record's contents.
+    fn skip_message(&self, failure: &RecordFailure<'_>, record: &FailedRecord<'_>) -> String {
+        let (origin, dead_letter_topic) = match record {
+            FailedRecord::Consumed(record) => {
+                (format!(" of topic {}", record.topic), self.dead_letter_topic.as_ref())
+            }
+            FailedRecord::Source(_) => (String::new(), None),
+        };
+        let hint = match dead_letter_topic {
+            Some(topic) => format!("see the dead-letter topic {topic}"),
+            None if self.logs => "see the worker's log".to_owned(),
+            None => "set errors.log.enable=true to log the errors".to_owned(),
+        };
+        let stage = failure.stage.name();
+        format!("skipped a record{origin} that failed in stage {stage}; hint: {hint}")
+    }
+
+    /// Copies a source record before it is transformed, if [`report`](Self::report) would need it.
     pub fn copy_for_log(&self, record: &SourceRecord) -> Option<SourceRecord> {
         (self.logs && self.logs_records).then(|| record.clone())
     }
@@ -184,7 +228,8 @@ impl ErrorPolicy {
     }
 }
 
-/// The backoff and remaining time for retries.
+/// The backoff and remaining time for retries. The task has a warning from the first retry until
+/// the budget is dropped.
 struct RetryBudget<'a> {
     policy: &'a ErrorPolicy,
     started_at: Instant,
@@ -205,8 +250,15 @@ impl<'a> RetryBudget<'a> {
         if !error.is_retriable() || is_over {
             return false;
         }
+        retrying(RETRY, format!("cannot process a record, will retry: {}", with_causes(error)));
         sleep(delay).await;
         true
+    }
+}
+
+impl Drop for RetryBudget<'_> {
+    fn drop(&mut self) {
+        resolve(RETRY);
     }
 }
 
@@ -234,6 +286,21 @@ mod tests {
         let skipped =
             retrying.attempt(Stage::KeyConverter, "C", failing, &mut |_| reported += 1).await;
         assert_eq!((skipped, reported), (Ok(None), 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retried_failure_is_a_warning_until_it_ends() {
+        let warnings = ottla_connect_warnings::Warnings::new("task");
+        let busy = ConnectError::retriable("busy").caused_by(ConnectError::connect("503"));
+        let operation = || warnings.list().pop().ok_or_else(|| busy.clone());
+        let policy = policy(&[("errors.retry.timeout", "1000")]);
+        let seen =
+            warnings.scope(policy.attempt(Stage::KeyConverter, "C", operation, &mut |_| ())).await;
+        assert_eq!(
+            seen.unwrap().unwrap().message,
+            "cannot process a record, will retry: busy: 503"
+        );
+        assert!(warnings.list().is_empty());
     }
 
     #[tokio::test]

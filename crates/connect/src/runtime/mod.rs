@@ -5,6 +5,7 @@
 //! - `submitted_records`, `transactions`: at-least-once and exactly-once commits of source offsets
 //! - `stages`: the transforms and converters between connector and topic
 //! - `errors`, `dead_letters`, `positions`: handling of failed records
+//! - `reporter`, `stall`: task statuses, and warnings about writes that do not complete
 //! - `topics`: topic creation for sources
 //! - `plan`: decides which tasks to stop, start and pause
 
@@ -12,9 +13,11 @@ mod dead_letters;
 mod errors;
 mod plan;
 mod positions;
+mod reporter;
 mod sink;
 mod source;
 mod stages;
+mod stall;
 mod submitted_records;
 mod topics;
 mod transactions;
@@ -27,12 +30,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ottla_config_providers::ConfigProviders;
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{BoxFuture, ConnectError, unread};
-use ottla_connect_warnings::Warnings;
+use ottla_connect_warnings::warn;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError, JoinHandle};
 use tokio::time::{Instant, timeout, timeout_at};
 
+pub use self::errors::with_causes;
 pub use self::plan::{TaskSpec, plan};
+use self::reporter::Reporter;
 use crate::connector_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::WorkerConfig;
@@ -107,6 +112,7 @@ impl Context {
             worker_id: self.worker_id.clone(),
             generation: self.generation.load(Ordering::Relaxed),
             version: plugin.map(|plugin| plugin.connector().version().to_owned()),
+            warnings: Vec::new(),
         }
     }
 
@@ -117,12 +123,6 @@ impl Context {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             self.statuses.add_topic(id, topic, now.as_millis() as i64);
         }
-    }
-
-    /// Publishes a task's status as running or paused.
-    fn publish_task_target(&self, id: &TaskId, class: &str, target: TaskTarget) {
-        let state = if target == TaskTarget::Pause { RunState::Paused } else { RunState::Running };
-        self.statuses.set_task(id, self.status(class, state, None));
     }
 }
 
@@ -194,7 +194,7 @@ impl Tasks {
                 task.ended.abort();
                 let class = task.spec.class();
                 let status = self.context.status(class, RunState::Unassigned, None);
-                self.context.statuses.end_task(id, status);
+                self.context.statuses.set_task_if_owned(id, status);
             }
         }
     }
@@ -206,32 +206,38 @@ impl Tasks {
     }
 
     fn start(&mut self, id: TaskId, spec: TaskSpec) {
-        let class = spec.class().to_owned();
-        let status = self.context.status(&class, RunState::Unassigned, None);
-        self.context.statuses.set_task(&id, status);
+        let reporter = Arc::new(Reporter::start(Arc::clone(&self.context), id.clone(), &spec));
         let first = if spec.is_paused { TaskTarget::Pause } else { TaskTarget::Run };
         let (target, target_receiver) = watch::channel(first);
-        let warnings = Warnings::new(&id.to_string());
-        let work = run(Arc::clone(&self.context), id.clone(), spec.clone(), target_receiver);
-        let work = tokio::spawn(warnings.scope(work));
+        let work = run(
+            Arc::clone(&self.context),
+            id.clone(),
+            spec.clone(),
+            Arc::clone(&reporter),
+            target_receiver,
+        );
+        let work = tokio::spawn(reporter.warnings.scope(work));
         let abort = work.abort_handle();
         let context = Arc::clone(&self.context);
         let task_id = id.clone();
         let ended = tokio::spawn(async move {
-            let (state, trace) = match work.await {
-                Ok(Ok(())) => (RunState::Unassigned, None),
-                Ok(Err(error)) => (RunState::Failed, Some(error.trace())),
+            let outcome = tokio::select! {
+                outcome = work => outcome,
+                never = reporter.follow_warnings() => match never {},
+            };
+            let trace = match outcome {
+                Ok(Err(error)) => Some(error.trace()),
                 Err(error) if error.is_panic() => {
                     context.task_panics.fetch_add(1, Ordering::Relaxed);
-                    (RunState::Failed, Some(panic_trace(error)))
+                    Some(panic_trace(error))
                 }
-                Err(_) => (RunState::Unassigned, None),
+                Ok(Ok(())) | Err(_) => None,
             };
             if let Some(trace) = &trace {
                 let reason = trace.lines().map(str::trim).collect::<Vec<_>>().join("; ");
                 tracing::error!(task = %task_id, "task failed and will not be restarted automatically: {reason}");
             }
-            context.statuses.end_task(&task_id, context.status(&class, state, trace));
+            reporter.end(trace);
         });
         self.tasks.insert(id, RunningTask { spec, target, work: abort, ended });
     }
@@ -251,6 +257,7 @@ async fn run(
     context: Arc<Context>,
     id: TaskId,
     spec: TaskSpec,
+    reporter: Arc<Reporter>,
     target_receiver: watch::Receiver<TaskTarget>,
 ) -> Result<(), ConnectError> {
     let spec = TaskSpec {
@@ -265,20 +272,24 @@ async fn run(
     // Check again: variables may have changed, and a task configuration can be submitted separately
     // from the connector's.
     connector_clients::check(&context.plugins, &context.config, connector, &spec.task_config)?;
-    let unread = unread::check(connector, &spec.config)?;
+    let mut unread = unread::check(connector, &spec.config)?;
+    // Every configuration of a Confluent connector has these licensing settings.
+    unread.retain(|key| key != "confluent.license" && !key.starts_with("confluent.topic"));
     if !unread.is_empty() {
         let keys = unread.join(", ");
-        match connector.lists_all_keys() {
-            Some(false) => {
-                tracing::warn!(task = %id, keys, "unknown connector settings")
-            }
-            _ => tracing::warn!(task = %id, keys, "connector settings that have no effect"),
+        if connector.lists_all_keys() == Some(false) {
+            // The connector may read these settings all the same.
+            tracing::warn!(task = %id, keys, "unknown connector settings");
+        } else {
+            warn("unread settings", format!("connector settings that have no effect: {keys}"));
         }
     }
     match plugin {
         ConnectorPlugin::Source(source) => {
-            source::run(context, id, source, spec, target_receiver).await
+            source::run(context, id, source, spec, &reporter, target_receiver).await
         }
-        ConnectorPlugin::Sink(sink) => sink::run(context, id, sink, spec, target_receiver).await,
+        ConnectorPlugin::Sink(sink) => {
+            sink::run(context, id, sink, spec, &reporter, target_receiver).await
+        }
     }
 }

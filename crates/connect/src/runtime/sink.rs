@@ -5,21 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use ottla_client::admin::{OffsetAndMetadata, TopicOffset};
-use ottla_client::consumer::{Discontinuity, OffsetReset};
-use ottla_client::{Consumer, ConsumerRecord, RebalanceListener, TopicPartition, Uuid};
+use ottla_client::consumer::{Commit, Discontinuity, OffsetReset};
+use ottla_client::{Consumer, ConsumerRecord, ErrorCode, RebalanceListener, TopicPartition, Uuid};
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     ConnectError, RecordPosition, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
 };
+use ottla_connect_warnings::{resolve, retrying, skipped, warn};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::dead_letters::DeadLetterQueue;
-use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, Stage};
+use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, Stage, with_causes};
 use super::positions::{with_positions, with_stage};
+use super::reporter::Reporter;
 use super::stages::Stages;
 use super::{Context, TaskSpec, TaskTarget};
 use crate::client_settings;
@@ -31,6 +34,11 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The interval between calls to `SinkTask::tick`.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Subjects of warnings.
+const PUT: &str = "sink put";
+const TICK: &str = "sink tick";
+const COMMIT: &str = "sink offset commit";
 
 /// State that the consumer's listener shares with the task.
 #[derive(Default)]
@@ -75,6 +83,8 @@ struct SinkRunner {
     origins: Vec<ConsumerRecord>,
     /// Offsets after `batch` and after skipped records.
     reached: BTreeMap<TopicPartition, i64>,
+    /// Topics that `topics.regex` has matched.
+    matched: Arc<Mutex<BTreeSet<String>>>,
     /// Partitions that the sink knows about.
     assigned: BTreeSet<TopicPartition>,
     /// `accepted` holds the offsets after all records that the sink has accepted; `committable` holds the
@@ -83,6 +93,8 @@ struct SinkRunner {
     committable: SinkOffsets,
     /// The topic that each partition's records and offsets above come from.
     topic_ids: BTreeMap<TopicPartition, Uuid>,
+    /// The commit in progress, and its offsets.
+    commit: Option<(Commit, Vec<TopicOffset>)>,
     committed_at: Instant,
     ticked_at: Instant,
 }
@@ -96,6 +108,7 @@ pub async fn run(
     id: TaskId,
     connector: Arc<dyn SinkConnector>,
     spec: TaskSpec,
+    reporter: &Reporter,
     mut target_receiver: watch::Receiver<TaskTarget>,
 ) -> Result<(), ConnectError> {
     let TaskSpec { config, task_config, .. } = spec;
@@ -107,6 +120,7 @@ pub async fn run(
     let delivered = Delivered::default();
     let resets_offsets = settings.offset_reset != OffsetReset::None;
     let mut consumer = Consumer::new(settings).map_err(client_error)?;
+    consumer.disable_discontinuity_warnings();
     if resets_offsets {
         consumer.resume_lost_positions_at_log_start();
     }
@@ -119,16 +133,18 @@ pub async fn run(
         batch: Vec::new(),
         origins: Vec::new(),
         reached: BTreeMap::new(),
+        matched: Arc::default(),
         assigned: BTreeSet::new(),
         accepted: SinkOffsets::new(),
         committable: SinkOffsets::new(),
         topic_ids: BTreeMap::new(),
+        commit: None,
         committed_at: Instant::now(),
         ticked_at: Instant::now(),
         context,
         id,
     };
-    let result = run.work(&*connector, &config, &task_config, &mut target_receiver).await;
+    let result = run.work(&*connector, &config, &task_config, reporter, &mut target_receiver).await;
     run.shut_down().await;
     result
 }
@@ -161,7 +177,14 @@ impl SinkRunner {
         if let Some(expression) = text("topics.regex") {
             let regex = fancy_regex::Regex::new(&format!("\\A(?:{expression})\\z"))
                 .map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))?;
-            let matching = move |topic: &str| regex.is_match(topic).unwrap_or(false);
+            let matched = Arc::clone(&self.matched);
+            let matching = move |topic: &str| {
+                let is_match = regex.is_match(topic).unwrap_or(false);
+                if is_match {
+                    matched.lock().insert(topic.to_owned());
+                }
+                is_match
+            };
             self.consumer.subscribe_matching(matching).map_err(client_error)?;
             return self.consumer.set_rebalance_listener(listener).map_err(client_error);
         }
@@ -179,6 +202,7 @@ impl SinkRunner {
         connector: &dyn SinkConnector,
         config: &Properties,
         task_config: &Properties,
+        reporter: &Reporter,
         target_receiver: &mut watch::Receiver<TaskTarget>,
     ) -> Result<(), ConnectError> {
         let mut task = connector.start(task_config).await?;
@@ -187,9 +211,7 @@ impl SinkRunner {
             let target = *target_receiver.borrow_and_update();
             match target {
                 TaskTarget::Stop => return Ok(()),
-                TaskTarget::Run | TaskTarget::Pause => {
-                    self.context.publish_task_target(&self.id, connector.class(), target)
-                }
+                TaskTarget::Run | TaskTarget::Pause => reporter.reached(target),
             }
             loop {
                 self.set_paused(target == TaskTarget::Pause || !self.batch.is_empty())?;
@@ -204,7 +226,7 @@ impl SinkRunner {
                     },
                     polled = self.consumer.poll(timeout) => polled.map_err(client_error)?,
                 };
-                self.revoke_recreated();
+                self.handle_discontinuities();
                 self.follow_assignment(&mut *task).await?;
                 self.convert_records(&mut *task, polled).await?;
                 if target == TaskTarget::Run {
@@ -223,10 +245,16 @@ impl SinkRunner {
         changed.map_err(client_error)
     }
 
-    /// Treats the partitions of recreated topics as revoked and assigned again. Their offsets start
-    /// over, so neither the task nor the sink may keep any offset of the old topic.
-    fn revoke_recreated(&mut self) {
+    /// Reports breaks in the consumed partitions, and treats the partitions of recreated topics as
+    /// revoked and assigned again. Their offsets start over, so neither the task nor the sink may
+    /// keep any offset of the old topic.
+    fn handle_discontinuities(&mut self) {
         for discontinuity in self.consumer.take_discontinuities() {
+            let subject = format!("continuity of {}", discontinuity.partition().topic);
+            match discontinuity {
+                Discontinuity::Deleted { .. } => skipped(&subject, &discontinuity),
+                _ => warn(&subject, &discontinuity),
+            }
             if let Discontinuity::Recreated { partition, .. } = discontinuity
                 && self.topic_ids.contains_key(&partition)
             {
@@ -264,6 +292,8 @@ impl SinkRunner {
             self.committable.remove(key);
         }
         self.assigned = assigned;
+        let matched: Vec<String> = self.matched.lock().iter().cloned().collect();
+        task.topics_matched(&matched);
         task.assigned(&added, &lost).await.map_err(unrecoverable)
     }
 
@@ -274,9 +304,13 @@ impl SinkRunner {
         }
         self.ticked_at = Instant::now();
         match task.tick().await {
-            Ok(()) => self.update_committable(task).await,
+            Ok(()) => {
+                resolve(TICK);
+                self.update_committable(task).await
+            }
             Err(error) if error.is_retriable() => {
-                tracing::warn!(task = %self.id, %error, "periodic work of the sink failed, will retry");
+                let error = with_causes(&error);
+                retrying(TICK, format!("periodic work of the sink failed, will retry: {error}"));
                 Ok(())
             }
             Err(error) => Err(unrecoverable(error)),
@@ -332,7 +366,7 @@ impl SinkRunner {
             let dead_letters = &self.dead_letters;
             let mut failed = None;
             let mut report = |failure: RecordFailure<'_>| {
-                policy.log(task, &failure, FailedRecord::Consumed(&record));
+                policy.report(task, &failure, FailedRecord::Consumed(&record));
                 if policy.tolerates_all {
                     dlq_records.extend(
                         dead_letters
@@ -378,7 +412,8 @@ impl SinkRunner {
             match task.put_from(&self.batch, &positions).await {
                 Ok(()) => {}
                 Err(error) if error.is_retriable() => {
-                    tracing::warn!(task = %self.id, %error, "sink cannot accept records now, will retry");
+                    let error = with_causes(&error);
+                    retrying(PUT, format!("sink cannot accept records now, will retry: {error}"));
                     return Ok(());
                 }
                 Err(error) => {
@@ -390,6 +425,8 @@ impl SinkRunner {
             self.batch.clear();
             self.origins.clear();
         }
+        // The batch has been delivered, or its partitions have been revoked.
+        resolve(PUT);
         if self.reached.is_empty() {
             return Ok(());
         }
@@ -411,7 +448,7 @@ impl SinkRunner {
         for (index, error) in rejected {
             let Some(record) = self.origins.get(index) else { continue };
             let failure = RecordFailure { stage: Stage::TaskPut, class: CLASS, error: &error };
-            self.policy.log(&self.id, &failure, FailedRecord::Consumed(record));
+            self.policy.report(&self.id, &failure, FailedRecord::Consumed(record));
             let topic_id = self.topic_ids.get(&record.topic_partition()).copied();
             dlq_records.extend(
                 self.dead_letters
@@ -433,18 +470,40 @@ impl SinkRunner {
     }
 
     fn commit_if_due(&mut self) {
+        if let Some((mut commit, offsets)) = self.commit.take() {
+            match (&mut commit).now_or_never() {
+                Some(Ok(())) => resolve(COMMIT),
+                Some(Err(error)) => self.commit_failed(offsets, &error),
+                None => {
+                    self.commit = Some((commit, offsets));
+                    return;
+                }
+            }
+        }
         if self.committed_at.elapsed() < self.context.config.offset_flush_interval {
             return;
         }
         self.committed_at = Instant::now();
         let offsets = self.take_offsets();
         if offsets.is_empty() {
+            resolve(COMMIT);
             return;
         }
-        if let Err(error) = self.consumer.commit_topic_offsets_later(&offsets) {
-            tracing::warn!(task = %self.id, %error, "cannot commit offsets, will retry");
-            let mut delivered = self.delivered.lock();
-            for offset in offsets {
+        match self.consumer.commit_topic_offsets_later(&offsets) {
+            Ok(commit) => self.commit = Some((commit, offsets)),
+            Err(error) => self.commit_failed(offsets, &error),
+        }
+    }
+
+    /// Keeps the offsets for the next commit, unless their partitions have advanced or been revoked.
+    fn commit_failed(&self, offsets: Vec<TopicOffset>, error: &ottla_client::Error) {
+        if error.code() != Some(ErrorCode::RebalanceInProgress) {
+            retrying(COMMIT, format!("cannot commit offsets, will retry: {error}"));
+        }
+        let mut delivered = self.delivered.lock();
+        for offset in offsets {
+            let latest = self.committable.get(&to_sink_partition(&offset.partition));
+            if latest == Some(&offset.offset.offset) {
                 delivered.offsets.entry(offset.partition.clone()).or_insert(offset);
             }
         }

@@ -8,11 +8,14 @@ use ottla_client::producer::Delivery;
 use ottla_client::{Error, Producer, ProducerRecord};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceConnector, SourceRecord, SourceTask, TransactionEnd};
+use ottla_connect_warnings::{resolve, retrying, skipped};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::errors::{ErrorPolicy, FailedRecord, RecordFailure};
+use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, with_causes};
+use super::reporter::Reporter;
 use super::stages::Stages;
+use super::stall::STALL_INTERVAL;
 use super::submitted_records::{SendResult, SubmittedRecords};
 use super::topics::TopicCreation;
 use super::transactions::{Boundary, Transactions};
@@ -23,8 +26,10 @@ use crate::store::{ConnectorOffsets, TaskId};
 
 /// The backoff after a retriable error from the source.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
-/// How long to wait for a topic or its brokers before logging a warning.
-const SEND_WARNING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Subjects of warnings.
+const POLL: &str = "source poll";
+const SEND: &str = "source send";
 
 /// The state of a running source task.
 struct SourceRunner {
@@ -74,6 +79,7 @@ pub async fn run(
     id: TaskId,
     connector: Arc<dyn SourceConnector>,
     spec: TaskSpec,
+    reporter: &Reporter,
     mut target_receiver: watch::Receiver<TaskTarget>,
 ) -> Result<(), ConnectError> {
     let started = SourceRunner::start(&context, &id, &spec, &mut target_receiver.clone()).await?;
@@ -85,7 +91,7 @@ pub async fn run(
             return Err(error);
         }
     };
-    let result = run.work(connector.class(), &mut *task, &mut target_receiver).await;
+    let result = run.work(reporter, &mut *task, &mut target_receiver).await;
     let ended = run.shut_down(result.is_ok(), &mut *task).await;
     result.and(ended)
 }
@@ -94,13 +100,9 @@ pub async fn run(
 ///
 /// # Errors
 /// Fails if errors are not tolerated or the error is not specific to this record.
-pub fn handle_send_error(
-    id: &TaskId,
-    tolerates_all: bool,
-    error: Error,
-) -> Result<(), ConnectError> {
+pub fn handle_send_error(tolerates_all: bool, error: Error) -> Result<(), ConnectError> {
     if tolerates_all && !error.is_retriable() {
-        tracing::warn!(task = %id, %error, "record skipped: it cannot be written");
+        skipped(SEND, format!("skipped a record that cannot be written: {error}"));
         return Ok(());
     }
     Err(unrecoverable("Unrecoverable exception from producer send callback", &error))
@@ -183,7 +185,7 @@ impl SourceRunner {
 
     async fn work(
         &mut self,
-        class: &'static str,
+        reporter: &Reporter,
         task: &mut dyn SourceTask,
         target_receiver: &mut watch::Receiver<TaskTarget>,
     ) -> Result<(), ConnectError> {
@@ -198,7 +200,7 @@ impl SourceRunner {
             if target == TaskTarget::Stop {
                 return Ok(());
             }
-            self.context.publish_task_target(&self.id, class, target);
+            reporter.reached(target);
             if target == TaskTarget::Pause {
                 self.commit_before_pause(task).await?;
                 if target_receiver.changed().await.is_err() {
@@ -210,7 +212,8 @@ impl SourceRunner {
                 let records = match polled {
                     Ok(records) => records,
                     Err(error) if error.is_retriable() => {
-                        tracing::warn!(task = %self.id, %error, "cannot read from the source, will retry");
+                        let error = with_causes(&error);
+                        retrying(POLL, format!("cannot read from the source, will retry: {error}"));
                         match timeout(RETRY_BACKOFF, target_receiver.changed()).await {
                             Err(_) => continue,
                             Ok(_) => break,
@@ -218,6 +221,7 @@ impl SourceRunner {
                     }
                     Err(error) => return Err(error),
                 };
+                resolve(POLL);
                 if !self.send_batch(task, records, target_receiver).await? {
                     return Ok(());
                 }
@@ -247,7 +251,11 @@ impl SourceRunner {
                 result = self.commits.oldest_result() => Event::SendCompleted(result),
             };
             match (event, &mut self.commits) {
-                (Event::CommitIsDue, _) => self.commit(task).await?,
+                (Event::CommitIsDue, _) => {
+                    self.commit(task).await?;
+                    // Commits that take longer than the interval must not starve the source.
+                    ticks.reset();
+                }
                 (Event::SendCompleted(result), Commits::Acknowledged(acknowledged)) => {
                     acknowledged.complete_oldest(result, task)?;
                     acknowledged.batch_sent(task).await?;
@@ -339,7 +347,7 @@ impl SourceRunner {
         let policy = &self.policy;
         let SourceRecord { record, partition, offset } = record;
         let mut report = |failure: RecordFailure<'_>| {
-            policy.log(task, &failure, FailedRecord::Source(original.as_ref()));
+            policy.report(task, &failure, FailedRecord::Source(original.as_ref()));
         };
         let mut delivery = None;
         if let Some(record) = self.stages.transform(&self.policy, record, &mut report).await?
@@ -390,13 +398,11 @@ impl SourceRunner {
         }
         match self.send_when_available(record).await {
             Ok(sent) => Ok(Some(sent)),
-            Err(error) => {
-                handle_send_error(&self.id, self.policy.tolerates_all, error).map(|()| None)
-            }
+            Err(error) => handle_send_error(self.policy.tolerates_all, error).map(|()| None),
         }
     }
 
-    /// Sends a record, logging warnings while the brokers or the topic are unavailable. If topic
+    /// Sends a record, with a warning while the brokers or the topic are unavailable. If topic
     /// creation is enabled, a deleted topic is recreated.
     async fn send_when_available(&mut self, record: ProducerRecord) -> Result<Delivery, Error> {
         self.sending_to.clone_from(&record.topic);
@@ -407,14 +413,19 @@ impl SourceRunner {
             return sent;
         }
         loop {
-            if let Ok(sent) = timeout(SEND_WARNING_INTERVAL, &mut sending).await {
+            if let Ok(sent) = timeout(STALL_INTERVAL, &mut sending).await {
+                resolve(SEND);
                 return sent;
             }
-            tracing::warn!(task = %self.id, topic, "records are waiting: the topic does not exist, or its brokers are not responding");
+            let waiting = format!("records are waiting for topic {topic}");
+            retrying(
+                SEND,
+                format!("{waiting}: it does not exist, or its brokers are not responding"),
+            );
             if let Some(topics) = &mut self.topics
                 && let Err(error) = topics.ensure_again(topic).await
             {
-                tracing::warn!(task = %self.id, topic, %error, "cannot create the topic");
+                retrying(SEND, format!("{waiting}: {}", with_causes(&error)));
             }
         }
     }

@@ -12,14 +12,19 @@ use ottla_client::producer::Delivery;
 use ottla_client::{Error, RecordMetadata, TopicPartition};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, RecordPosition, SourceTask};
+use ottla_connect_warnings::{resolve, retrying};
 use tokio::time::timeout;
 
 use super::source::handle_send_error;
+use super::stall::StallWatch;
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
 /// The maximum number of unacknowledged records. More would use memory without improving
 /// throughput.
 const IN_FLIGHT_MAX: usize = 10_000;
+
+/// The subject of the warning about failed commits.
+const COMMIT: &str = "source offset commit";
 
 /// An in-flight record. `delivery` is `None` if the record was dropped.
 pub struct InFlight {
@@ -36,6 +41,8 @@ pub struct SubmittedRecords {
     id: TaskId,
     tolerates_all: bool,
     in_flight: VecDeque<InFlight>,
+    /// Watches the oldest in-flight record.
+    stall: StallWatch,
     /// The latest acknowledged but uncommitted offset for each partition.
     offsets: Vec<OffsetPair>,
 }
@@ -43,7 +50,8 @@ pub struct SubmittedRecords {
 impl SubmittedRecords {
     /// Creates a tracker with no records in flight.
     pub fn new(id: TaskId, tolerates_all: bool) -> Self {
-        Self { id, tolerates_all, in_flight: VecDeque::new(), offsets: Vec::new() }
+        let stall = StallWatch::new("the records");
+        Self { id, tolerates_all, in_flight: VecDeque::new(), stall, offsets: Vec::new() }
     }
 
     /// Tracks a record that was sent or dropped.
@@ -54,7 +62,9 @@ impl SubmittedRecords {
     /// Waits for the result of the oldest in-flight record. Cancel-safe.
     pub async fn oldest_result(&mut self) -> SendResult {
         match self.in_flight.front_mut() {
-            Some(InFlight { delivery: Some(delivery), .. }) => Some(delivery.await),
+            Some(InFlight { delivery: Some(delivery), .. }) => {
+                Some(self.stall.wait(delivery).await)
+            }
             Some(_) => None,
             None => std::future::pending().await,
         }
@@ -69,10 +79,11 @@ impl SubmittedRecords {
         result: SendResult,
         task: &mut dyn SourceTask,
     ) -> Result<(), ConnectError> {
+        self.stall.completed();
         let position = match result {
             Some(Ok(written)) => Some(record_position(written)),
             Some(Err(error)) => {
-                if let Err(failure) = handle_send_error(&self.id, self.tolerates_all, error) {
+                if let Err(failure) = handle_send_error(self.tolerates_all, error) {
                     // The task ends. The finished delivery must not be polled again, and the offset of a later
                     // record must not be committed, because a restart would then skip this record.
                     self.in_flight.clear();
@@ -100,7 +111,7 @@ impl SubmittedRecords {
             let Some(first) = self.in_flight.front_mut() else { return Ok(()) };
             let result = match &mut first.delivery {
                 None => None,
-                Some(delivery) if must_wait => Some(delivery.await),
+                Some(delivery) if must_wait => Some(self.stall.wait(delivery).await),
                 Some(delivery) => match delivery.now_or_never() {
                     Some(result) => Some(result),
                     None => return Ok(()),
@@ -110,7 +121,8 @@ impl SubmittedRecords {
         }
     }
 
-    /// Commits the acknowledged offsets, waiting at most `limit`.
+    /// Commits the acknowledged offsets, waiting at most `limit`. If that fails, the next commit
+    /// includes them.
     ///
     /// # Errors
     /// Fails if a record could not be written and errors are not tolerated.
@@ -122,19 +134,22 @@ impl SubmittedRecords {
     ) -> Result<(), ConnectError> {
         // The offsets before a rejected record are committed too.
         let settled = self.batch_sent(task).await;
-        let pairs = expand_offsets(task, std::mem::take(&mut self.offsets));
+        let pairs = expand_offsets(task, self.offsets.clone());
         if pairs.is_empty() {
             return settled;
         }
         match timeout(limit, offsets.commit(pairs.clone())).await {
-            Ok(Ok(())) => notify_committed(&self.id, task, &pairs, limit).await,
-            Ok(Err(error)) => {
-                tracing::error!(task = %self.id, %error, "cannot write offsets: after a crash these records will be sent again");
+            Ok(Ok(())) => {
+                self.offsets.clear();
+                resolve(COMMIT);
+                notify_committed(&self.id, task, &pairs, limit).await;
             }
+            Ok(Err(error)) => retrying(
+                COMMIT,
+                format!("cannot write offsets, so a restart would repeat records: {error}"),
+            ),
             // The write is still in flight, and the next commit is ordered after it.
-            Err(_) => {
-                tracing::warn!(task = %self.id, "offsets not written within offset.flush.timeout.ms")
-            }
+            Err(_) => retrying(COMMIT, "offsets not written within offset.flush.timeout.ms"),
         }
         settled
     }

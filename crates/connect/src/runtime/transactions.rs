@@ -14,6 +14,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{ConnectError, SourceTask};
 use tokio::time::Instant;
 
+use super::stall::StallWatch;
 use super::submitted_records::{InFlight, expand_offsets, notify_committed, record_position, set};
 use crate::store::{ConnectorOffsets, OffsetPair, TaskId};
 
@@ -162,7 +163,9 @@ impl Transactions {
             // There is no need to await the delivery: if it fails, the commit fails.
             drop(self.producer.send(record).await.map_err(|error| self.failed(&error))?);
         }
-        self.producer.commit_transaction().await.map_err(|error| self.failed(&error))?;
+        let committed =
+            StallWatch::new("the transaction").wait(self.producer.commit_transaction()).await;
+        committed.map_err(|error| self.failed(&error))?;
         self.is_open = false;
         for record in self.sent.drain(..) {
             let result = record.delivery.and_then(|delivery| delivery.now_or_never());

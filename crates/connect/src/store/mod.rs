@@ -20,7 +20,7 @@ pub use configs::{
 };
 pub use java_map::MapEntry as OffsetEntry;
 pub use offsets::{OffsetCache, OffsetLog, OffsetPair, OffsetStore};
-pub use source_offsets::ConnectorOffsets;
+pub use source_offsets::{ConnectorOffsets, OFFSETS_TOPIC};
 pub use statuses::{RunState, STATUSES_MAX, Status, StatusRecord, StatusStore};
 pub use topic_log::{LogRecord, TopicLog, create as create_topic};
 

@@ -13,7 +13,7 @@ use super::topic_log::{LogRecord, TopicLog, record_for};
 use crate::settings::{InternalTopic, WorkerConfig};
 
 /// The connector setting that names a dedicated offsets topic.
-const OFFSETS_TOPIC: &str = "offsets.storage.topic";
+pub const OFFSETS_TOPIC: &str = "offsets.storage.topic";
 
 /// A source's offsets, as seen by its tasks and the REST API.
 pub struct ConnectorOffsets {

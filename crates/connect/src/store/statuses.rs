@@ -1,8 +1,10 @@
 //! Connector and task statuses, and the topics they have used.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
 
 use ottla_connect_api::json::Json;
+use ottla_connect_warnings::{Kind, Warning};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -50,29 +52,62 @@ pub struct Status {
     /// The group generation in which the status was written.
     pub generation: i32,
     pub version: Option<String>,
+    /// Always empty for a connector. Kafka's workers neither write nor read this field.
+    pub warnings: Vec<Warning>,
 }
 
 impl Status {
+    /// Returns the warnings as they appear in records and responses, or `None` if there are none.
+    pub fn warnings_json(&self) -> Option<Json> {
+        let warnings = self.warnings.iter().map(warning_to_json);
+        (!self.warnings.is_empty()).then(|| Json::Array(warnings.collect()))
+    }
+
     fn to_json(&self) -> Json {
-        Json::object([
+        let mut members = vec![
             ("state", Json::from(self.state.name())),
             ("trace", Json::text_or_null(self.trace.as_deref())),
             ("worker_id", self.worker_id.as_str().into()),
             ("generation", i64::from(self.generation).into()),
             ("version", Json::text_or_null(self.version.as_deref())),
-        ])
+        ];
+        members.extend(self.warnings_json().map(|warnings| ("warnings", warnings)));
+        Json::object(members)
     }
 
     fn from_json(json: &Json) -> Option<Status> {
         let text = |name: &str| json.get(name).and_then(Json::as_str).map(str::to_owned);
+        let warnings = json.get("warnings").map(Json::elements).unwrap_or_default();
         Some(Status {
             state: RunState::from_name(json.get("state")?.as_str()?)?,
             trace: text("trace"),
             worker_id: text("worker_id")?,
             generation: json.get("generation")?.as_i64()? as i32,
             version: text("version"),
+            warnings: warnings.iter().filter_map(warning_from_json).collect(),
         })
     }
+}
+
+fn warning_to_json(warning: &Warning) -> Json {
+    let since = warning.since.duration_since(UNIX_EPOCH).unwrap_or_default();
+    Json::object([
+        ("kind", Json::from(warning.kind.name())),
+        ("message", warning.message.as_str().into()),
+        ("count", (warning.count as i64).into()),
+        ("since", (since.as_millis() as i64).into()),
+    ])
+}
+
+fn warning_from_json(json: &Json) -> Option<Warning> {
+    let number = |name: &str| u64::try_from(json.get(name)?.as_i64()?).ok();
+    let kind = json.get("kind")?.as_str()?;
+    Some(Warning {
+        kind: Kind::ALL.into_iter().find(|known| known.name() == kind)?,
+        message: json.get("message")?.as_str()?.to_owned(),
+        count: number("count")?,
+        since: UNIX_EPOCH.checked_add(Duration::from_millis(number("since")?))?,
+    })
 }
 
 #[derive(Default)]
@@ -87,6 +122,9 @@ pub type StatusRecord = (String, Option<Json>);
 
 /// The maximum number of records queued for the status topic.
 pub const STATUSES_MAX: usize = 10_000;
+
+/// The number of queued records at which updates that can wait are held back.
+const CONGESTED_AT: usize = 100;
 
 /// All statuses. In distributed mode, an update is written to the status topic and takes effect
 /// when it is read back.
@@ -111,6 +149,11 @@ impl StatusStore {
         }
     }
 
+    /// Returns whether records are piling up because the status topic cannot be written.
+    pub fn is_congested(&self) -> bool {
+        self.log.as_ref().is_some_and(|log| log.max_capacity() - log.capacity() >= CONGESTED_AT)
+    }
+
     /// Returns a connector's status.
     pub fn connector(&self, name: &str) -> Option<Status> {
         self.cache.lock().connectors.get(name).cloned()
@@ -121,6 +164,13 @@ impl StatusStore {
         let known = self.cache.lock();
         let tasks = known.tasks.iter().filter(|(id, _)| id.connector == connector);
         tasks.map(|(id, status)| (id.task, status.clone())).collect()
+    }
+
+    /// Returns the statuses of a worker's tasks.
+    pub fn tasks_on(&self, worker_id: &str) -> Vec<(TaskId, Status)> {
+        let known = self.cache.lock();
+        let tasks = known.tasks.iter().filter(|(_, status)| status.worker_id == worker_id);
+        tasks.map(|(id, status)| (id.clone(), status.clone())).collect()
     }
 
     /// Sets a connector's status.
@@ -139,8 +189,8 @@ impl StatusStore {
         }
     }
 
-    /// Sets a task's final status, unless another worker has already taken the task over.
-    pub fn end_task(&self, id: &TaskId, status: Status) {
+    /// Sets a task's status, unless another worker has already taken the task over.
+    pub fn set_task_if_owned(&self, id: &TaskId, status: Status) {
         let is_taken = self.cache.lock().tasks.get(id).is_some_and(|known| {
             known.worker_id != status.worker_id && known.generation > status.generation
         });

@@ -207,6 +207,13 @@ impl Validation {
         }
     }
 
+    /// Adds a problem that a preflight check has found. If the connector does not define the
+    /// setting, the problem is listed under `connector.class`.
+    pub fn add_problem(&mut self, setting: &str, problem: String) {
+        let is_defined = self.keys.iter().any(|key| key.key.name == setting);
+        self.add_error(if is_defined { setting } else { "connector.class" }, problem);
+    }
+
     /// Hides values that came from config providers, so that responses show only what the user
     /// wrote.
     pub fn hide_resolved(&mut self, submitted: &Properties, resolved: &Properties) {
